@@ -205,12 +205,10 @@ async fn a_data_directory_that_is_in_use_or_not_its_own_is_not_taken() {
 
     let identity = std::fs::read_to_string(dir.path().join("server.json")).expect("it is there");
     let mut identity: serde_json::Value = serde_json::from_str(&identity).expect("JSON");
-    for (format, advice) in [(1, "drain the server"), (99, "a newer release")] {
-        identity["format"] = format.into();
-        std::fs::write(dir.path().join("server.json"), identity.to_string()).expect("written");
-        let error = try_start(dir.path(), vec![node.clone()]).await.expect_err("of another format");
-        assert!(format!("{error:#}").contains(advice), "{error:#}");
-    }
+    identity["format"] = 99.into();
+    std::fs::write(dir.path().join("server.json"), identity.to_string()).expect("written");
+    let error = try_start(dir.path(), vec![node.clone()]).await.expect_err("of another format");
+    assert!(format!("{error:#}").contains("a newer release"), "{error:#}");
 
     std::fs::write(dir.path().join("server.json"), "{").expect("written");
     let error = try_start(dir.path(), vec![node.clone()]).await.expect_err("damaged");

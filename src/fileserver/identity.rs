@@ -29,6 +29,9 @@ pub(super) struct Identity {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Record {
     format: u32,
+    /// Some of its files may still be where the format before had them.
+    #[serde(default)]
+    migrating: bool,
     uuid: ServerUuid,
     cluster_id: Option<ClusterId>,
     server_id: Option<ServerId>,
@@ -113,6 +116,7 @@ impl Identity {
                 let uuid = ServerUuid(clock.random_u128());
                 let record = Record {
                     format: FORMAT,
+                    migrating: false,
                     uuid,
                     cluster_id: None,
                     server_id: None,
@@ -127,6 +131,26 @@ impl Identity {
             }
         };
         Ok(Self { dir: dir.to_owned(), record, _lock: lock })
+    }
+
+    /// Has `migrate` run where the directory is of the format before, or where that was cut short. The new format is written first,
+    /// so that the release before does not start on what is half migrated.
+    ///
+    /// # Errors
+    /// That of `migrate`, and when the record cannot be written.
+    pub(super) fn migrate(&mut self, migrate: impl FnOnce(&Path) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        if self.record.format == FORMAT && !self.record.migrating {
+            return Ok(());
+        }
+        tracing::info!("the data directory is of an earlier release: its files are moved to their new places first");
+        self.save(Record { format: FORMAT, migrating: true, ..self.record.clone() })?;
+        migrate(&self.dir).with_context(|| {
+            format!(
+                "{} is half migrated, and nothing is lost: mend the cause, then start this release again",
+                self.dir.display()
+            )
+        })?;
+        self.save(Record { migrating: false, ..self.record.clone() })
     }
 
     pub(super) const fn uuid(&self) -> ServerUuid {
@@ -287,14 +311,6 @@ fn read(dir: &Path) -> anyhow::Result<Option<Record>> {
     let record: Record = serde_json::from_slice(&text).with_context(|| {
         format!("{} is damaged: restore it from a backup; without it the blobs belong to nobody", path.display())
     })?;
-    if record.format < FORMAT {
-        bail!(
-            "{} was written by a release that had its blobs in other directories (format {}): start that one, drain the server, \
-             then give it an empty directory here",
-            path.display(),
-            record.format
-        );
-    }
     if record.format > FORMAT {
         bail!("{} was written by a newer release (format {}): start that one", path.display(), record.format);
     }
@@ -318,6 +334,24 @@ fn write(dir: &Path, record: &Record) -> anyhow::Result<()> {
 mod tests {
     use super::*;
     use crate::bent::try_bytes;
+
+    #[test]
+    fn a_second_power_cut_takes_nothing_from_what_the_first_has_put_in_doubt() {
+        let (dir, clock) = (tempfile::TempDir::new().expect("a temporary directory"), SharedClock::system());
+        let after_a_cut = |unsure: Doubt| {
+            let mut identity = Identity::open(dir.path(), &clock).expect("it opens");
+            identity.record.boot = Some("another".to_owned());
+            let next = identity.begin_coming(&clock).expect("written").next;
+            identity.admit(ClusterId(1), ServerId(1), next, unsure).expect("admitted");
+            identity
+        };
+        let (first, second) = (Doubt { first_ms: 5, pack: 2 }, Doubt { first_ms: 9, pack: 7 });
+        assert_eq!(after_a_cut(first).doubt(), None, "it held nothing");
+        assert_eq!(after_a_cut(first).doubt(), Some(first));
+        assert_eq!(after_a_cut(second).doubt(), Some(first));
+        after_a_cut(second).vouch().expect("written");
+        assert_eq!(after_a_cut(second).doubt(), Some(second));
+    }
 
     #[test]
     fn server_json_that_is_bent() {

@@ -119,9 +119,10 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
         let clock = clock.clone();
         let metrics = Arc::clone(&metrics);
         move || -> anyhow::Result<(Identity, Joining, Arc<Store>, Scrubber)> {
-            let identity = Identity::open(&data_dir, &clock)?;
+            let mut identity = Identity::open(&data_dir, &clock)?;
             Store::room_to_start(&data_dir)?;
             let joining = Joining::open(&data_dir, identity.uuid(), identity.bound().is_some(), join_token, &clock)?;
+            identity.migrate(|dir| Ok(Store::migrate_layout(dir)?))?;
             let store = Store::open(&data_dir, Room { capacity, pack_below }, clock.clone())
                 .with_context(|| format!("cannot open the blob store in {}", data_dir.display()))?;
             let scrubber = Scrubber::open(&data_dir, Arc::clone(&store), metrics, clock, scrub);
@@ -214,17 +215,7 @@ async fn supervise(
     let _stop_when_dropped = stop.clone().drop_guard();
     let Background { joining, certified, membership, scrubber, reporting } = background;
     let identity = membership.identity();
-    let counting = {
-        let (store, stop) = (Arc::clone(&store), stop.clone());
-        tokio::task::spawn_blocking(move || store.count(|| stop.is_cancelled()))
-    };
-    let counting = async {
-        match counting.await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(%error, "the blobs could not be counted: the totals stay too low"),
-            Err(error) => tracing::error!(%error, "the blobs could not be counted: the totals stay too low"),
-        }
-    };
+    let counting = take_stock(Arc::clone(&store), context.view.clone(), stop.clone());
     let service = TowerToHyperService::new(http::router(context));
     let handshake = joining.handshake();
     let closed = CancellationToken::new();
@@ -276,6 +267,28 @@ async fn supervise(
     }
     // Nobody may be left to hear it.
     let _ = report.send(Some(joined.map_err(Arc::new)));
+}
+
+/// Counts what is on the disk, then packs what an earlier release has left in small files.
+async fn take_stock(store: Arc<Store>, mut view: watch::Receiver<View>, stop: CancellationToken) {
+    let (counted, stops) = (Arc::clone(&store), stop.clone());
+    let counting = async { anyhow::Ok(transfer::blocking(move || counted.count(|| stops.is_cancelled())).await??) };
+    if let Err(error) = counting.await {
+        tracing::error!(%error, "the blobs could not be counted: the totals stay too low");
+    }
+    // The admission writes down which packs were the last before a power cut. New ones would be taken for those.
+    let admitted = async { view.wait_for(|view| view.epoch.is_some()).await.is_ok() };
+    if stop.run_until_cancelled(admitted).await != Some(true) {
+        return;
+    }
+    let packing = async { anyhow::Ok(transfer::blocking(move || store.migrate_small(|| stop.is_cancelled())).await??) };
+    match packing.await {
+        Ok(0) => {}
+        Ok(copies) => tracing::info!(copies, "small copies that had files of their own are packed"),
+        Err(error) => {
+            tracing::warn!(%error, "some small copies are served from files of their own: the next start packs them")
+        }
+    }
 }
 
 impl FileServer {

@@ -13,7 +13,7 @@ use crate::repair::{admin_post, brisk, fill};
 use crate::support::{Cluster, files_below, noise, packed_below, until};
 
 /// Nothing was copied, nothing read.
-async fn expect_nothing_moved(cluster: &Cluster) {
+pub(crate) async fn expect_nothing_moved(cluster: &Cluster) {
     for count in ["ringmaster_repair_copies_total", "ringmaster_repair_verified_total"] {
         assert_eq!(sum(cluster, count).await, 0, "{count}");
     }
@@ -132,24 +132,17 @@ async fn what_was_there_in_a_power_cut_counts_once_its_server_vouches_for_it() {
         assert_eq!(cluster.metric(0, "ringmaster_repair_verified_total").await, 0);
         assert_eq!(cluster.metric(0, "ringmaster_repair_copies_total").await, copied);
     };
-    let identity = cluster.servers[0].data.join("server.json");
-    let in_another_boot = || {
-        let text = std::fs::read(&identity).expect("it is there");
-        let mut kept: Value = serde_json::from_slice(&text).expect("JSON");
-        kept["boot"] = json!("another");
-        std::fs::write(&identity, kept.to_string()).expect("written");
-    };
     // The machine restarts after the server has ended in good order.
     signal(&cluster.servers[0], "-TERM");
     cluster.servers[0].wait_exit().await;
     cluster.wait_state(0, "down").await;
-    in_another_boot();
+    cluster.servers[0].change_identity("boot", "another");
     cluster.servers[0].start();
     expect(&cluster, 1, 0).await;
     // And without that, with two copies that are not what was written, and one that is not there at all.
     cluster.servers[0].kill();
     cluster.wait_state(0, "down").await;
-    in_another_boot();
+    cluster.servers[0].change_identity("boot", "another");
     for copy in packed_below(&cluster.servers[0].data).into_values().take(2) {
         let file = std::fs::OpenOptions::new().write(true).open(copy.file).expect("writable");
         file.write_all_at(&[!copy.bytes[0]], copy.content.start as u64).expect("written");
@@ -194,8 +187,7 @@ async fn the_list_of_servers_is_told_once() {
     // The cluster counts it from its own commit on, and the server writes down who it is a moment later.
     let mut kept = Value::Null;
     until("the server has written down who it is", async || {
-        let read = std::fs::read(cluster.servers[0].data.join("server.json")).expect("it is there");
-        kept = serde_json::from_slice(&read).expect("JSON");
+        kept = cluster.servers[0].identity();
         kept["server_id"].is_u64()
     })
     .await;

@@ -46,6 +46,7 @@ mod manners;
 #[path = "../fileserver_support/tls.rs"]
 #[allow(dead_code, unreachable_pub, reason = "shared with the tests of the file server, which use the rest")]
 mod member_tls;
+mod migration;
 mod modes;
 mod monitoring;
 mod orders;

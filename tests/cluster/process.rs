@@ -104,6 +104,18 @@ impl Process {
         format!("http://{}:{port}", called.map_or(own, |(host, _)| host))
     }
 
+    /// What a file server has written down of itself.
+    pub(crate) fn identity(&self) -> serde_json::Value {
+        serde_json::from_slice(&std::fs::read(self.data.join("server.json")).expect("it is there")).expect("JSON")
+    }
+
+    /// While it does not run.
+    pub(crate) fn change_identity(&self, key: &str, value: impl Into<serde_json::Value>) {
+        let mut identity = self.identity();
+        identity[key] = value.into();
+        std::fs::write(self.data.join("server.json"), identity.to_string()).expect("written");
+    }
+
     /// From its next start on.
     pub(crate) fn set_environment(&mut self, key: &'static str, value: String) {
         self.environment.push((key, value));

@@ -29,7 +29,7 @@ pub(crate) async fn fill(cluster: &Cluster, name: &str, files: usize) {
     }
 }
 
-async fn expect_files(cluster: &Cluster, name: &str, files: usize) {
+pub(crate) async fn expect_files(cluster: &Cluster, name: &str, files: usize) {
     for number in 0..files {
         let bytes = cluster.read(&cluster.admin, number % cluster.nodes.len(), &format!("/{name}{number}")).await;
         assert_eq!(bytes.as_ref().map(|bytes| sha256(bytes)), Ok(sha256(&noise(number as u64, 20_000 + number))));

@@ -7,6 +7,8 @@ mod bytes;
 mod packed;
 #[path = "process.rs"]
 mod process;
+#[path = "waiting.rs"]
+mod waiting;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -32,6 +34,8 @@ pub(crate) use self::packed::packed_below;
 #[allow(unused_imports, reason = "for one of the two test binaries that this file stands in")]
 pub(crate) use self::process::this_release;
 pub(crate) use self::process::{Port, Process};
+#[allow(unused_imports, reason = "the benchmarks use a part of it")]
+pub(crate) use self::waiting::{until, within};
 
 /// How long a condition may take to come true. Generous: machines are shared.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
@@ -97,11 +101,16 @@ impl Cluster {
 
     pub(crate) async fn set_up(setup: Setup) -> Self {
         let mut cluster = Self::prepare(&setup);
-        cluster.start_all();
-        cluster.wait_ready().await;
-        cluster.admin = cluster.user("admin").await;
-        cluster.wait_for_servers(setup.servers).await;
+        cluster.open().await;
         cluster
+    }
+
+    /// The first start of one that is prepared, up to its admin's account.
+    pub(crate) async fn open(&mut self) {
+        self.start_all();
+        self.wait_ready().await;
+        self.admin = self.user("admin").await;
+        self.wait_for_servers(self.servers.len()).await;
     }
 
     /// Everything but the start.
@@ -482,19 +491,4 @@ pub(crate) fn write_secret(file: &Path, text: &str) {
 fn fresh_key() -> String {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     format!("test-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
-}
-
-/// Waits until a condition holds.
-pub(crate) async fn until(what: &str, holds: impl AsyncFnMut() -> bool) {
-    within(DEADLINE, what, holds).await;
-}
-
-/// Waits until a condition holds, for so long at most. A look at it that hangs is given up then as well.
-pub(crate) async fn within(limit: Duration, what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let waited = tokio::time::timeout(limit, async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(25)).await;
-        }
-    });
-    assert!(waited.await.is_ok(), "not in {limit:?}: {what}");
 }

@@ -145,21 +145,7 @@ fn read_part(store: &Arc<Store>, part: Part) -> Result<Bytes, Failure> {
     if part.end > size {
         return Err(Failure::new(Code::RangeNotSatisfiable, format!("The blob has {size} bytes.")));
     }
-    let mut reader = reader.select(&(part.start..part.end));
-    let mut bytes = Vec::new();
-    loop {
-        let block = reader.next_block();
-        if let Some(failure) = block.failure {
-            return Err(failure.into());
-        }
-        if reader.is_done() && bytes.is_empty() {
-            return Ok(block.bytes);
-        }
-        bytes.extend_from_slice(&block.bytes);
-        if reader.is_done() {
-            return Ok(bytes.into());
-        }
-    }
+    Ok(reader.select(&(part.start..part.end)).all()?)
 }
 
 fn no_batch() -> Failure {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::commit::Small;
+use super::disk::{self, Space};
 use super::writer::Reserved;
 use super::{CopyRecord, NewCopy, Store, StoreError, Stored};
 use crate::hashing::sha256;
@@ -13,11 +14,12 @@ impl Store {
     /// too large for a pack here: that is [`Self::store_alone`]'s, beside others of its kind and not behind them.
     pub(crate) fn store_packed(self: &Arc<Self>, copies: &[BatchedCopy]) -> Vec<Option<Result<Stored, StoreError>>> {
         let mut room = Reserved::none(Arc::clone(self));
+        let space = self.writing_anew(|| disk::space(&self.layout.blobs));
         let begun: Vec<Option<Result<Small<'_>, StoreError>>> = copies
             .iter()
             .map(|copy| {
                 let is_packed = self.is_packed(copy.bytes.len() as u64);
-                is_packed.then(|| self.writing_anew(|| self.begin_small(copy, &mut room)))
+                is_packed.then(|| self.begin_small(copy, *space.as_ref().map_err(StoreError::again)?, &mut room))
             })
             .collect();
         let small: Vec<_> = begun.iter().flatten().flatten().copied().collect();
@@ -27,9 +29,14 @@ impl Store {
         begun.into_iter().map(|begun| begun.map(&mut outcome)).collect()
     }
 
-    fn begin_small<'a>(&self, copy: &'a BatchedCopy, room: &mut Reserved) -> Result<Small<'a>, StoreError> {
+    fn begin_small<'a>(
+        &self,
+        copy: &'a BatchedCopy,
+        space: Space,
+        room: &mut Reserved,
+    ) -> Result<Small<'a>, StoreError> {
         let size = copy.bytes.len() as u64;
-        if self.usage()?.free < size.max(1) {
+        if self.usage_in(space).free < size.max(1) {
             return Err(StoreError::Full);
         }
         room.reserve(size);

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use super::growing::Temporary;
-use super::layout::{LEAVES, position};
+use super::layout::position;
 use super::packs::Outcome;
 use super::sidecar::CopyRecord;
 use super::sum::file_row;
@@ -138,12 +138,10 @@ impl Store {
         let begin = |&(blob_id, copy_id): &(BlobId, CopyId)| {
             let _shard = self.shard(position(blob_id).0);
             self.packs.rest(blob_id);
-            let there = match self.packs.head(blob_id) {
-                // It has files of its own, whatever is the matter with the packs.
-                Err(_) if disk::exists(&self.layout.data(blob_id))? => return Ok(None),
-                there => there?,
-            };
-            match there {
+            if self.layout.data(blob_id).exists() {
+                return Ok(None);
+            }
+            match self.packs.head(blob_id)? {
                 None => Ok(None),
                 Some(there) if is_meant(copy_id, Ok(there))? => self.packs.delete(blob_id).map(Some),
                 Some(_) => Ok(Some(None)),
@@ -176,17 +174,24 @@ impl Store {
         }
     }
 
-    /// Of two files the data goes first: from then on the copy is gone, whatever happens.
+    /// A copy may be in a pack and in files, see `migration`.
     fn take_away(&self, shard: &mut Shard, blob_id: BlobId) -> Result<(), StoreError> {
-        let (shard_number, leaf_number) = position(blob_id);
-        let (leaf, data) = (self.layout.leaf(shard_number, leaf_number), self.layout.data(blob_id));
+        let has_files = self.layout.data(blob_id).exists();
         match self.packs.delete(blob_id) {
+            Ok(Some(outcome)) if has_files => self.packs.settle(&outcome)?,
             Ok(Some(outcome)) => return self.packs.settle(&outcome),
             Ok(None) => {}
-            // It has files of its own, whatever is the matter with the packs.
-            Err(_) if disk::exists(&data)? => {}
+            // Whatever is the matter with the packs, unless it is known to be there too.
+            Err(_) if has_files && !matches!(self.packs.head(blob_id), Ok(Some(_))) => {}
             Err(error) => return Err(error),
         }
+        self.remove_files(shard, blob_id)
+    }
+
+    /// Of two files the data goes first: from then on they hold no copy, whatever happens.
+    pub(super) fn remove_files(&self, shard: &mut Shard, blob_id: BlobId) -> Result<(), StoreError> {
+        let (shard_number, leaf_number) = position(blob_id);
+        let (leaf, data) = (self.layout.leaf(shard_number, leaf_number), self.layout.data(blob_id));
         if !disk::exists(&leaf)? {
             return Ok(());
         }
@@ -207,11 +212,7 @@ impl Store {
         if shard.durable {
             return Ok(());
         }
-        for leaf in (0..LEAVES).map(|leaf_number| self.layout.leaf(shard_number, leaf_number)) {
-            std::fs::create_dir_all(&leaf).map_err(disk::failed("cannot make the directory", &leaf))?;
-        }
-        disk::Names::of(&self.layout.shard(shard_number))?.sync()?;
-        disk::Names::of(&self.layout.blobs)?.sync()?;
+        self.layout.make_leaves(shard_number)?;
         shard.durable = true;
         Ok(())
     }
@@ -228,6 +229,6 @@ fn is_meant(copy_id: CopyId, there: Result<CopyRecord, StoreError>) -> Result<bo
     }
 }
 
-fn rename(from: &Path, to: &Path) -> Result<(), StoreError> {
+pub(super) fn rename(from: &Path, to: &Path) -> Result<(), StoreError> {
     std::fs::rename(from, to).map_err(disk::failed("cannot put in place", to))
 }

@@ -73,7 +73,7 @@ impl Store {
     }
 
     /// Of a directory, if it `has_files`, and of the packs.
-    fn ids_of(
+    pub(super) fn ids_of(
         &self,
         at: (u8, u8),
         (has_files, with_packed): (bool, bool),

@@ -15,6 +15,7 @@
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use super::{StoreError, disk};
 use crate::domain::{BlobId, CopyId};
 
 /// Directories in a shard.
@@ -48,6 +49,15 @@ impl Layout {
 
     pub(super) fn leaf(&self, shard: u8, leaf: u8) -> PathBuf {
         self.shard(shard).join(format!("{leaf:x}"))
+    }
+
+    /// Makes all directories of a shard where they are not there, and syncs their names.
+    pub(super) fn make_leaves(&self, shard: u8) -> Result<(), StoreError> {
+        for leaf in (0..LEAVES).map(|leaf| self.leaf(shard, leaf)) {
+            std::fs::create_dir_all(&leaf).map_err(disk::failed("cannot make the directory", &leaf))?;
+        }
+        disk::Names::of(&self.shard(shard))?.sync()?;
+        disk::Names::of(&self.blobs)?.sync()
     }
 
     pub(super) fn data(&self, blob_id: BlobId) -> PathBuf {

@@ -27,6 +27,7 @@ mod disk;
 mod growing;
 mod inventory;
 mod layout;
+mod migration;
 mod packs;
 mod reader;
 mod recovery;
@@ -122,6 +123,8 @@ struct Shard {
     durable: bool,
     /// Whether the blobs of a leaf directory are in the totals.
     counted: [bool; LEAVES as usize],
+    /// Whether some of them were small enough for a pack then.
+    has_small: [bool; LEAVES as usize],
 }
 
 /// A store. See the module's description.
@@ -145,6 +148,8 @@ pub(super) struct Store {
     in_flight: AtomicU64,
     /// Bytes that were read for others, who have not taken them yet.
     unread: AtomicU64,
+    /// Copies that went from files of their own into packs, counted while they are in both.
+    repacked: AtomicU64,
     damaged: AtomicU64,
     /// What is to be told of the damage that was met.
     damage: DamageQueue,
@@ -206,6 +211,7 @@ impl Store {
             blobs: AtomicU64::new(0),
             in_flight: AtomicU64::new(0),
             unread: AtomicU64::new(0),
+            repacked: AtomicU64::new(0),
             damaged: AtomicU64::new(0),
             damage: DamageQueue::default(),
         };
@@ -218,7 +224,7 @@ impl Store {
     /// # Errors
     /// `Missing`, `Damaged` or `Io`.
     pub(super) fn head(&self, blob_id: BlobId) -> Result<CopyRecord, StoreError> {
-        found(self.packs.head(blob_id), || self.open_pair(blob_id).map(|(_, sidecar)| sidecar.record))
+        self.found(|| self.packs.head(blob_id), || self.open_pair(blob_id).map(|(_, sidecar)| sidecar.record))
     }
 
     /// How full the store is.
@@ -226,7 +232,10 @@ impl Store {
     /// # Errors
     /// When the file system cannot be measured.
     pub(super) fn usage(&self) -> Result<Usage, StoreError> {
-        let space = disk::space(&self.layout.blobs)?;
+        Ok(self.usage_in(disk::space(&self.layout.blobs)?))
+    }
+
+    fn usage_in(&self, space: disk::Space) -> Usage {
         if space.read_only {
             self.is_read_only();
         }
@@ -239,7 +248,7 @@ impl Store {
             limit.saturating_sub(used.max(at_least)).saturating_sub(self.in_flight.load(Ordering::Relaxed))
         });
         let free = space.free.saturating_sub(reserve).min(below_limit);
-        Ok(Usage { capacity, free, used, blobs })
+        Usage { capacity, free, used, blobs }
     }
 
     /// The bytes and the number of all blobs, as far as they were counted.
@@ -405,20 +414,25 @@ impl Store {
         self.damage.push(Damage { blob_id, copy_id });
         StoreError::Damaged { blob_id, what }
     }
-}
 
-/// What is packed, or else what has files of its own; the latter also where nobody can tell what is packed.
-fn found<T>(
-    packed: Result<Option<T>, StoreError>,
-    in_files: impl FnOnce() -> Result<T, StoreError>,
-) -> Result<T, StoreError> {
-    match packed {
-        Ok(Some(found)) => Ok(found),
-        Ok(None) => in_files(),
-        Err(damaged @ StoreError::Damaged { .. }) => Err(damaged),
-        Err(error) => match in_files() {
-            Err(StoreError::Missing) => Err(error),
+    /// What is packed, or else what has files of its own; the latter also where nobody can tell what is packed.
+    fn found<T>(
+        &self,
+        packed: impl Fn() -> Result<Option<T>, StoreError>,
+        in_files: impl FnOnce() -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let repacked = self.repacked.load(Ordering::SeqCst);
+        let otherwise = match packed() {
+            Ok(Some(found)) => return Ok(found),
+            Ok(None) => StoreError::Missing,
+            Err(damaged @ StoreError::Damaged { .. }) => return Err(damaged),
+            Err(error) => error,
+        };
+        match in_files() {
+            // It may have been packed between the two looks.
+            Err(StoreError::Missing) if self.repacked.load(Ordering::SeqCst) != repacked => packed()?.ok_or(otherwise),
+            Err(StoreError::Missing) => Err(otherwise),
             found => found,
-        },
+        }
     }
 }

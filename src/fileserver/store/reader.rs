@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::packs::Packed;
 use super::sidecar::{CHUNK_BYTES, CopyRecord, SidecarError, SidecarReader};
-use super::{Store, StoreError, disk, found};
+use super::{Store, StoreError, disk};
 use crate::domain::BlobId;
 
 /// What the first turn reads, and each one while much was read that nobody has taken yet.
@@ -62,13 +62,18 @@ impl Store {
     /// # Errors
     /// `Missing`, `Damaged` or `Io`.
     pub(crate) fn read(self: &Arc<Self>, blob_id: BlobId) -> Result<Reader, StoreError> {
-        let packed = self.find_packed(blob_id);
-        let packed = packed.map(|found| found.map(|packed| (packed.record(), Source::Pack(Box::new(packed)))));
-        let (record, from) = found(packed, || {
-            let (data, sidecar) = self.open_pair(blob_id)?;
-            Ok((sidecar.record, Source::Files(Box::new(Pair { data, sidecar }))))
-        })?;
-        Ok(Reader {
+        let of_pack = |packed: Packed| self.reader(packed.record(), Source::Pack(Box::new(packed)));
+        self.found(|| Ok(self.find_packed(blob_id)?.map(of_pack)), || self.read_files(blob_id))
+    }
+
+    /// As [`Self::read`], without a look at the packs.
+    pub(super) fn read_files(self: &Arc<Self>, blob_id: BlobId) -> Result<Reader, StoreError> {
+        let (data, sidecar) = self.open_pair(blob_id)?;
+        Ok(self.reader(sidecar.record, Source::Files(Box::new(Pair { data, sidecar }))))
+    }
+
+    fn reader(self: &Arc<Self>, record: CopyRecord, from: Source) -> Reader {
+        Reader {
             store: Arc::clone(self),
             record,
             from,
@@ -76,7 +81,7 @@ impl Store {
             end: record.size,
             block: FIRST_BYTES,
             from_disk: false,
-        })
+        }
     }
 
     fn has_much_unread(&self) -> bool {
@@ -145,6 +150,19 @@ impl Reader {
         let bytes = Unread::of(&self.store, good).slice(from..to);
         self.position += bytes.len() as u64;
         Block { bytes, failure: failure.map(|failure| self.failed(failure)) }
+    }
+
+    /// All bytes that are left, of something small.
+    ///
+    /// # Errors
+    /// `Damaged` or `Io`.
+    pub(crate) fn all(mut self) -> Result<Bytes, StoreError> {
+        let mut blocks = Vec::new();
+        while !self.is_done() {
+            let Block { bytes, failure } = self.next_block();
+            blocks.push(failure.map_or(Ok(bytes), Err)?);
+        }
+        Ok(if blocks.len() == 1 { blocks.remove(0) } else { blocks.concat().into() })
     }
 
     fn failed(&self, failure: Failure) -> StoreError {

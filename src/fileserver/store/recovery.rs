@@ -82,10 +82,12 @@ impl Store {
         for entry in files_of(&dir)? {
             match entry.file_name().to_str().and_then(parse_stored) {
                 Some((blob_id, Part::Data)) => {
-                    used += match known.get(&blob_id).filter(|row| row.inode == entry.ino()) {
+                    let size = match known.get(&blob_id).filter(|row| row.inode == entry.ino()) {
                         Some(row) => row.size,
                         None => entry.metadata().map_err(disk::failed("cannot examine", &entry.path()))?.len(),
                     };
+                    shard.has_small[usize::from(leaf_number)] |= self.is_packed(size);
+                    used += size;
                     blobs += 1;
                 }
                 Some((blob_id, Part::Sidecar)) => self.remove_lone_sidecar(blob_id)?,

@@ -57,16 +57,7 @@ pub(super) fn put(store: &Arc<Store>, blob_id: BlobId, copy_id: CopyId, bytes: &
 }
 
 fn read(store: &Arc<Store>, blob_id: BlobId, range: &Range<u64>) -> Result<Vec<u8>, StoreError> {
-    let mut reader = store.read(blob_id)?.select(range);
-    let mut bytes = Vec::new();
-    while !reader.is_done() {
-        let block = reader.next_block();
-        bytes.extend_from_slice(&block.bytes);
-        if let Some(failure) = block.failure {
-            return Err(failure);
-        }
-    }
-    Ok(bytes)
+    store.read(blob_id)?.select(range).all().map(Vec::from)
 }
 
 fn read_all(store: &Arc<Store>, blob_id: BlobId) -> Result<Vec<u8>, StoreError> {
@@ -77,7 +68,7 @@ fn is_empty(dir: &Path) -> bool {
     fs::read_dir(dir).expect("the directory is there").next().is_none()
 }
 
-fn flip(path: &Path, byte: usize, bit: u8) {
+pub(super) fn flip(path: &Path, byte: usize, bit: u8) {
     let mut bytes = fs::read(path).expect("the file is there");
     bytes[byte] ^= 1 << bit;
     fs::write(path, bytes).expect("the file is written");

@@ -94,7 +94,7 @@ impl Segments {
     pub(super) fn write(&self, file: &File, place: Place, head: &Head, bytes: &[u8]) -> Result<(), StoreError> {
         let record = [&head.sealed(&self.salt, place)[..], bytes].concat();
         file.write_all_at(&record, u64::from(place.offset))
-            .map_err(disk::failed("cannot write", &self.path(place.segment)))
+            .map_err(|error| disk::failed("cannot write", &self.path(place.segment))(error))
     }
 
     pub(super) fn sync(&self, file: &File, segment: u32) -> Result<(), StoreError> {

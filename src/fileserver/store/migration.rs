@@ -1,0 +1,208 @@
+//! A data directory of an earlier release is brought into today's form. Either step may be cut short anywhere, and is gone on with
+//! at the next start.
+//!
+//! 1. Format 1 had `blobs/ab/cd/` where `blobs/ab/c/` is. Its files are renamed before anything is served; no byte is copied.
+//! 2. Small copies that have files of their own go into packs, while the server is at work. That is also what follows when
+//!    `store.pack_below` is raised. The files go once the copy is synced in its pack and was read back from the disk. In between it
+//!    is there twice: the packed one is read, and a deletion takes both.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::commit::rename;
+use super::layout::{LEAVES, Layout, Part, parse_stored, position};
+use super::packs::{Outcome, Packed};
+use super::recovery::files_of;
+use super::{Shard, Store, StoreError, disk};
+use crate::domain::BlobId;
+use crate::hashing::sha256;
+
+/// Copies that share a sync. Writes to their shard wait meanwhile: on a disk that turns for a quarter of a second.
+const AT_ONCE: usize = 8;
+
+impl Store {
+    /// Moves the files of format 1 below `root` to their places, durably. Before the store is opened.
+    ///
+    /// # Errors
+    /// `Full` or `Io`. Each file is in its old place or in its new one then.
+    pub(in crate::fileserver) fn migrate_layout(root: &Path) -> Result<(), StoreError> {
+        let layout = Layout::new(root);
+        for shard in 0..=u8::MAX {
+            let dir = layout.shard(shard);
+            let old: Vec<_> =
+                files_of(&dir)?.iter().filter(|leaf| leaf.file_name().len() == 2).map(fs::DirEntry::path).collect();
+            if old.is_empty() {
+                continue;
+            }
+            layout.make_leaves(shard)?;
+            for leaf in &old {
+                for file in files_of(leaf)? {
+                    match file.file_name().to_str().and_then(parse_stored) {
+                        Some((blob_id, Part::Data)) => rename(&file.path(), &layout.data(blob_id))?,
+                        Some((blob_id, Part::Sidecar)) => rename(&file.path(), &layout.sidecar(blob_id))?,
+                        None => {}
+                    }
+                }
+            }
+            (0..LEAVES).try_for_each(|leaf| disk::Names::of(&layout.leaf(shard, leaf))?.sync())?;
+            // One in which somebody has put files of his own stays.
+            old.iter().for_each(|leaf| _ = fs::remove_dir(leaf));
+            disk::Names::of(&dir)?.sync()?;
+        }
+        Ok(())
+    }
+
+    /// Packs the small copies that [`Self::count`] has found in files of their own, until `stop` says so. How many there were.
+    ///
+    /// # Errors
+    /// `Full`, `Refused`, `Unready` or `Io`. What is left is served from its files.
+    pub(in crate::fileserver) fn migrate_small(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
+        for (shard, leaf) in (0..=u8::MAX).flat_map(|shard| (0..LEAVES).map(move |leaf| (shard, leaf))) {
+            if stop() || !self.shard(shard).has_small[usize::from(leaf)] {
+                continue;
+            }
+            let mut small = self.ids_of((shard, leaf), (true, false), None)?;
+            small.retain(|blob_id| self.is_packed(self.data_bytes(*blob_id)));
+            small
+                .chunks(AT_ONCE)
+                .take_while(|_| !stop())
+                .try_for_each(|some| self.writing_anew(|| self.repack(some)))?;
+        }
+        Ok(self.repacked.load(Ordering::SeqCst))
+    }
+
+    /// Of one shard. Each is seen to its end whatever becomes of the others, because a packed copy hides its files.
+    fn repack(self: &Arc<Self>, blobs: &[BlobId]) -> Result<(), StoreError> {
+        let mut shard = self.shard(position(blobs[0]).0);
+        let begun: Vec<_> = blobs.iter().map(|blob_id| self.copy_to_pack(&mut shard, *blob_id)).collect();
+        let end = |(blob_id, begun): (&BlobId, Result<Option<Outcome>, StoreError>)| {
+            begun?.map_or(Ok(()), |written| self.keep_one(&mut shard, *blob_id, &written))
+        };
+        let ended: Vec<_> = blobs.iter().zip(begun).map(end).collect();
+        ended.into_iter().collect()
+    }
+
+    /// Nothing where there is no sound copy to be packed.
+    fn copy_to_pack(self: &Arc<Self>, shard: &mut Shard, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
+        self.packs.rest(blob_id);
+        match self.read_files(blob_id).and_then(|reader| Ok((reader.record(), reader.all()?))) {
+            // A deletion has missed the files, and another copy has come since.
+            Ok((record, _)) if self.packs.head(blob_id)?.is_some_and(|packed| packed.copy_id != record.copy_id) => {
+                self.remove_files(shard, blob_id)?;
+            }
+            // Also where it is packed already: nobody knows whether that one was read back.
+            Ok((record, bytes)) if sha256(&bytes) == record.sha256 => return self.packs.put(&record, &bytes).map(Some),
+            Ok((record, _)) => _ = self.damage(blob_id, Some(record.copy_id), String::new()),
+            // Damage is reported, and the copy stays as it is until a sound one takes its place.
+            Err(StoreError::Missing | StoreError::Damaged { .. } | StoreError::Newer(_)) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(None)
+    }
+
+    /// Keeps the packed copy where the disk gives it back, and else the files.
+    fn keep_one(&self, shard: &mut Shard, blob_id: BlobId, written: &Outcome) -> Result<(), StoreError> {
+        self.packs.settle(written)?;
+        let read = |packed: Packed| packed.read(true).map_err(|what| StoreError::Damaged { blob_id, what });
+        if let Err(error) = self.packs.find(blob_id).and_then(|packed| read(packed.ok_or(StoreError::Missing)?)) {
+            self.packs.delete(blob_id)?.map(|outcome| self.packs.settle(&outcome)).transpose()?;
+            return Err(error);
+        }
+        self.repacked.fetch_add(1, Ordering::SeqCst);
+        self.remove_files(shard, blob_id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{flip, open_packing, packing, put};
+    use super::*;
+    use crate::domain::CopyId;
+
+    const BLOBS: u128 = 60;
+    /// All but the last ten are small.
+    const PACK_BELOW: u64 = 4_900;
+
+    fn id(number: u128) -> BlobId {
+        BlobId((number % 2) << 120 | (number / 2) << 112 | number)
+    }
+
+    fn content(number: u128) -> Vec<u8> {
+        vec![number as u8; number as usize * 100]
+    }
+
+    fn in_files() -> tempfile::TempDir {
+        let (dir, store) = packing(0);
+        for number in 0..BLOBS {
+            put(&store, id(number), CopyId(number + 1), &content(number)).expect("stored");
+        }
+        store.close();
+        dir
+    }
+
+    fn counted(dir: &Path) -> Arc<Store> {
+        let store = open_packing(dir, PACK_BELOW);
+        store.count(|| false).expect("counted");
+        store
+    }
+
+    fn expect_all(store: &Arc<Store>) {
+        for number in 0..BLOBS {
+            assert_eq!(store.head(id(number)).expect("it is there").copy_id, CopyId(number + 1));
+            assert_eq!(store.read(id(number)).expect("it is there").all().expect("it is sound"), content(number));
+        }
+    }
+
+    #[test]
+    fn what_is_half_packed_is_served_and_gone_on_with() {
+        let dir = in_files();
+        let store = counted(dir.path());
+        let before = store.totals();
+        let first = store.migrate_small(|| store.repacked.load(Ordering::SeqCst) >= 10).expect("packed");
+        assert!((10..50).contains(&first), "{first}");
+        expect_all(&store);
+        store.close();
+        let store = counted(dir.path());
+        std::thread::scope(|scope| {
+            let rest = scope.spawn(|| store.migrate_small(|| false).expect("packed"));
+            while !rest.is_finished() {
+                expect_all(&store);
+            }
+            assert_eq!(first + rest.join().expect("no panic"), 50);
+        });
+        expect_all(&store);
+        assert_eq!((store.totals(), store.ids_in_files(None, 100).expect("listed").len()), (before, 10));
+    }
+
+    #[test]
+    fn a_copy_that_its_pack_does_not_give_back_stays_in_its_files() {
+        let dir = in_files();
+        let store = counted(dir.path());
+        let written = store.copy_to_pack(&mut store.shard(1), id(9)).expect("written").expect("it is sound");
+        let segments = files_of(&store.layout.packs).expect("listed");
+        let segment = segments.iter().map(|dir| dir.path().join("00000001")).find(|path| path.exists());
+        flip(&segment.expect("there is one"), 500, 0);
+        store.keep_one(&mut store.shard(1), id(9), &written).expect_err("it is damaged there");
+        expect_all(&store);
+        assert!(!store.has_damage_to_report());
+    }
+
+    #[test]
+    fn a_copy_that_a_crash_left_twice_is_one_and_a_damaged_one_is_not_packed() {
+        let dir = in_files();
+        let store = counted(dir.path());
+        for number in 1..=3 {
+            let written = store.packs.put(&store.head(id(number)).expect("it is there"), &content(number));
+            store.packs.settle(&written.expect("written")).expect("synced");
+        }
+        assert!(store.delete_packed(&[(id(1), CopyId(2))])[0].is_none(), "it has files as well");
+        assert!(store.delete(id(1), CopyId(2)).expect("deleted"));
+        assert!(matches!(store.head(id(1)), Err(StoreError::Missing)));
+        flip(&store.layout.data(id(7)), 5, 0);
+        assert_eq!(store.migrate_small(|| false).expect("packed"), 48);
+        assert_eq!((store.totals().1, store.damaged()), (59, 1));
+        assert!(store.has_damage_to_report() && store.layout.data(id(7)).exists());
+    }
+}

@@ -1,0 +1,61 @@
+//! A file server comes back with the data directory of an earlier release.
+
+use std::fs;
+use std::path::Path;
+
+use crate::absence::expect_nothing_moved;
+use crate::repair::{brisk, expect_files, fill};
+use crate::support::{Cluster, files_below, noise, until};
+
+const SMALL: usize = 60;
+
+/// As format 1 had them: `blobs/ab/cd/`, and no packs.
+fn make_old(data: &Path) {
+    for file in files_below(&data.join("blobs")) {
+        let name = file.file_name().and_then(|name| name.to_str()).expect("an id");
+        let leaf = data.join("old").join(&name[..2]).join(&name[2..4]);
+        fs::create_dir_all(&leaf).expect("made");
+        fs::rename(&file, leaf.join(name)).expect("moved");
+    }
+    for dir in ["blobs", "packs"] {
+        fs::remove_dir_all(data.join(dir)).expect("removed");
+    }
+    fs::rename(data.join("old"), data.join("blobs")).expect("moved");
+}
+
+/// There is one server, so whatever is read comes from what was migrated.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
+    let mut cluster = Cluster::set_up(brisk(1, 1).without_packs()).await;
+    fill(&cluster, "f", SMALL).await;
+    assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/large", noise(1, 300_000), &[]).await.0, 201);
+    let server = &mut cluster.servers[0];
+    server.kill();
+    make_old(&server.data);
+    server.change_identity("format", 1);
+    server.set_environment("RINGMASTER__STORE__PACK_BELOW", "128KiB".to_owned());
+
+    // Halfway a file stands where a directory is to be made.
+    let blobs = server.data.join("blobs");
+    let mut files = files_below(&blobs);
+    files.sort();
+    let obstacle = files[SMALL].parent().expect("its directory").with_file_name("7");
+    fs::write(&obstacle, "").expect("written");
+    server.start();
+    assert_ne!(server.wait_exit().await, Some(0));
+    assert!(server.log_text().contains("is half migrated, and nothing is lost"), "{}", server.log_tail());
+    assert!(!files[0].exists() && files[SMALL].exists());
+    fs::remove_file(obstacle).expect("removed");
+
+    for left in [files.len() - 2, SMALL] {
+        server.start();
+        until("more is packed", async || files_below(&blobs).len() <= left).await;
+        server.kill();
+    }
+    server.start();
+    until("only the large copy has files", async || files_below(&blobs).len() == 2).await;
+    until("it serves", async || cluster.read(&cluster.admin, 0, "/large").await == Ok(noise(1, 300_000))).await;
+    expect_files(&cluster, "f", SMALL).await;
+    cluster.wait_whole(&cluster.admin, 1).await;
+    expect_nothing_moved(&cluster).await;
+}
