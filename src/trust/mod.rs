@@ -6,7 +6,7 @@
 //!
 //! The [`Authority`] follows from the cluster secret, which directory nodes alone have. It signs certificates that say of a
 //! key whose it is, an [`Identity`]. A member's [`Credentials`] are its own certificate and the authority's public key; with
-//! them both sides of a connection prove who they are, and [`Members`] has the clients for the calling side.
+//! them both sides of a connection prove who they are, and [`Members`] and [`Pool`] are the calling side.
 
 mod authority;
 mod credentials;
@@ -15,6 +15,7 @@ mod identity;
 mod members;
 mod own;
 pub mod pem;
+mod pool;
 mod reason;
 mod users;
 
@@ -24,6 +25,7 @@ pub use self::crypto::{http, provider};
 pub use self::identity::{Expected, Identity, Proven};
 pub use self::members::Members;
 pub use self::own::{Issued, USERS_LIFETIME_MS, UsersAuthority};
+pub use self::pool::{Pool, Post, PostError};
 pub use self::reason::why;
 pub use self::users::{Pair, distrust, for_users};
 

@@ -7,9 +7,14 @@ use super::identity::Identity;
 /// The chain of causes of a failed call as one sentence. Where the other side is not who it should be it says so, and what
 /// to compare.
 pub fn why(error: &reqwest::Error) -> String {
-    let mut causes: Vec<String> = Vec::new();
     // The outermost repeats the url, which the caller knows.
-    let mut next: Option<&(dyn std::error::Error + 'static)> = std::error::Error::source(error);
+    causes(std::error::Error::source(error).unwrap_or(error))
+}
+
+/// As [`why`], of any error.
+pub(super) fn causes(error: &(dyn std::error::Error + 'static)) -> String {
+    let mut causes: Vec<String> = Vec::new();
+    let mut next = Some(error);
     while let Some(cause) = next {
         if let Some(text) = refusal(cause) {
             return text;
@@ -21,7 +26,7 @@ pub fn why(error: &reqwest::Error) -> String {
         }
         next = cause.source();
     }
-    if causes.is_empty() { error.to_string() } else { causes.join(": ") }
+    causes.join(": ")
 }
 
 /// What TLS has refused, which hides in an I/O error.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::*;
@@ -149,4 +150,59 @@ async fn two_authorities_are_believed_until_one_has_ended() {
     node.believe(vec![new.public()]);
     assert!(!node.believes(&proven(&old)), "nor on a connection that was there before");
     assert!(node.believes(&proven(&new)));
+}
+
+/// A file server that answers with the number of the connection, and does what the path says.
+async fn numbering(credentials: &Credentials, closed: mpsc::UnboundedSender<()>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = format!("https://{}", listener.local_addr().expect("bound"));
+    let acceptor = TlsAcceptor::from(credentials.server(false).expect("a configuration"));
+    tokio::spawn(async move {
+        for number in 1..10 {
+            let Ok(mut stream) = acceptor.accept(listener.accept().await.expect("a caller").0).await else { continue };
+            let mut head = [0; 1024];
+            while let Ok(1..) = stream.read(&mut head).await {
+                let is = |path: &str| head[b"POST ".len()..].starts_with(path.as_bytes());
+                let body = number.to_string().repeat(if is("/large") { 9 } else { 1 });
+                let length = body.len() + usize::from(is("/torn") || is("/hang"));
+                _ = stream
+                    .write_all(format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{body}").as_bytes())
+                    .await;
+                if is("/close") || is("/torn") {
+                    break;
+                }
+            }
+            drop(stream);
+            _ = closed.send(());
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn a_pool_keeps_a_connection_only_while_all_is_well_with_it() {
+    let ours = authority(1);
+    let (node, (closed, mut is_closed)) = (member(NODE, &ours, &ours, NOW, NOW), mpsc::unbounded_channel());
+    let address = numbering(&member(SERVER, &ours, &ours, NOW, NOW), closed).await;
+    let pool = Pool::new(node.clone(), 1);
+    let call = async |to, path| {
+        let timeout = Duration::from_secs(if path == "/hang" { 1 } else { 60 });
+        let (headers, body) = Default::default();
+        let answer = pool.post(Post { to, address: &address, path, headers, body, max_answer: 8, timeout }).await;
+        answer.map(|answer| answer.body()[0] - b'0')
+    };
+    for path in ["/", "/", "/close"] {
+        assert_eq!(call(SERVER, path).await.expect("an answer"), 1);
+    }
+    is_closed.recv().await;
+    tokio::task::yield_now().await;
+    for (number, path) in [(2, "/large"), (3, "/torn"), (4, "/hang")] {
+        assert_eq!(call(SERVER, "/").await.expect("an answer"), number);
+        assert!(matches!(call(SERVER, path).await, Err(PostError::Broken(_))), "{path}");
+    }
+    let other = call(Identity::FileServer(ServerUuid(6)), "/").await;
+    assert!(matches!(&other, Err(PostError::NotSent(why)) if why.contains("correct the address")), "{other:?}");
+    assert_eq!(call(SERVER, "/").await.expect("an answer"), 6);
+    node.renew(&ours, NODE).expect("renewed");
+    assert_eq!(call(SERVER, "/").await.expect("an answer"), 7, "it shows the new certificate");
 }

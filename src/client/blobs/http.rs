@@ -24,7 +24,7 @@ use crate::protocol::batch::{BatchedCopy, MAX_COPY_BYTES, Part};
 use crate::protocol::blob::{CopyRequest, InventoryPage, InventoryQuery, Receipt, VerifyQuery};
 use crate::protocol::capability::{Capability, Method};
 use crate::protocol::signature::SigningKey;
-use crate::trust::{Credentials, Identity, Members};
+use crate::trust::{Credentials, Identity, Members, Pool};
 
 /// A file server is on the same network: one that has not answered a SYN and its first repetition is not there.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,6 +49,8 @@ pub type Signer = Arc<dyn Fn() -> SigningKey + Send + Sync>;
 #[derive(Clone)]
 pub struct HttpBlobs {
     members: Members,
+    /// For the calls of `batches`.
+    pool: Pool,
     /// Signs what another file server is to come with.
     signer: Option<Signer>,
     cluster_id: ClusterSource,
@@ -71,6 +73,7 @@ impl HttpBlobs {
         cluster_id: impl Fn() -> Option<ClusterId> + Send + Sync + 'static,
         clock: SharedClock,
     ) -> Self {
+        let pool = Pool::new(credentials.clone(), batches::CONNECTIONS);
         let members = Members::new(credentials, |client| {
             client
                 .tcp_nodelay(true)
@@ -81,6 +84,7 @@ impl HttpBlobs {
         });
         Self {
             members,
+            pool,
             signer,
             cluster_id: Arc::new(cluster_id),
             clock,

@@ -135,12 +135,16 @@ pub(super) fn meaning(server_id: ServerId, blamed: ServerId, code: Code, detail:
 
 pub(super) async fn read_json<T: DeserializeOwned>(server_id: ServerId, response: Response) -> Result<T, BlobError> {
     let body = read_whole(server_id, response, MAX_ANSWER_BYTES).await?;
+    parse_json(server_id, &body)
+}
+
+pub(super) fn parse_json<T: DeserializeOwned>(server_id: ServerId, body: &[u8]) -> Result<T, BlobError> {
     let broken = |cause: String| BlobError::Unreachable { server_id, cause };
-    serde_json::from_slice(&body).map_err(|error| broken(format!("its answer is not understood: {error}")))
+    serde_json::from_slice(body).map_err(|error| broken(format!("its answer is not understood: {error}")))
 }
 
 /// The body of an answer that has at most so many bytes.
-pub(super) async fn read_whole(server_id: ServerId, response: Response, most: usize) -> Result<Bytes, BlobError> {
+async fn read_whole(server_id: ServerId, response: Response, most: usize) -> Result<Bytes, BlobError> {
     let broken = |cause: String| BlobError::Unreachable { server_id, cause };
     let mut stream = response.bytes_stream();
     let mut body = BytesMut::new();

@@ -6,26 +6,35 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
-use reqwest::{Method as HttpMethod, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, StatusCode, header};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
-use super::answer::{Receiver, failure, meaning, read_json, read_whole};
-use super::{BlobError, HttpBlobs, ServerAddress, StoredCopy, from_receipt, in_time};
+use super::answer::{Receiver, failure, meaning, parse_json};
+use super::{ANSWER_TIMEOUT, BlobError, HttpBlobs, ServerAddress, StoredCopy, from_receipt};
 use crate::domain::{BlobId, CopyId};
+use crate::protocol::api::REQUEST_ID;
 use crate::protocol::batch::{
     self, BatchAnswer, BatchDeleted, BatchFailure, BatchRead, BatchedCopy, ENOUGH_BYTES, MAX_COPIES, Part, REQUEST_IDS,
 };
 use crate::protocol::blob::Receipt;
 use crate::protocol::capability::Method;
 use crate::protocol::problem::Code;
+use crate::trust::{Identity, Post};
 
 /// Calls that one server has in hand at a time, of those that ask it for something.
 const UNDER_WAY: usize = 2;
 /// And of those that bring it copies: while it syncs, the next ones come together. With a second call they are half as many in
 /// each, and all that a call costs is paid twice.
 const BRINGING: usize = 1;
+/// Who has waited so long behind them begins one more, on another connection: theirs may be dead. Eyeballed: a disk that turns has
+/// synced by then.
+const OVERTAKE_AFTER: Duration = Duration::from_millis(250);
+/// The most calls of all three kinds to one server at a time.
+pub(super) const CONNECTIONS: usize = (BRINGING + 1) + 2 * (UNDER_WAY + 1);
 
 type Answer<A> = Result<A, BlobError>;
 
@@ -96,6 +105,16 @@ impl<T, A> Place<T, A> {
         Some(Taken { what, request_ids, answers })
     }
 
+    /// Ends where it was overtaken, so that there are no more calls at a time than before.
+    fn gives_way(&mut self) -> bool {
+        let batches = self.batches.clone();
+        let mut queues = batches.queues();
+        if queues.get(&self.to).is_some_and(|queue| queue.under_way > batches.at_once) {
+            self.end(&mut queues);
+        }
+        self.has_ended
+    }
+
     fn end(&mut self, queues: &mut HashMap<ServerAddress, Queue<T, A>>) {
         if !std::mem::replace(&mut self.has_ended, true)
             && let Some(queue) = queues.get_mut(&self.to)
@@ -110,7 +129,11 @@ impl<T, A> Place<T, A> {
 
     /// Makes calls for as long as something waits.
     async fn work(mut self, call: impl AsyncFn(&ServerAddress, &[T], String) -> Result<Vec<Answer<A>>, BlobError>) {
-        while let Some(Taken { what, request_ids, answers }) = self.take() {
+        loop {
+            // Requests come in bursts. Those that are here already go along, and not behind the first one.
+            tokio::task::yield_now().await;
+            let Some(Taken { what, request_ids, answers }) = self.take() else { return };
+            let begun = Instant::now();
             let mut outcomes = call(&self.to, &what, request_ids).await.map(Vec::into_iter);
             for answer in answers {
                 let outcome = match &mut outcomes {
@@ -119,6 +142,9 @@ impl<T, A> Place<T, A> {
                 };
                 // Whoever gave up is gone.
                 drop(answer.send(outcome));
+            }
+            if begun.elapsed() >= OVERTAKE_AFTER && self.gives_way() {
+                return;
             }
         }
     }
@@ -149,12 +175,38 @@ impl<T, A> Batches<T, A> {
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has something wait for its call, and gives a place for that where it can begin now.
+    /// Has something wait for its call, and gives what became of it. `work` makes the calls of a place, in a task of its own:
+    /// whoever hangs up cancels his own part alone.
+    async fn submit<W: Future<Output = ()> + Send + 'static>(
+        &self,
+        to: &ServerAddress,
+        (what, bytes): (T, u64),
+        request_id: Option<Arc<str>>,
+        work: impl Fn(Place<T, A>) -> W,
+    ) -> Answer<A> {
+        let (answer, mut answered) = oneshot::channel();
+        let mut place = self.add(to, Waiting { what, bytes, request_id, answer });
+        loop {
+            if let Some(place) = place {
+                tokio::spawn(work(place));
+            }
+            if let Ok(answer) = tokio::time::timeout(OVERTAKE_AFTER, &mut answered).await {
+                return answer.unwrap_or_else(|_| Err(cut_short(to)));
+            }
+            place = self.queues().get_mut(to).and_then(|queue| self.place(to, queue, self.at_once + 1));
+        }
+    }
+
+    /// Puts something in the queue, and gives a place for its call where that can begin now.
     fn add(&self, to: &ServerAddress, waiting: Waiting<T, A>) -> Option<Place<T, A>> {
         let mut queues = self.queues();
         let queue = queues.entry(to.clone()).or_insert_with(|| Queue { waiting: VecDeque::new(), under_way: 0 });
         queue.waiting.push_back(waiting);
-        let begins = queue.under_way < self.at_once;
+        self.place(to, queue, self.at_once)
+    }
+
+    fn place(&self, to: &ServerAddress, queue: &mut Queue<T, A>, at_once: usize) -> Option<Place<T, A>> {
+        let begins = queue.under_way < at_once && !queue.waiting.is_empty();
         queue.under_way += usize::from(begins);
         begins.then(|| Place { batches: self.clone(), to: to.clone(), has_ended: false })
     }
@@ -165,40 +217,30 @@ fn cut_short(at: &ServerAddress) -> BlobError {
 }
 
 impl HttpBlobs {
-    // Calls are made in tasks of their own: whoever hangs up cancels his own part alone.
-
     pub(super) async fn do_put_small(self, to: ServerAddress, copy: BatchedCopy) -> Answer<StoredCopy> {
-        let (answer, answered) = oneshot::channel();
-        let (bytes, request_id) = (copy.bytes.len() as u64, self.request_id.clone());
-        if let Some(place) = self.puts.add(&to, Waiting { what: copy, bytes, request_id, answer }) {
-            tokio::spawn(
-                place.work(async move |to: &ServerAddress, copies: &[_], ids| self.put_batch(to, copies, ids).await),
-            );
-        }
-        answered.await.unwrap_or_else(|_| Err(cut_short(&to)))
+        let work = |place: Place<_, _>| {
+            let this = self.clone();
+            place.work(async move |to: &ServerAddress, copies: &[_], ids| this.put_batch(to, copies, ids).await)
+        };
+        let bytes = copy.bytes.len() as u64;
+        self.puts.submit(&to, (copy, bytes), self.request_id.clone(), work).await
     }
 
     /// Nothing where it has to be asked for by itself.
     pub(super) async fn do_get_small(self, from: ServerAddress, part: Part) -> Answer<Option<Bytes>> {
-        let (answer, answered) = oneshot::channel();
-        let (bytes, request_id) = (part.end - part.start, self.request_id.clone());
-        if let Some(place) = self.gets.add(&from, Waiting { what: part, bytes, request_id, answer }) {
-            tokio::spawn(
-                place.work(async move |from: &ServerAddress, parts: &[_], ids| self.get_batch(from, parts, ids).await),
-            );
-        }
-        answered.await.unwrap_or_else(|_| Err(cut_short(&from)))
+        let work = |place: Place<_, _>| {
+            let this = self.clone();
+            place.work(async move |from: &ServerAddress, parts: &[_], ids| this.get_batch(from, parts, ids).await)
+        };
+        self.gets.submit(&from, (part, part.end - part.start), self.request_id.clone(), work).await
     }
 
     pub(super) async fn do_delete(self, at: ServerAddress, copy: (BlobId, CopyId)) -> Answer<()> {
-        let (answer, answered) = oneshot::channel();
-        let request_id = self.request_id.clone();
-        if let Some(place) = self.deletions.add(&at, Waiting { what: copy, bytes: 0, request_id, answer }) {
-            tokio::spawn(
-                place.work(async move |at: &ServerAddress, copies: &[_], ids| self.delete_batch(at, copies, ids).await),
-            );
-        }
-        answered.await.unwrap_or_else(|_| Err(cut_short(&at)))
+        let work = |place: Place<_, _>| {
+            let this = self.clone();
+            place.work(async move |at: &ServerAddress, copies: &[_], ids| this.delete_batch(at, copies, ids).await)
+        };
+        self.deletions.submit(&at, (copy, 0), self.request_id.clone(), work).await
     }
 
     /// What became of each copy, in their order.
@@ -208,8 +250,8 @@ impl HttpBlobs {
         copies: &[BatchedCopy],
         request_ids: String,
     ) -> Result<Vec<Answer<StoredCopy>>, BlobError> {
-        let response = self.post_batch(to, Method::PutBatch, "blobs", request_ids, batch::write(copies)).await?;
-        let BatchAnswer { cluster_id, server_id, epoch, copies: outcomes } = read_json(to.server_id, response).await?;
+        let response = self.post_batch(to, Method::PutBatch, "/blobs", request_ids, batch::write(copies)).await?;
+        let BatchAnswer { cluster_id, server_id, epoch, copies: outcomes } = parse_json(to.server_id, &response)?;
         let receiver = Receiver::new(self.cluster(to)?, to);
         let outcome = |(copy, outcome): (&BatchedCopy, Result<batch::Stored, BatchFailure>)| {
             let batch::Stored { copy_id, size, sha256 } = outcome.map_err(|failed| failed_at(to, failed))?;
@@ -229,9 +271,8 @@ impl HttpBlobs {
     ) -> Result<Vec<Answer<Option<Bytes>>>, BlobError> {
         let receiver = Receiver::new(self.cluster(from)?, from);
         let body = batch::write_parts(parts);
-        let response = self.post_batch(from, Method::GetBatch, "blobs/read", request_ids, body).await?;
-        let body = read_whole(from.server_id, response, batch::MAX_BYTES).await?;
-        let (head, mut bytes) = batch::read_answer(body).ok_or_else(|| receiver.nonsense("its answer is none"))?;
+        let response = self.post_batch(from, Method::GetBatch, "/blobs/read", request_ids, body).await?;
+        let (head, mut bytes) = batch::read_answer(response).ok_or_else(|| receiver.nonsense("its answer is none"))?;
         let BatchRead { cluster_id, server_id, parts: outcomes } = head;
         receiver.verify_identity(cluster_id, server_id)?;
         let outcome = |(part, outcome): (&Part, Result<Option<u64>, BatchFailure>)| {
@@ -252,8 +293,8 @@ impl HttpBlobs {
         request_ids: String,
     ) -> Result<Vec<Answer<()>>, BlobError> {
         let body = batch::write_deletions(copies);
-        let response = self.post_batch(at, Method::DeleteBatch, "blobs/delete", request_ids, body).await?;
-        let BatchDeleted { cluster_id, server_id, copies } = read_json(at.server_id, response).await?;
+        let response = self.post_batch(at, Method::DeleteBatch, "/blobs/delete", request_ids, body).await?;
+        let BatchDeleted { cluster_id, server_id, copies } = parse_json(at.server_id, &response)?;
         Receiver::new(self.cluster(at)?, at).verify_identity(cluster_id, server_id)?;
         Ok(copies.into_iter().map(|outcome| outcome.map_err(|failed| failed_at(at, failed))).collect())
     }
@@ -262,18 +303,24 @@ impl HttpBlobs {
         &self,
         at: &ServerAddress,
         method: Method,
-        path: &str,
+        path: &'static str,
         request_ids: String,
         body: Bytes,
-    ) -> Result<Response, BlobError> {
-        let capability = self.mint(at, method, None, 0)?;
-        let url = format!("{}/{path}", at.url.trim_end_matches('/'));
-        let request =
-            self.request(at, HttpMethod::POST, &url, &capability)?.header(REQUEST_IDS, request_ids).body(body);
-        let response = in_time(at, request.send()).await?;
+    ) -> Result<Bytes, BlobError> {
+        let unreachable = |cause: String| BlobError::Unreachable { server_id: at.server_id, cause };
+        let value = |text: &str| HeaderValue::from_str(text).map_err(|error| unreachable(error.to_string()));
+        let mut headers = HeaderMap::with_capacity(5);
+        headers.insert(header::AUTHORIZATION, value(&["Bearer ", &self.mint(at, method, None, 0)?].concat())?);
+        headers.insert(REQUEST_IDS, value(&request_ids)?);
+        if let Some(first) = request_ids.split(',').find(|id| !id.is_empty()) {
+            headers.insert(REQUEST_ID, value(first)?);
+        }
+        let (to, address) = (Identity::FileServer(at.uuid), &at.url);
+        let post = Post { to, address, path, headers, body, max_answer: batch::MAX_BYTES, timeout: ANSWER_TIMEOUT };
+        let response = self.pool.post(post).await.map_err(|error| unreachable(error.to_string()))?;
         match response.status() {
-            StatusCode::OK => Ok(response),
-            _ => Err(failure(at.server_id, at.server_id, response).await),
+            StatusCode::OK => Ok(response.into_body()),
+            _ => Err(failure(at.server_id, at.server_id, response.into()).await),
         }
     }
 }
@@ -289,10 +336,10 @@ fn failed_at(at: &ServerAddress, failed: BatchFailure) -> BlobError {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::domain::{Epoch, ServerId, ServerUuid};
+
+    const HANGS: u64 = 19;
 
     fn at(server_id: u64) -> ServerAddress {
         ServerAddress {
@@ -304,19 +351,31 @@ mod tests {
     }
 
     async fn double(batches: &Batches<u64, u64>, to: &ServerAddress, what: u64) -> Answer<u64> {
-        let (answer, answered) = oneshot::channel();
-        if let Some(place) = batches.add(to, Waiting { what, bytes: 1, request_id: None, answer }) {
-            tokio::spawn(place.work(async |at: &ServerAddress, all: &[u64], ids: String| {
+        let work = |place: Place<_, _>| {
+            place.work(async |at: &ServerAddress, all: &[u64], ids: String| {
                 assert!(all.len() <= MAX_COPIES && ids.split(',').count() == all.len());
                 tokio::task::yield_now().await;
+                if all.contains(&HANGS) {
+                    std::future::pending::<()>().await;
+                }
                 if all.contains(&13) {
                     return Err(cut_short(at));
                 }
                 // One that answers for some of them.
                 Ok(all.iter().take_while(|one| **one != 17).map(|one| Ok(one * 2)).collect())
-            }));
-        }
-        answered.await.unwrap_or_else(|_| Err(cut_short(to)))
+            })
+        };
+        batches.submit(to, (what, 1), None, work).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_hangs_is_overtaken_by_one_other() {
+        let (batches, to) = (Batches::bringing(), at(1));
+        let soon = |what| tokio::time::timeout(2 * OVERTAKE_AFTER, double(&batches, &to, what));
+        soon(HANGS).await.expect_err("it has no answer");
+        assert_eq!(soon(4).await.expect("it does not wait for that").expect("it is done"), 8);
+        soon(HANGS).await.expect_err("nor has this one");
+        soon(4).await.expect_err("a server that hangs gets no more calls");
     }
 
     /// Also what comes just when a call has found that nothing is left.
