@@ -35,7 +35,7 @@ pub(crate) struct StateMachine {
     pub snapshots: Arc<Snapshots>,
     pub max_batch_entries: usize,
     pub max_batch_bytes: usize,
-    /// Batches of no more bytes are applied on Raft's own threads, as far as they need no disk.
+    /// A lone entry of no more bytes is applied on Raft's own thread, as far as it needs no disk.
     pub apply_here_bytes: usize,
     pub deferral: Deferral,
     /// Proposals applied by this process.
@@ -122,10 +122,11 @@ impl Drop for StateMachine {
 }
 
 impl StateMachine {
-    /// A small batch is applied here where all that it needs is in memory: to have another thread do it, and to be woken when it
-    /// is done, takes as long again.
+    /// A small entry is applied here where all that it needs is in memory: to have another thread do it, and to be woken when it
+    /// is done, takes as long again. Several at a time come to followers, where nobody waits for them and the next append would.
     async fn apply_batch(&self, batch: Vec<Entry>) -> io::Result<Vec<Vec<Blob>>> {
-        if batch.iter().map(size).sum::<usize>() <= self.apply_here_bytes
+        if let [entry] = &batch[..]
+            && size(entry) <= self.apply_here_bytes
             && let Ok(answers) = apply_batch(&self.store, &*self.machine, &batch, Pace::AtOnce)
         {
             return Ok(answers);

@@ -71,7 +71,7 @@ pub struct Tuning {
     /// The most bytes of entries that one write batch of the state machine, or one append to a follower, holds. One
     /// entry is always taken, whatever its size.
     pub max_batch_bytes: usize,
-    /// What needs no disk is applied where openraft asks for it, and by no other thread, if it is in entries of no more bytes.
+    /// What needs no disk is applied where openraft asks for it, and by no other thread, if it is a lone entry of no more bytes.
     pub apply_here_bytes: usize,
     /// A snapshot is taken after this many proposals, looked at once a second, or entries.
     pub snapshot_after: u64,

@@ -16,8 +16,6 @@ use super::tasks::{Executor, Tasks, Work};
 use super::transport::client::HttpPeers;
 use super::transport::{KnownCluster, server};
 
-/// Raft's own threads. Two, so that one long task cannot hold up a heartbeat.
-const WORKERS: usize = 2;
 /// Applying, snapshots: a few at a time at most.
 const BLOCKING_THREADS: usize = 16;
 /// How long Raft's tasks may take to end.
@@ -51,30 +49,41 @@ pub(crate) fn ground(options: Options, media: Arc<dyn Media>) -> anyhow::Result<
     Ok((settings, environment, listen, open))
 }
 
-/// A runtime for Raft, beside the one that the floor above runs on.
+/// A thread for Raft and one for its watchdog, beside the runtime that the floor above runs on.
+///
+/// Raft has one, because an entry passes through half a dozen of its tasks one after the other: with two threads each step woke the
+/// other one. So no task of it may take more than some milliseconds at a stretch.
 struct Threads {
-    runtime: Mutex<Option<Runtime>>,
+    runtimes: Mutex<Option<[Runtime; 2]>>,
     raft: Handle,
+    watchdog: Handle,
     service: Handle,
 }
 
 impl Threads {
     fn start() -> anyhow::Result<Self> {
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(WORKERS)
-            .max_blocking_threads(BLOCKING_THREADS)
-            .thread_name("raft")
-            .enable_all()
-            .build()
-            .context("cannot start Raft's threads")?;
-        let raft = runtime.handle().clone();
-        Ok(Self { runtime: Mutex::new(Some(runtime)), raft, service: Handle::current() })
+        let start = |name| {
+            Builder::new_multi_thread()
+                .worker_threads(1)
+                .max_blocking_threads(BLOCKING_THREADS)
+                .thread_name(name)
+                .enable_all()
+                .build()
+                .context("cannot start Raft's threads")
+        };
+        let runtimes = [start("raft-watchdog")?, start("raft")?];
+        let [watchdog, raft] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
+        Ok(Self { runtimes: Mutex::new(Some(runtimes)), raft, watchdog, service: Handle::current() })
     }
 }
 
 impl Executor for Threads {
     fn spawn(&self, task: BoxFuture<'static, ()>) {
         drop(self.raft.spawn(task));
+    }
+
+    fn spawn_watchdog(&self, task: BoxFuture<'static, ()>) {
+        drop(self.watchdog.spawn(task));
     }
 
     fn spawn_service(&self, task: BoxFuture<'static, ()>) {
@@ -90,16 +99,16 @@ impl Executor for Threads {
     }
 
     fn has_ended(&self) -> bool {
-        self.runtime.lock().unwrap_or_else(PoisonError::into_inner).is_none()
+        self.runtimes.lock().unwrap_or_else(PoisonError::into_inner).is_none()
     }
 
     /// Waits until the tasks are gone and with them the databases are closed. RocksDB must not be closing when the
     /// process exits: it locks a mutex that C++ has destroyed by then, and aborts.
     fn end(&self) {
-        let Some(runtime) = self.runtime.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
+        let Some(runtimes) = self.runtimes.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
         // On a thread of its own, because a runtime may not be waited for on another one's worker.
         let ending = std::thread::Builder::new().name("raft-end".into());
-        if let Ok(thread) = ending.spawn(move || runtime.shutdown_timeout(END_TIMEOUT))
+        if let Ok(thread) = ending.spawn(move || runtimes.map(|runtime| runtime.shutdown_timeout(END_TIMEOUT)))
             && thread.join().is_err()
         {
             tracing::warn!("Raft's threads did not end cleanly");

@@ -14,6 +14,11 @@ pub(crate) trait Executor: Send + Sync + 'static {
     /// Runs a task among Raft's own, where openraft's timers and the connections to the other nodes are.
     fn spawn(&self, task: BoxFuture<'static, ()>);
 
+    /// Runs a task that ends with Raft's own, and goes on while those stand still because a disk does.
+    fn spawn_watchdog(&self, task: BoxFuture<'static, ()>) {
+        self.spawn(task);
+    }
+
     /// Runs a task of the floor above. It may take long, and must not hold up Raft's own.
     fn spawn_service(&self, task: BoxFuture<'static, ()>);
 
@@ -52,6 +57,11 @@ impl Tasks {
     /// Runs a task among Raft's own.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.0.spawn(Box::pin(task));
+    }
+
+    /// See [`Executor::spawn_watchdog`].
+    pub(crate) fn spawn_watchdog(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.0.spawn_watchdog(Box::pin(task));
     }
 
     /// Runs a task among Raft's own and waits for its end. It runs on if its caller gives up.

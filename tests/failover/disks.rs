@@ -40,6 +40,15 @@ struct Disk {
     mount: PathBuf,
 }
 
+/// A disk on which every write hangs until this is dropped. Whoever hangs there cannot be killed before.
+pub(crate) struct Frozen<'a>(&'a Path);
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        drop(run("fsfreeze", &["--unfreeze", text(self.0)]));
+    }
+}
+
 fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
     let output = Command::new(program).args(arguments).stdin(Stdio::null()).output();
     let output = output.map_err(|error| format!("{program}: {error}"))?;
@@ -84,6 +93,9 @@ impl Disks {
     fn sweep(&self) {
         for mount in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
             if mount.path().is_dir() {
+                if run("mountpoint", &[text(&mount.path())]).is_ok() {
+                    drop(Frozen(&mount.path()));
+                }
                 // Lazily: whatever still has it open, it is out of the way, and its loop device goes with the last user.
                 drop(run("umount", &["-l", text(&mount.path())]));
             }
@@ -120,6 +132,22 @@ impl Disks {
         let mounts = disks.iter().map(|disk| text(&self.disks[*disk].mount));
         let arguments: Vec<&str> = ["-c", CUT].into_iter().chain(mounts).collect();
         run("python3", &arguments).expect("the power is cut");
+    }
+
+    pub(crate) fn freeze(&self, disk: usize) -> Frozen<'_> {
+        let mount = &self.disks[disk].mount;
+        run("mountpoint", &[text(mount)]).expect("it is our disk that is frozen, and not the machine's");
+        run("fsfreeze", &["--freeze", text(mount)]).expect("it is frozen");
+        Frozen(mount)
+    }
+
+    /// Whatever is written from now on, synced or not, is gone when the disk comes back.
+    pub(crate) fn lie_from_now(&self, disk: usize) {
+        let (_frozen, image) = (self.freeze(disk), &self.disks[disk].image);
+        let copy = image.with_extension("kept");
+        run("cp", &["--sparse=always", text(image), text(&copy)]).expect("the disk is copied");
+        // The loop device goes on with the file that has no name any more.
+        fs::rename(copy, image).expect("the copy takes its place");
     }
 
     /// Makes a disk read-only under those that use it, as the kernel does by itself after an error.

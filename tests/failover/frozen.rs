@@ -2,8 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use serde_json::json;
+
+use crate::disks::Disks;
 use crate::signals::{freeze, thaw};
-use crate::support::Cluster;
+use crate::support::{Cluster, Setup, until};
 use crate::work::{Work, from_environment};
 
 const CLIENTS: usize = 8;
@@ -48,4 +51,32 @@ async fn a_leader_that_is_frozen_and_thawed_answers_nothing_stale_and_the_others
     if freezes >= FULL {
         report.expect_outages(Duration::from_secs(1), Duration::from_secs(2));
     }
+}
+
+/// Raft's thread stands still with the disk. The process goes on, and has to send its clients away.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_disk_hangs_says_so_and_the_others_go_on() {
+    let Some(disks) = Disks::make(3, 2048) else { return };
+    let mut cluster = Cluster::prepare(&Setup::new(3, 2));
+    for (disk, node) in cluster.nodes.iter().enumerate() {
+        disks.give(disk, node);
+    }
+    cluster.open().await;
+    let work = Work::begin(&cluster, CLIENTS).await;
+    work.goes_on().await;
+    let leader = cluster.leader().await;
+    let frozen = disks.freeze(leader);
+    until("it is not ready", async || cluster.get(leader, "/readyz").await.0 == 503).await;
+    until("it knows no leader", async || {
+        let (status, answer) = cluster.post(&cluster.admin, leader, "/mkdir", &json!({"path": "/late"})).await;
+        status == 503 && answer["code"] == "no_leader"
+    })
+    .await;
+    work.goes_on().await;
+    drop(frozen);
+    cluster.wait_ready().await;
+    work.goes_on().await;
+    let report = work.end(&cluster).await;
+    report.print("a leader whose disk hangs");
+    report.expect_clean();
 }

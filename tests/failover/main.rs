@@ -36,4 +36,7 @@ mod traces;
 mod unwritable;
 mod upgrade;
 mod went_back;
+#[path = "../cluster/wholeness.rs"]
+#[allow(dead_code, reason = "shared with tests/cluster, which uses the rest")]
+mod wholeness;
 mod work;

@@ -1,7 +1,7 @@
 //! The power of all machines fails at once: whatever was acknowledged is there when it is back, index and bytes.
 
 use crate::disks::Disks;
-use crate::support::{Cluster, Setup};
+use crate::support::{Cluster, Setup, noise, until};
 use crate::work::{Work, from_environment};
 
 const NODES: usize = 3;
@@ -34,10 +34,7 @@ async fn cut_again_and_again(setup: Setup) {
     for (disk, process) in cluster.nodes.iter().chain(&cluster.servers).enumerate() {
         disks.give(disk, process);
     }
-    cluster.start_all();
-    cluster.wait_ready().await;
-    cluster.admin = cluster.user("admin").await;
-    cluster.wait_for_servers(SERVERS).await;
+    cluster.open().await;
     let all: Vec<usize> = (0..NODES + SERVERS).collect();
     let work = Work::begin(&cluster, CLIENTS).await;
     for round in 0..rounds() {
@@ -64,4 +61,43 @@ async fn cut_again_and_again(setup: Setup) {
     assert_eq!(report.violations, Vec::<String>::new(), "what was acknowledged is gone");
     report.expect_clean();
     drop(cluster); // Before its disks.
+}
+
+/// The disk of one file server has lied about its syncs: it comes back as it was a while before the cut. The power fails again as
+/// soon as the server is admitted.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_lost_writes_never_counts_with_them() {
+    let Some(mut disks) = Disks::make(1, MEBIBYTES) else { return };
+    let mut cluster = Cluster::prepare(&Setup::new(1, 2).with("RINGMASTER__REPLICATION__INTERVAL", "2s"));
+    disks.give(0, &cluster.servers[0]);
+    cluster.open().await;
+    for number in 0..24 {
+        if number == 12 {
+            disks.lie_from_now(0);
+        }
+        let (call, size) = (format!("/write?path=/{number}"), if number % 3 == 0 { 300_000 } else { 4_000 });
+        assert_eq!(cluster.put(&cluster.admin, 0, &call, noise(number, size), &[]).await.0, 201);
+    }
+    for round in 0..2 {
+        let row = cluster.ring_row(0).await;
+        disks.cut(&[0]);
+        cluster.servers[0].kill();
+        disks.remount(0);
+        assert!(round > 0 || cluster.blobs_on_disks().len() == 24 + 12, "half of its copies are gone");
+        cluster.servers[0].change_identity("boot", "another");
+        cluster.servers[0].start();
+        until("it is admitted, and knows", async || {
+            let identity = cluster.servers[0].identity();
+            identity["boot"] != "another" && cluster.ring_row(0).await["epoch"] != row["epoch"]
+        })
+        .await;
+        until("all have two copies again", async || {
+            let (listed, on_disks) = (cluster.listed(&cluster.admin).await, cluster.blobs_on_disks());
+            for file in listed.iter().filter(|file| file.counted.iter().any(|id| row["server_id"] == *id)) {
+                assert!(on_disks.iter().any(|(at, _, digest)| *at == 0 && *digest == file.sha256), "{file:?}");
+            }
+            round == 0 || listed.iter().all(|file| file.counted.len() == 2)
+        })
+        .await;
+    }
 }

@@ -45,10 +45,7 @@ async fn a_leader_whose_disk_crawls_hands_over_and_does_not_get_it_back() {
         Setup::new(3, 2).with("RINGMASTER__RAFT__ELECTION_MIN", "3s").with("RINGMASTER__RAFT__ELECTION_MAX", "5s");
     let mut cluster = Cluster::prepare(&setup);
     slow_down(&cluster.nodes[0], &format!("{CRAWL_MS}ms"));
-    cluster.start_all();
-    cluster.wait_ready().await;
-    cluster.admin = cluster.user("admin").await;
-    cluster.wait_for_servers(2).await;
+    cluster.open().await;
     let work = Work::begin(&cluster, CLIENTS).await;
     work.goes_on().await;
     let start = Instant::now();

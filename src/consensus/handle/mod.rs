@@ -47,7 +47,7 @@ use super::options::Options;
 use super::production;
 use super::state::StateDb;
 use super::status::{AskError, Metrics, PeerService, ProposeError, ReadError, Status};
-use super::tasks::{Ended, Tasks};
+use super::tasks::Tasks;
 use super::types::TypeConfig;
 use crate::domain::{Answer, ClusterId, ClusterTime, Fault, NodeId, Proposal, ReadStore, decode_answer};
 use crate::rocks;
@@ -131,8 +131,7 @@ impl Handle {
     }
 
     pub(crate) async fn propose_bytes(&self, proposal: Bytes, repeatable: bool) -> Result<Bytes, ProposeError> {
-        let proposing = Arc::clone(&self.node).propose(proposal, repeatable);
-        self.on_raft(proposing, ProposeError::Stopped, ProposeError::OutcomeUnknown).await?
+        self.node.propose(proposal, repeatable).await
     }
 
     /// A linearizable read on this node: what it sees includes all that was acknowledged anywhere before the call. The
@@ -158,8 +157,7 @@ impl Handle {
         query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
     ) -> BoxFuture<'_, Result<T, ReadError>> {
         async move {
-            let catching_up = Arc::clone(&self.node).catch_up();
-            self.on_raft(catching_up, ReadError::Stopped, ReadError::Stopped).await??;
+            self.node.catch_up().await?;
             self.read_local_as(kind, query).await
         }
         .boxed()
@@ -183,8 +181,7 @@ impl Handle {
         query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
     ) -> BoxFuture<'_, Result<Option<T>, ReadError>> {
         async move {
-            let catching_up = Arc::clone(&self.node).catch_up();
-            let index = self.on_raft(catching_up, ReadError::Stopped, ReadError::Stopped).await??;
+            let index = self.node.catch_up().await?;
             if seen.0 >= Some(index) {
                 return Ok(None);
             }
@@ -257,8 +254,7 @@ impl Handle {
         &self,
         query: impl FnOnce(&dyn ReadStore, u64) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, ReadError> {
-        let catching_up = Arc::clone(&self.node).catch_up();
-        self.on_raft(catching_up, ReadError::Stopped, ReadError::Stopped).await??;
+        self.node.catch_up().await?;
         let db = self.node.storage.state.db();
         let run = move || {
             // It comes to each row once, and must not drive out what others read again and again.
@@ -334,9 +330,7 @@ impl Handle {
         let Some(target) = self.node.target(node) else {
             return Err(AskError::Unreachable { node, cause: "it is not a member of the cluster".into() });
         };
-        let asked = Arc::clone(&self.node);
-        let asking = async move { asked.ask(&target, request).await };
-        self.on_raft(asking, AskError::Stopped, AskError::Stopped).await?
+        self.node.unless_stopped(self.node.ask(&target, request)).boxed().await.map_err(AskError::Stopped)?
     }
 
     /// Who leads, as far as this node knows.
@@ -375,7 +369,7 @@ impl Handle {
     /// See [`MembershipError`].
     pub async fn change(&self, change: MembershipChange) -> Result<MembershipProgress, MembershipError> {
         let changing = Arc::clone(&self.node).change(change);
-        self.on_raft(changing, MembershipError::Stopped, MembershipError::Stopped).await?
+        self.node.environment.tasks.run(changing).await.map_err(|ended| MembershipError::Stopped(ended.to_string()))?
     }
 
     /// An id that no directory node of this cluster ever had, as far as this node has applied the log.
@@ -441,19 +435,5 @@ impl Handle {
     /// what it does not know. The process then exits with it and a non-zero code.
     pub fn stopped(&self) -> watch::Receiver<Option<String>> {
         self.node.stopper.watch()
-    }
-
-    /// Runs a future among Raft's tasks, where its connections and timers are. It runs to its end even if the caller
-    /// gives up.
-    async fn on_raft<T: Send + 'static, E>(
-        &self,
-        future: impl Future<Output = T> + Send + 'static,
-        before: impl FnOnce(String) -> E,
-        within: impl FnOnce(String) -> E,
-    ) -> Result<T, E> {
-        self.node.environment.tasks.run(future).await.map_err(|ended| match ended {
-            Ended::Before => before(ended.to_string()),
-            Ended::Meanwhile => within(ended.to_string()),
-        })
     }
 }

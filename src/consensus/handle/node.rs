@@ -14,7 +14,7 @@ use super::super::options::Settings;
 use super::super::status::{PeerService, Status};
 use super::super::stopper::Stopper;
 use super::super::storage::Storage;
-use super::super::transport::{KnownAddresses, Target};
+use super::super::transport::{KnownAddresses, Pacing, Target};
 use super::super::types::TypeConfig;
 use super::RaftNode;
 use super::changes::MembershipChanges;
@@ -45,6 +45,7 @@ pub(crate) struct Node {
     pub words: Words,
     pub journal: Journal,
     pub addresses: Arc<KnownAddresses>,
+    pub pacing: Arc<Pacing>,
     pub introductions: Introductions,
     pub board: Board,
     pub storage: Storage,
@@ -83,6 +84,15 @@ impl Node {
     pub(crate) fn stopped_message(&self) -> Option<String> {
         let closing = || self.stopper.is_closing().then(|| format!("node {} is shutting down", self.id()));
         self.stopper.message().or_else(closing)
+    }
+
+    /// The end of a piece of work, or why this node takes no more calls.
+    pub(crate) async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Result<T, String> {
+        tokio::select! {
+            biased;
+            done = work => Ok(done),
+            () = self.stopper.ends() => Err(self.stopped_message().unwrap_or_default()),
+        }
     }
 
     pub(crate) fn target(&self, node: NodeId) -> Option<Target> {

@@ -1,6 +1,5 @@
 //! Proposals, from any node: found the leader, sent there, tried again where that is safe.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -57,7 +56,7 @@ impl From<ProposeReply> for ProposeOutcome {
 
 impl Node {
     /// Proposes through whoever leads. `repeatable` says that applying the proposal twice is the same as once.
-    pub(crate) async fn propose(self: Arc<Self>, proposal: Bytes, repeatable: bool) -> Result<Bytes, ProposeError> {
+    pub(crate) async fn propose(&self, proposal: Bytes, repeatable: bool) -> Result<Bytes, ProposeError> {
         let size = proposal.len();
         if size > MAX_PROPOSAL_BYTES {
             return Err(ProposeError::Refused(format!(
@@ -126,7 +125,11 @@ impl Node {
         };
         let left = deadline.saturating_duration_since(Instant::now());
         let call = self.environment.peers.call(&target, Call::Propose, proposal, left);
-        let Some(answered) = self.leaders.while_it_leads(&target, call).await else {
+        let answered = match self.unless_stopped(self.leaders.while_it_leads(&target, call)).await {
+            Ok(answered) => answered,
+            Err(stopped) => return ProposeOutcome::Unknown(stopped),
+        };
+        let Some(answered) = answered else {
             return ProposeOutcome::Unknown(format!("node {} stopped leading before it answered", target.id));
         };
         match answered {

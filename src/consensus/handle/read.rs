@@ -27,7 +27,7 @@ const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Returns when this node's state holds everything acknowledged before this call, with the last log entry of that.
-    pub(crate) async fn catch_up(self: Arc<Self>) -> Result<u64, ReadError> {
+    pub(crate) async fn catch_up(&self) -> Result<u64, ReadError> {
         let deadline = Instant::now() + self.settings.tuning.read_deadline;
         self.reads.count_read();
         if planted(Plant::ReadWithoutReadIndex) {
@@ -41,8 +41,9 @@ impl Node {
             let round = self.leaders.unless_lost(self.reads.join());
             let reason = match timeout_at(deadline, round).await {
                 Ok(Some(Ok(index))) => {
-                    return match timeout_at(deadline, self.storage.state.wait_for_applied(index)).await {
-                        Ok(()) => Ok(index),
+                    let applied = self.unless_stopped(self.storage.state.wait_for_applied(index));
+                    return match timeout_at(deadline, applied).await {
+                        Ok(applied) => applied.map(|()| index).map_err(ReadError::Stopped),
                         Err(_) => Err(late(format!("this node has not applied entry {index} in time"))),
                     };
                 }

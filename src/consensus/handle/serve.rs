@@ -158,6 +158,7 @@ async fn serve_member(node: Arc<Node>, raft: &RaftNode, arrived: Arrived) -> Res
             if node.leaders.leader() != Leader::Here {
                 return Err(format!("node {} does not lead", node.id()));
             }
+            node.pacing.note_read(from);
             node.reads.join().await.map(|index| encode(&index))
         }
         Call::SnapshotBegin => {

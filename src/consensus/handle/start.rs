@@ -21,7 +21,7 @@ use super::super::snapshot::Pieces;
 use super::super::status::{PeerService, Role, Status};
 use super::super::stopper::Stopper;
 use super::super::storage::{Open, Opening};
-use super::super::transport::{AddressBook, Introduction, Network, SNAPSHOT_FILES_AT_ONCE};
+use super::super::transport::{AddressBook, Introduction, Network, Pacing, SNAPSHOT_FILES_AT_ONCE};
 use super::super::types::PeerNode;
 use super::changes::MembershipChanges;
 use super::introductions::Introductions;
@@ -78,6 +78,7 @@ pub(crate) async fn start(start: Start) -> anyhow::Result<Handle> {
     };
     let (submissions, proposals) = Submissions::new();
     let (reads, waiting) = ReadRounds::new();
+    let log = opened.storage.log.clone();
     let node = Arc::new(Node {
         leaders: LeaderView::new(settings.node_id, &settings.tuning),
         board: Board {
@@ -104,6 +105,7 @@ pub(crate) async fn start(start: Start) -> anyhow::Result<Handle> {
         words: Words::default(),
         journal: Journal::default(),
         addresses: Arc::default(),
+        pacing: Arc::new(Pacing::new(move || log.committed())),
         introductions: Introductions::at(opened.storage.held()),
         storage: opened.storage,
     });
@@ -179,7 +181,7 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
     say(&node, None);
     let tasks = node.environment.tasks.clone();
     let (watcher, watched) = (Arc::clone(&node), raft.clone());
-    tasks.spawn(async move { watcher.leaders.keep(&watched).await });
+    tasks.spawn_watchdog(async move { watcher.leaders.keep(&watched).await });
     tasks.spawn(leadership::keep(Arc::clone(&node), raft.clone()));
     tasks.spawn(batches::submit_all(Arc::clone(&node), raft.clone(), queues.proposals));
     tasks.spawn(read::run_rounds(Arc::clone(&node), raft.clone(), queues.reads));
@@ -272,6 +274,7 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
         recollections: Arc::clone(&node.storage.recollections),
         snapshot_pieces: Pieces { bytes: node.settings.tuning.snapshot_chunk_bytes, at_once: SNAPSHOT_FILES_AT_ONCE },
         turns: Arc::default(),
+        pacing: Arc::clone(&node.pacing),
     };
     let machine = StateMachine {
         store: Arc::clone(&node.storage.state),

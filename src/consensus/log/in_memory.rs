@@ -43,7 +43,6 @@ impl Rows {
                 Step::Put(index, record) => drop(self.entries.insert(*index, record.clone())),
                 Step::Delete(range) => self.entries.retain(|index, _| !range.contains(index)),
                 Step::SetMark(mark, record) => drop(self.marks.insert(*mark, record.clone())),
-                Step::ClearMark(mark) => drop(self.marks.remove(mark)),
             }
         }
     }

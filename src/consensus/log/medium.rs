@@ -43,7 +43,6 @@ pub(super) enum Step {
     /// The entries of a range go.
     Delete(Range<u64>),
     SetMark(Mark, Vec<u8>),
-    ClearMark(Mark),
 }
 
 impl Batch {
@@ -57,10 +56,6 @@ impl Batch {
 
     pub(super) fn set_mark(&mut self, mark: Mark, record: Vec<u8>) {
         self.steps.push(Step::SetMark(mark, record));
-    }
-
-    pub(super) fn clear_mark(&mut self, mark: Mark) {
-        self.steps.push(Step::ClearMark(mark));
     }
 
     /// Bytes of the entries in it, with their keys.

@@ -20,6 +20,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -83,6 +84,9 @@ struct Ends {
     purged: Option<LogId>,
     last: Option<LogId>,
     vote: Option<Vote>,
+    committed: Option<LogId>,
+    /// What the mark says of that.
+    marked: Option<LogId>,
     /// Where it began when it was empty: at 0, but in tests of openraft's.
     begins: u64,
     /// How often entries were purged or cut off, counted before they are gone.
@@ -93,6 +97,11 @@ impl Ends {
     /// The first entry that is not purged, if there is one.
     fn first(&self) -> u64 {
         self.purged.map_or(self.begins, |id| id.index + 1)
+    }
+
+    /// The part of a range that the log has.
+    fn within(&self, range: Range<u64>) -> Range<u64> {
+        range.start.max(self.first())..range.end.min(self.next())
     }
 
     /// The entry after the last.
@@ -171,6 +180,11 @@ impl LogStore {
             milestones.pass(last.index, bytes, now);
         }
         milestones.outlived(bytes, now, keep)
+    }
+
+    /// How far this node knows the log to be committed.
+    pub(crate) fn committed(&self) -> Option<LogId> {
+        self.ends().committed
     }
 
     /// Where the log was last purged.
@@ -280,20 +294,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Not synced: the mark only saves work at the next start. After a power failure it may be older than what was
-    /// committed, and the leader of the day says how far to go.
+    /// It is written with the next entries: the mark only saves work at the next start. It may be older than what was committed
+    /// then. The state knows what it has applied, and the leader of the day says how far to go.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        let mut batch = Batch::default();
-        match &committed {
-            Some(id) => batch.set_mark(Mark::Committed, seal_mark(Mark::Committed, &LogIdRecord::from(id))),
-            None => batch.clear_mark(Mark::Committed),
-        }
-        self.write(batch)
+        self.set_ends(|ends| ends.committed = committed);
+        Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        let record = read_mark::<LogIdRecord>(&*self.0.medium, Mark::Committed);
-        Ok(record.map_err(|what| self.0.damage.report(&what))?.as_ref().map(Into::into))
+        Ok(self.committed())
     }
 
     async fn append<I>(&mut self, entries: I, callback: IoFlushed) -> io::Result<()>
@@ -311,6 +320,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             recent.push((entry, record.len()));
             batch.put(index, record);
         }
+        self.set_ends(|ends| {
+            if let Some(id) = ends.committed.filter(|id| ends.marked.replace(*id) != Some(*id)) {
+                batch.set_mark(Mark::Committed, seal_mark(Mark::Committed, &LogIdRecord::from(&id)));
+            }
+        });
         self.0.appended_bytes.fetch_add(batch.entry_bytes(), Ordering::Relaxed);
         self.write(batch)?;
         self.0.recent.append(recent);
@@ -364,7 +378,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // Not before the mark is on the disk: the medium may delete whole files, durably and at once, and a log whose
         // entries are gone and whose mark is old is a damaged one.
         self.0.flusher.sync().await?;
-        // It may delete many files and sync what it has done, so not on Raft's threads. Waited for all the same: nothing
+        // It may delete many files and sync what it has done, so not on Raft's thread. Waited for all the same: nothing
         // must hold the medium open that whoever closes the log does not know of. Room that a node which ends does not get
         // back comes with its next purge.
         let medium = Arc::clone(&self.0.medium);

@@ -58,7 +58,6 @@ impl Medium for OnDisk {
                     rows.delete_range_cf(entries, &range.start.to_be_bytes()[..], &end[..]);
                 }
                 Step::SetMark(mark, record) => rows.put_cf(marks, mark.key(), record),
-                Step::ClearMark(mark) => rows.delete_cf(marks, mark.key()),
             }
         }
         self.0.write_opt(rows, &rocks::unsynced()).map_err(|error| error.to_string())

@@ -15,9 +15,6 @@ use super::length::Milestones;
 use super::medium::{Mark, Medium};
 use super::{Ends, LogStore, read_mark};
 
-/// Whoever reads from further behind the end of the log than this many entries may have to wait for the disk. What is
-/// nearer was just written and is in memory. Eyeballed: a tenth of a second's worth.
-const NEAR: u64 = 1_000;
 /// In a log that was there before this process.
 const BETWEEN_MILESTONES: u64 = 1 << 20;
 
@@ -78,11 +75,11 @@ impl Cursor {
 }
 
 impl LogStore {
-    /// As [`Self::read`], off Raft's own threads where it may take long.
+    /// As [`Self::read`], off Raft's own thread where it may need the disk.
     async fn fetch(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let max_bytes = self.0.max_read_bytes;
-        if self.ends().next().saturating_sub(start) <= NEAR {
-            return self.read(start, end, max_bytes);
+        if let Some(entries) = self.0.recent.read(self.ends().within(start..end), max_bytes) {
+            return Ok(entries);
         }
         let log = self.clone();
         let read = self.0.tasks.blocking(move || log.read(start, end, max_bytes)).await;
@@ -94,7 +91,7 @@ impl LogStore {
     fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         loop {
             let ends = self.ends();
-            let due = start.max(ends.first())..end.min(ends.next());
+            let due = ends.within(start..end);
             if let Some(entries) = self.0.recent.read(due.clone(), max_bytes) {
                 return Ok(entries);
             }
@@ -135,7 +132,8 @@ pub(super) struct Whole {
 pub(super) fn check_whole(medium: &dyn Medium) -> Result<Whole, String> {
     let purged = read_mark::<LogIdRecord>(medium, Mark::Purged)?.as_ref().map(Into::into);
     let vote = read_mark::<VoteRecord>(medium, Mark::Vote)?.as_ref().map(Into::into);
-    let mut ends = Ends { purged, last: purged, vote, begins: 0, cuts: 0 };
+    let committed = read_mark::<LogIdRecord>(medium, Mark::Committed)?.as_ref().map(Into::into);
+    let mut ends = Ends { purged, last: purged, vote, committed, marked: committed, begins: 0, cuts: 0 };
     // The first entry of a log is at 0, which openraft writes when the cluster forms. A follower's may start later only
     // where a snapshot or a purge left a mark.
     let (mut milestones, mut bytes, mut noted, now) = (Milestones::default(), 0, 0, Instant::now());

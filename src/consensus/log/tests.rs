@@ -206,10 +206,11 @@ async fn everything_is_there_after_a_restart(home: &impl Home) {
     let mut log = home.open().unwrap();
     assert!(log.is_pristine());
     log.save_vote(&Vote::new_committed(4, 2)).await.unwrap();
-    fill(&mut log, 0..10).await;
+    fill(&mut log, 0..8).await;
+    log.save_committed(Some(id(6))).await.unwrap();
+    fill(&mut log, 8..10).await;
     log.truncate_after(Some(id(7))).await.unwrap();
     log.purge(id(3)).await.unwrap();
-    log.save_committed(Some(id(6))).await.unwrap();
     drop(log);
 
     let mut log = home.open().unwrap();
@@ -403,7 +404,7 @@ async fn a_reader_that_is_overtaken_by_a_purge_or_a_truncation_is_no_damage() {
 
 #[tokio::test]
 async fn a_power_cut_leaves_what_was_synced_and_of_the_rest_what_was_written_first() {
-    for stay in 0..=4 {
+    for stay in 0..=3 {
         let disk = MemoryDisk::new(|| Duration::from_secs(600));
         let home = Memory(disk.clone());
         let mut log = home.open().unwrap();
@@ -415,12 +416,12 @@ async fn a_power_cut_leaves_what_was_synced_and_of_the_rest_what_was_written_fir
             log.append([entry(index, 10)], super::IoFlushed::signal(sender)).await.unwrap();
         }
         disk.cut_power(|unsynced| {
-            assert_eq!(unsynced, 4);
+            assert_eq!(unsynced, 3, "the mark goes with the next entry");
             stay
         });
-        assert!(log.save_committed(None).await.is_err(), "the power is off");
+        assert!(log.truncate_after(None).await.is_err(), "the power is off");
         let mut log = home.open().unwrap();
-        assert_eq!(indexes(&mut log).await, [0, 1, 2][..[0, 1, 1, 2, 3][stay]]);
+        assert_eq!(indexes(&mut log).await, [0, 1, 2][..stay]);
         assert_eq!(log.read_committed().await.unwrap(), (stay >= 2).then(|| id(0)));
     }
 }

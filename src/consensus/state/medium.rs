@@ -26,7 +26,7 @@ pub(super) enum Walk {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
     Patient,
-    /// What would have to wait for the disk fails, and has changed nothing.
+    /// What would have to wait for the disk, or reads hundreds of rows, fails, and has changed nothing.
     AtOnce,
 }
 

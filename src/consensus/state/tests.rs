@@ -374,3 +374,19 @@ fn a_family_that_nobody_knows_is_opened_and_left_alone() {
     let kept = db.get_cf(db.cf_handle("of_the_future").unwrap(), b"key").unwrap();
     assert_eq!(kept.as_deref(), Some(b"value".as_slice()), "a snapshot has it, too");
 }
+
+#[test]
+fn what_reads_many_rows_is_not_applied_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = open(dir.path()).db();
+    for value in [Some(vec![1]), None] {
+        let rows = (0..1_000_u32).map(|row| (Table::Names, row.to_be_bytes().to_vec(), value.clone()));
+        db.write(rows, &mark(1), None, Pace::Patient).unwrap();
+        for pace in [Pace::Patient, Pace::AtOnce] {
+            let latest = db.latest(pace);
+            let all_got = (0..1_000_u32).all(|row| latest.get(Table::Names, &row.to_be_bytes()).is_ok());
+            let all_scanned = db.latest(pace).scan(Table::Names, &[], None, 1_000).is_ok();
+            assert_eq!([all_got, all_scanned], [pace == Pace::Patient; 2], "{value:?}");
+        }
+    }
+}

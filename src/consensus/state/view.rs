@@ -12,6 +12,10 @@ use crate::domain::{Fault, ReadStore, Scope, Table};
 /// How far a walk over the whole state reads ahead.
 const READAHEAD: usize = 2 << 20;
 
+/// What is applied at once reads no more rows, and passes over no more deleted ones in a scan: a few milliseconds of work, for which
+/// heartbeats wait.
+const AT_ONCE_ROWS: usize = 500;
+
 /// Reads of one consistent state, for queries.
 pub(crate) struct View<'a> {
     families: Families<'a>,
@@ -77,29 +81,46 @@ impl ReadStore for View<'_> {
 pub(crate) struct Latest<'a> {
     families: Families<'a>,
     gets: ReadOptions,
-    tier: ReadTier,
+    pace: Pace,
+    rows_read: Cell<usize>,
 }
 
 impl<'a> Latest<'a> {
     pub(super) fn new(db: &'a DB, pace: Pace) -> Self {
-        let mut gets = ReadOptions::default();
-        let tier = if pace == Pace::AtOnce { ReadTier::BlockCache } else { ReadTier::All };
-        gets.set_read_tier(tier);
-        Self { families: Families::new(db), gets, tier }
+        Self { families: Families::new(db), gets: at_pace(pace, ReadOptions::default()), pace, rows_read: Cell::new(0) }
     }
+
+    fn count(&self, rows: usize) -> Result<(), Fault> {
+        self.rows_read.set(self.rows_read.get() + rows);
+        if self.pace == Pace::AtOnce && self.rows_read.get() > AT_ONCE_ROWS {
+            return Err(Fault("too many rows to be read at once".to_owned()));
+        }
+        Ok(())
+    }
+}
+
+fn at_pace(pace: Pace, mut options: ReadOptions) -> ReadOptions {
+    if pace == Pace::AtOnce {
+        options.set_read_tier(ReadTier::BlockCache);
+        options.set_max_skippable_internal_keys(AT_ONCE_ROWS as u64);
+    }
+    options
 }
 
 impl ReadStore for Latest<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        self.count(1)?;
         self.families.get(table, key, &self.gets)
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
         let db = self.families.db;
-        let mut options = upto(to);
-        options.set_read_tier(self.tier);
+        let options = at_pace(self.pace, upto(to));
         let mode = IteratorMode::From(from, Direction::Forward);
-        collect(db, table, db.iterator_cf_opt(self.families.of(table), options, mode), limit)
+        let limit = if self.pace == Pace::AtOnce { limit.min(AT_ONCE_ROWS + 1) } else { limit };
+        let rows = collect(db, table, db.iterator_cf_opt(self.families.of(table), options, mode), limit)?;
+        self.count(rows.len().max(1))?;
+        Ok(rows)
     }
 
     fn scope(&self) -> Option<&Scope> {

@@ -8,8 +8,8 @@
 
 mod addresses;
 pub(crate) mod client;
-mod commits;
 mod network;
+mod pacing;
 pub(crate) mod server;
 mod turns;
 
@@ -22,6 +22,7 @@ use std::time::Duration;
 
 pub(crate) use self::addresses::{AddressBook, KnownAddresses};
 pub(crate) use self::network::{Finish, Introduction, Network, Sending};
+pub(crate) use self::pacing::Pacing;
 pub use self::server::{AnswerBody, MemberCalls};
 use crate::domain::{ClusterId, NodeId};
 
@@ -77,6 +78,8 @@ pub(crate) enum Lane {
     Append,
     Vital,
     Snapshot,
+    /// What the floor above asks of other nodes, from its own threads.
+    Forward,
     Work,
 }
 
@@ -130,15 +133,10 @@ impl Call {
             Self::Append => Lane::Append,
             Self::Heartbeat | Self::Vote | Self::PreVote | Self::Transfer | Self::ReadIndex => Lane::Vital,
             Self::SnapshotBegin | Self::SnapshotPiece | Self::SnapshotFinish => Lane::Snapshot,
-            Self::Propose
-            | Self::Ask
-            | Self::Status
-            | Self::Change
-            | Self::Removed
-            | Self::Recall
-            | Self::Promise
-            | Self::Hello
-            | Self::Form => Lane::Work,
+            Self::Propose | Self::Ask => Lane::Forward,
+            Self::Status | Self::Change | Self::Removed | Self::Recall | Self::Promise | Self::Hello | Self::Form => {
+                Lane::Work
+            }
         }
     }
 

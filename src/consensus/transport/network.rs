@@ -26,7 +26,7 @@ use super::super::snapshot::{Destination, Offer, Piece, Pieces, Snapshot, Snapsh
 use super::super::tasks::Tasks;
 use super::super::types::{PeerNode, SnapshotMeta, TypeConfig, Vote};
 use super::turns::{Turn, Turns};
-use super::{Call, CallError, KnownAddresses, Peers, Target, commits, decode, encode};
+use super::{Call, CallError, KnownAddresses, Pacing, Peers, Target, decode, encode};
 use crate::domain::NodeId;
 
 /// An append waits for the follower's disk, so it gets much longer than a heartbeat; a follower that is gone is
@@ -119,6 +119,7 @@ pub(crate) struct Network {
     pub recollections: Arc<Recollections>,
     pub snapshot_pieces: Pieces,
     pub turns: Arc<Turns>,
+    pub pacing: Arc<Pacing>,
 }
 
 /// openraft's client to one node for one purpose.
@@ -132,6 +133,7 @@ pub(crate) struct Client {
     target: Target,
     /// Of heartbeats.
     turn: Option<Turn>,
+    pacing: Arc<Pacing>,
     snapshot_pieces: Pieces,
 }
 
@@ -154,6 +156,7 @@ impl Network {
             recollections: Arc::clone(&self.recollections),
             target: Target { id: NodeId(target), address: node.peer.clone() },
             turn,
+            pacing: Arc::clone(&self.pacing),
             snapshot_pieces: self.snapshot_pieces,
         }
     }
@@ -241,7 +244,8 @@ impl RaftNetworkV2<C> for Client {
     where
         S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
     {
-        stream_append_sequential(self, commits::with_what_follows(input), option)
+        let paced = Arc::clone(&self.pacing).of(self.target.id, input);
+        stream_append_sequential(self, paced, option)
     }
 
     async fn vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {

@@ -1,0 +1,253 @@
+//! When a follower gets entries and hears of commits: at once where somebody waits for it, and else many at a time.
+//!
+//! A call, a sync and a write to the state cost a follower nearly the same for one entry as for ten. So under load:
+//!
+//! - A follower whose answer came after the commit was not needed for the majority. Its next call waits until [`ENTRIES_LAG`] after the
+//!   last one, and carries all that came meanwhile. Those who made the last majority never wait. Where one of them fails, a commit
+//!   is late by that at the most, once.
+//! - A follower hears how far the log is committed once in [`COMMIT_LAG`], and applies all of that together.
+//!
+//! A follower that serves reads is left out of both, because its readers wait until it has applied the log.
+//!
+//! Raft allows any message to be late, and a commit index to be an older one: none of this bears on safety.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::Fuse;
+use futures_util::{Stream, StreamExt, stream};
+use openraft::raft::AppendEntriesRequest;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::super::published::Published;
+use super::super::types::{LogId, TypeConfig};
+use crate::domain::NodeId;
+
+/// For how long entries are kept from a follower that nobody waits for.
+const ENTRIES_LAG: Duration = Duration::from_millis(20);
+/// The same for the news of their commit. With 10 ms for both, 16 writers were 8 % slower.
+const COMMIT_LAG: Duration = Duration::from_millis(40);
+/// There is load where entries come more often than this, for longer than a burst: a leaky bucket. Without load nothing is gained
+/// by keeping a follower behind. Eyeballed.
+const SELDOM: Duration = Duration::from_millis(10);
+const BURST: u32 = 32;
+/// A call that only tells of a commit waits so long for entries to go with, because the next ones would wait for its answer.
+const MOMENT: Duration = Duration::from_millis(1);
+/// A follower counts as one that serves reads for so long after one, and for half of that at least. Eyeballed.
+const SERVES: Duration = Duration::from_secs(1);
+
+type Request = AppendEntriesRequest<TypeConfig>;
+
+/// What the calls to all followers go by.
+pub(crate) struct Pacing {
+    committed: Box<dyn Fn() -> Option<LogId> + Send + Sync>,
+    /// Followers that have asked for a read index of late, and when.
+    reading: Published<BTreeMap<NodeId, Instant>>,
+}
+
+impl Pacing {
+    /// `committed` says how far the log is committed now.
+    pub(crate) fn new(committed: impl Fn() -> Option<LogId> + Send + Sync + 'static) -> Self {
+        Self { committed: Box::new(committed), reading: Published::default() }
+    }
+
+    /// Somebody reads at this follower: what was kept from it goes now.
+    pub(crate) fn note_read(&self, follower: NodeId) {
+        let known = self.reading.get();
+        if known.get(&follower).is_none_or(|at| at.elapsed() > SERVES / 2) {
+            let others = known.iter().map(|(id, at)| (*id, *at)).filter(|(_, at)| at.elapsed() < SERVES);
+            self.reading.publish(others.chain([(follower, Instant::now())]).collect());
+        }
+    }
+
+    fn serves_reads(&self, follower: NodeId) -> bool {
+        self.reading.get().get(&follower).is_some_and(|at| at.elapsed() < SERVES)
+    }
+
+    /// Returns at `due`, or as soon as the follower serves reads.
+    async fn hold(&self, follower: NodeId, due: Instant) {
+        if Instant::now() < due {
+            _ = timeout_at(due, self.reading.wait_for(|_| self.serves_reads(follower).then_some(()))).await;
+        }
+    }
+
+    /// openraft's requests for a follower, as they are to be sent. Each has to be answered, and accepted in full, before the next
+    /// one is asked for.
+    pub(super) fn of(
+        self: Arc<Self>,
+        follower: NodeId,
+        requests: impl Stream<Item = Request> + Send + Unpin + 'static,
+    ) -> impl Stream<Item = Request> + Send + Unpin + 'static {
+        let (requests, now) = (requests.fuse(), Instant::now());
+        let paced = Paced {
+            pacing: self,
+            follower,
+            requests,
+            there: None,
+            next_entries: None,
+            told: (None, now),
+            drained: now,
+        };
+        Box::pin(stream::unfold(paced, |mut paced| async move { Some((paced.next().await?, paced)) }))
+    }
+}
+
+struct Paced<S> {
+    pacing: Arc<Pacing>,
+    follower: NodeId,
+    requests: Fuse<S>,
+    /// The last entry that the follower is known to have. Nothing before the first call.
+    there: Option<Option<LogId>>,
+    /// Where the last call had entries: when the next one is due at the latest.
+    next_entries: Option<Instant>,
+    /// The commit that it knows of, and when the next one is due.
+    told: (Option<LogId>, Instant),
+    /// When the bucket is empty, see [`SELDOM`].
+    drained: Instant,
+}
+
+impl<S: Stream<Item = Request> + Unpin> Paced<S> {
+    async fn next(&mut self) -> Option<Request> {
+        let (pacing, follower, (told, due)) = (&*self.pacing, self.follower, self.told);
+        // Its answer has just come, and Raft has not counted it yet.
+        if let Some(due) = self.next_entries
+            && Some((pacing.committed)()) >= self.there
+        {
+            pacing.hold(follower, due).await;
+        }
+        let mut request = self.requests.next().await?;
+        while request.entries.is_empty() && self.there == Some(request.prev_log_id) {
+            let is_due = async {
+                sleep(MOMENT).await;
+                pacing.hold(follower, due).await;
+            };
+            tokio::select! {
+                biased;
+                next = self.requests.next() => match next {
+                    Some(next) => request = next,
+                    None => break,
+                },
+                () = is_due => break,
+            }
+        }
+        let (last, now) = (request.entries.last().map(|entry| entry.log_id), Instant::now());
+        let added = SELDOM * request.entries.len() as u32;
+        self.drained = (self.drained.max(now) + added).min(now + SELDOM * BURST * 2);
+        let lag = |under_load| if self.drained > now + SELDOM * BURST { under_load } else { Duration::ZERO };
+        // Where its entries are not committed yet, another request follows when they are.
+        if request.leader_commit < last && now < due && !pacing.serves_reads(follower) {
+            request.leader_commit = told;
+        } else if request.leader_commit > told {
+            self.told = (request.leader_commit, now + lag(COMMIT_LAG));
+        }
+        self.there = Some(last.or(request.prev_log_id));
+        self.next_entries = last.map(|_| now + lag(ENTRIES_LAG));
+        Some(request)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use futures_util::FutureExt;
+    use futures_util::stream::BoxStream;
+    use openraft::EntryPayload;
+    use tokio::sync::mpsc;
+
+    use super::super::super::types::{Entry, LeaderId, Vote};
+    use super::*;
+
+    const FOLLOWER: NodeId = NodeId(3);
+    const AT_ONCE: Duration = Duration::ZERO;
+
+    fn at(index: u64) -> LogId {
+        LogId::new(LeaderId { term: 3, node_id: 2 }, index)
+    }
+
+    struct Leader {
+        pacing: Arc<Pacing>,
+        committed: Arc<AtomicU64>,
+        requests: mpsc::UnboundedSender<Request>,
+        sent: BoxStream<'static, Request>,
+    }
+
+    impl Leader {
+        /// One that has just sent so many entries up to 106, and has told that 105 is committed.
+        async fn after(entries: u64) -> Self {
+            let committed = Arc::new(AtomicU64::new(105));
+            let seen = Arc::clone(&committed);
+            let pacing = Arc::new(Pacing::new(move || Some(at(seen.load(Ordering::Relaxed)))));
+            let (requests, mut made) = mpsc::unbounded_channel();
+            let sent = Arc::clone(&pacing).of(FOLLOWER, stream::poll_fn(move |cx| made.poll_recv(cx))).boxed();
+            let mut this = Self { pacing, committed, requests, sent };
+            let there = 106 - entries;
+            assert_eq!(this.asks(there, 0, 3).sends().await, (0, 3, AT_ONCE), "the first one finds out what is there");
+            assert_eq!(this.asks(there, entries, 105).sends().await, (entries as usize, 105, AT_ONCE));
+            this
+        }
+
+        fn asks(&mut self, behind: u64, entries: u64, committed: u64) -> &mut Self {
+            let entry = |index| Entry { log_id: at(index), payload: EntryPayload::Blank };
+            let request = AppendEntriesRequest {
+                vote: Vote::new_committed(3, 2),
+                prev_log_id: Some(at(behind)),
+                entries: (behind + 1..=behind + entries).map(entry).collect(),
+                leader_commit: Some(at(committed)),
+            };
+            self.requests.send(request).expect("it is taken");
+            self
+        }
+
+        /// How many entries, which commit, and after how long.
+        async fn sends(&mut self) -> (usize, u64, Duration) {
+            let begun = Instant::now();
+            let request = self.sent.next().await.expect("there is one");
+            (request.entries.len(), request.leader_commit.map_or(0, |id| id.index), begun.elapsed())
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn without_load_a_commit_is_told_with_what_follows_at_once_or_by_itself_a_moment_later() {
+        let mut leader = Leader::after(5).await;
+        leader.committed.store(999, Ordering::Relaxed);
+        assert_eq!(leader.asks(106, 0, 106).asks(106, 1, 106).sends().await, (1, 106, AT_ONCE));
+        assert_eq!(leader.asks(107, 0, 107).sends().await, (0, 107, MOMENT));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_is_needed_gets_entries_at_once_and_commits_now_and_then() {
+        let mut leader = Leader::after(100).await;
+        assert_eq!(leader.asks(106, 0, 106).asks(106, 1, 106).sends().await, (1, 105, AT_ONCE));
+        sleep(COMMIT_LAG).await;
+        assert_eq!(leader.asks(107, 1, 107).sends().await, (1, 107, AT_ONCE));
+        assert_eq!(leader.asks(108, 0, 108).sends().await, (0, 108, COMMIT_LAG), "before a pause");
+        assert_eq!(leader.asks(108, 1, 109).sends().await, (1, 109, AT_ONCE), "nothing follows this one");
+        leader.asks(109, 0, 109).requests = mpsc::unbounded_channel().0;
+        assert_eq!(leader.sends().await, (0, 109, AT_ONCE), "the last of its stream");
+        assert!(leader.sent.next().await.is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_was_not_needed_waits_until_it_is() {
+        let mut leader = Leader::after(100).await;
+        leader.committed.store(106, Ordering::Relaxed);
+        assert_eq!(leader.asks(106, 1, 106).sends().await, (1, 105, ENTRIES_LAG));
+        assert_eq!(leader.asks(107, 1, 106).sends().await, (1, 105, AT_ONCE), "107 was not committed without it");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nothing_is_kept_from_a_follower_while_it_serves_reads() {
+        let mut leader = Leader::after(100).await;
+        leader.committed.store(999, Ordering::Relaxed);
+        leader.pacing.note_read(NodeId(4));
+        assert_eq!(leader.asks(106, 1, 106).sends().now_or_never(), None);
+        leader.pacing.note_read(FOLLOWER);
+        assert_eq!(leader.sends().await, (1, 106, AT_ONCE));
+        assert_eq!(leader.asks(107, 0, 107).sends().await, (0, 107, MOMENT));
+        sleep(SERVES).await;
+        leader.asks(107, 100, 207).sends().await;
+        assert_eq!(leader.asks(207, 1, 208).sends().await, (1, 208, ENTRIES_LAG));
+    }
+}
