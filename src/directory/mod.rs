@@ -6,6 +6,7 @@
 
 pub(crate) mod accounts;
 mod admin;
+mod allocator;
 pub(crate) mod answered;
 pub(crate) mod caller;
 mod clocks;
@@ -64,6 +65,7 @@ use crate::listener::{self, Gate, Limits, Port, Proxies, Purpose};
 use crate::monitoring::Monitoring;
 use crate::rocks::Backlog;
 use crate::telemetry::Metrics;
+use allocator::Allocator;
 use clocks::Clocks;
 use doubts::Doubts;
 use latest_servers::LatestServers;
@@ -75,7 +77,6 @@ use logins::signups::Signups;
 use lookout::{Lookout, Prober, ServerWatch};
 use members::MembersPort;
 use node::{App, Counters, Node, ReplicationSettings, Settings};
-use placement::PlacementDesk;
 use progress::Progress;
 use reads::Reads;
 pub use reload::Reload;
@@ -154,7 +155,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
     let servers = Arc::new(ServerWatch::new(config.detection.heartbeat));
     let secrets = Arc::new(Secrets::open(&config.cluster.secret_file, config.node.node_id(), clock.clone())?);
     let lookout = Arc::new(Lookout::new(servers.clone(), Prober::new(secrets.credentials.clone())));
-    let desk = PlacementDesk::new(servers.clone(), config.placement.by, clock.clone());
+    let allocator = Arc::new(Allocator::new(servers.clone(), config.placement.by, clock.clone()));
     let metrics = Metrics::new();
     let users_certificate = config.tls().map(|(certificate, key)| {
         UsersCertificate::start(certificate.to_owned(), key.to_owned(), clock.clone(), &metrics)
@@ -164,7 +165,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
     let progress = Arc::new(Progress::new(&metrics));
     let reads = Reads::default();
     let told = (progress.clone(), reads.clone());
-    let switchboard = Switchboard::new(desk, lookout.clone(), told, (clock.clone(), secrets.clone()));
+    let switchboard = Switchboard::new(allocator.clone(), lookout.clone(), told, (clock.clone(), secrets.clone()));
     let switchboard = Arc::new(switchboard);
     let connections = watched::connection_counts(&metrics);
     // Nodes know one another's times: what is configured is for users.
@@ -186,6 +187,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
         Arc::new(move || secrets.capabilities())
     };
     let node = Arc::new(Node {
+        allocator,
         node_id: config.node.node_id(),
         blobs: Arc::new(HttpBlobs::new(secrets.credentials.clone(), Some(signer), cluster_id, clock.clone())),
         by_issuer: ByIssuer::new(&config, clock.clone())?,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
+use super::allocator::Allocator;
 use super::answered::{Answered, Asked};
 use super::clocks::Clocks;
 use super::doubts::Doubts;
@@ -45,6 +46,7 @@ pub(crate) type App = Arc<Node>;
 /// A directory node above consensus. What the doors may not touch is seen in `directory` alone: consensus, file servers, and
 /// what the loops go by.
 pub(crate) struct Node {
+    pub(super) allocator: Arc<Allocator>,
     pub(crate) node_id: NodeId,
     pub(crate) secrets: Arc<Secrets>,
     pub(crate) clock: SharedClock,

@@ -1,157 +1,23 @@
-//! Where new files go. The leader decides for all nodes, because it alone sees everything that is in flight: writers
-//! who decided for themselves would all pick the server that was least loaded a moment ago.
-//!
-//! The leader keeps the account of what is in flight in memory. A new one starts with an empty account and is even
-//! again after a few files; nothing that must hold depends on it.
+//! How a node gets places for its uploads from the leader's [`Allocator`], and keeps them in its account.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Mutex;
+use futures_util::FutureExt;
+use tokio_util::task::AbortOnDropHandle;
 
+use super::allocator::{Allocator, leads};
 use super::error::{ApiError, ApiResult};
-use super::lookout::{ServerWatch, address};
+use super::lookout::address;
 use super::node::Node;
 use super::peers::{self, PeerCall, PeerReply};
 use super::placer::message::{PlacementAnswer, PlacementRequest, PlacerCall, PlacerReply, RENEW_EVERY, Release, Renew};
-use super::placer::{NoPlace, Placer, Survey, Wish, space};
 use crate::client::blobs::ServerAddress;
-use crate::clock::SharedClock;
-use crate::consensus::{Handle, ReadError};
-use crate::domain::placement::{LevelBy, apart};
-use crate::domain::query;
-use crate::domain::rows::{Server, ServerState};
-use crate::domain::{BlobId, ClusterTime, ServerId};
+use crate::consensus::Handle;
+use crate::domain::placement::apart;
+use crate::domain::{BlobId, ClusterTime, ServerId, query};
+use crate::protocol::batch::MAX_COPY_BYTES;
 use crate::protocol::problem::Code;
-
-/// For how long the servers' rows serve after they were read.
-const FRESH: Duration = Duration::from_millis(50);
-
-/// Answers placement calls where this node leads.
-pub(crate) struct PlacementDesk {
-    placer: Placer,
-    servers: Arc<ServerWatch>,
-    level_by: LevelBy,
-    clock: SharedClock,
-    /// Whoever comes while the rows are read anew waits for them.
-    fleet: Mutex<Option<Arc<Fleet>>>,
-}
-
-/// The servers of the ring, in its order, as they were a moment ago.
-struct Fleet {
-    survey: Survey,
-    members: Vec<Member>,
-    copies: usize,
-    /// By the monotonic clock.
-    read_at: Duration,
-}
-
-struct Member {
-    at: ServerAddress,
-    is_up: bool,
-    is_eligible: bool,
-    /// Suspect, dying again and again, or with a disk that refuses.
-    is_doubtful: bool,
-    /// The bytes for which it has room, where it has said so lately.
-    room: Option<u64>,
-}
-
-impl PlacementDesk {
-    pub(crate) fn new(servers: Arc<ServerWatch>, level_by: LevelBy, clock: SharedClock) -> Self {
-        Self { placer: Placer::new(clock.clone()), servers, level_by, clock, fleet: Mutex::default() }
-    }
-
-    pub(crate) async fn answer(&self, handle: &Handle, call: PlacerCall) -> PlacerReply {
-        if handle.leader() != Some(handle.node_id()) {
-            self.placer.clear();
-            return PlacerReply::NotLeader;
-        }
-        match call {
-            PlacerCall::Place(request) => PlacerReply::Placement(self.place(handle, request.into()).await),
-            PlacerCall::Renew(Renew { blob_id }) => PlacerReply::Known(self.placer.renew(blob_id)),
-            PlacerCall::Release(Release { blob_id }) => PlacerReply::Known(self.placer.release(blob_id)),
-        }
-    }
-
-    async fn place(&self, handle: &Handle, mut wish: Wish) -> PlacementAnswer {
-        let fleet = match self.fleet(handle).await {
-            Ok(fleet) => fleet,
-            Err(error) => {
-                tracing::error!(%error, "the file servers' rows cannot be read");
-                return PlacementAnswer::Failed;
-            }
-        };
-        fleet.exclude_doubtful(&mut wish.excluded);
-        match fleet.too_small(&wish) {
-            Some(small) => wish.excluded.extend(small),
-            None => {
-                self.servers.room_is_wanted();
-                return PlacementAnswer::Full;
-            }
-        }
-        match fleet.survey.lease(&wish) {
-            Ok(chosen) => {
-                let find = |id: &ServerId| fleet.members.iter().find(|member| member.at.server_id == *id);
-                let targets: Vec<ServerAddress> =
-                    chosen.iter().filter_map(find).map(|found| found.at.clone()).collect();
-                PlacementAnswer::placed(&targets, handle.cluster_time())
-            }
-            Err(NoPlace::NoFileServer) => PlacementAnswer::NoFileServer,
-            Err(NoPlace::Full) => {
-                self.servers.room_is_wanted();
-                PlacementAnswer::Full
-            }
-            Err(NoPlace::Busy) => PlacementAnswer::Busy,
-        }
-    }
-
-    async fn fleet(&self, handle: &Handle) -> Result<Arc<Fleet>, ReadError> {
-        let mut kept = self.fleet.lock().await;
-        let now = self.clock.monotonic();
-        if let Some(fleet) = kept.as_ref().filter(|fleet| now.saturating_sub(fleet.read_at) < FRESH) {
-            return Ok(Arc::clone(fleet));
-        }
-        let reading = self.placer.reading();
-        let ring = handle.read_local(|store| query::ring(store)).await?;
-        let at = handle.cluster_time();
-        let member = |server: &Server| Member {
-            at: address(server),
-            is_up: server.state == ServerState::Up,
-            is_eligible: server.is_eligible(),
-            is_doubtful: self.servers.is_unfit(server.server_id) || server.is_unsteady(at),
-            room: self.servers.last(server.server_id).map(|heartbeat| heartbeat.free),
-        };
-        let fleet = Arc::new(Fleet {
-            members: ring.members().into_iter().map(member).collect(),
-            copies: usize::try_from(ring.copies).unwrap_or(usize::MAX),
-            survey: reading.saw(&ring, self.level_by),
-            read_at: now,
-        });
-        *kept = Some(Arc::clone(&fleet));
-        Ok(fleet)
-    }
-}
-
-impl Fleet {
-    /// The servers that could take a file, but have too little room for this one; nothing where too few have. What is in
-    /// flight is not subtracted: a server counts it as taken as it comes, and would be found too small for a file that fits.
-    fn too_small(&self, wish: &Wish) -> Option<BTreeSet<ServerId>> {
-        let fit = self.members.iter().filter(|member| member.is_eligible);
-        let fit = fit.filter(|member| !wish.excluded.contains(&member.at.server_id));
-        let space = fit.map(|member| (member.at.server_id, member.room)).collect();
-        space::too_small(&space, wish.size_hint, self.copies)
-    }
-
-    /// Doubtful servers are taken only where there are too few others: they may do after all.
-    fn exclude_doubtful(&self, excluded: &mut BTreeSet<ServerId>) {
-        let up = || self.members.iter().filter(|member| member.is_up && !excluded.contains(&member.at.server_id));
-        if up().filter(|member| !member.is_doubtful).take(self.copies).count() == self.copies {
-            let doubtful: Vec<_> = up().filter(|member| member.is_doubtful).map(|member| member.at.server_id).collect();
-            excluded.extend(doubtful);
-        }
-    }
-}
 
 /// Has the leader answer.
 async fn ask(handle: &Handle, call: PlacerCall) -> ApiResult<PlacerReply> {
@@ -174,27 +40,34 @@ pub(crate) struct Placed {
 struct InFlight {
     blob_id: BlobId,
     handle: Handle,
-    renewal: tokio::task::JoinHandle<()>,
+    allocator: Arc<Allocator>,
+    /// A small file has none: it weighs next to nothing in the account, should it outlast its lease.
+    _renewal: Option<AbortOnDropHandle<()>>,
 }
 
 impl InFlight {
-    fn new(blob_id: BlobId, handle: Handle) -> Self {
-        let renewing = handle.clone();
-        let renewal = tokio::spawn(async move {
-            loop {
-                tokio::time::sleep(RENEW_EVERY).await;
-                if let Err(error) = ask(&renewing, PlacerCall::Renew(Renew { blob_id })).await {
-                    tracing::debug!(%blob_id, cause = ?error, "an upload in flight was not renewed");
-                }
-            }
-        });
-        Self { blob_id, handle, renewal }
+    fn new(node: &Node, blob_id: BlobId, size_hint: u64) -> Self {
+        let (handle, is_small) = (node.handle().clone(), (1..=MAX_COPY_BYTES).contains(&size_hint));
+        let renewal = (!is_small).then(|| AbortOnDropHandle::new(tokio::spawn(renew(handle.clone(), blob_id))));
+        Self { blob_id, handle, allocator: Arc::clone(&node.allocator), _renewal: renewal }
+    }
+}
+
+async fn renew(handle: Handle, blob_id: BlobId) {
+    loop {
+        tokio::time::sleep(RENEW_EVERY).await;
+        if let Err(error) = ask(&handle, PlacerCall::Renew(Renew { blob_id })).await {
+            tracing::debug!(%blob_id, cause = ?error, "an upload in flight was not renewed");
+        }
     }
 }
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        self.renewal.abort();
+        if leads(&self.handle) {
+            self.allocator.release(self.blob_id);
+            return;
+        }
         let (blob_id, handle) = (self.blob_id, self.handle.clone());
         tokio::spawn(async move {
             if let Err(error) = ask(&handle, PlacerCall::Release(Release { blob_id })).await {
@@ -217,7 +90,13 @@ impl Node {
         let call = PlacerCall::Place(request);
         for _ in 0..ASKS {
             // Safe to repeat: a blob that is placed twice counts once.
-            let answer = match ask(self.handle(), call.clone()).await {
+            let (handle, call) = (self.handle(), call.clone());
+            let reply = if leads(handle) {
+                Ok(self.allocator.answer(handle, call).await)
+            } else {
+                ask(handle, call).boxed().await
+            };
+            let answer = match reply {
                 Ok(PlacerReply::Placement(answer)) => answer,
                 Err(error) if error.code != Code::NoLeader => return Err(error),
                 Err(error) if self.handle().has_lost_leader() => return Err(error),
@@ -230,7 +109,7 @@ impl Node {
                 PlacementAnswer::Placed { targets, placed_at } => Ok(Placed {
                     targets: targets.into_iter().map(ServerAddress::from).collect(),
                     cluster_time: ClusterTime(placed_at),
-                    _in_flight: InFlight::new(blob_id, self.handle().clone()),
+                    _in_flight: InFlight::new(self, blob_id, size_hint),
                 }),
                 PlacementAnswer::Full => Err(self.no_room().await),
                 refused => Err(nowhere(&refused)),

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
+use super::allocator::Allocator;
 use super::lookout::Lookout;
 use super::peers::{PeerCall, PeerReply, decode, encode};
-use super::placement::PlacementDesk;
 use super::progress::Progress;
 use super::reads::Reads;
 use super::secrets::Secrets;
@@ -18,7 +18,7 @@ use crate::domain::NodeId;
 
 /// Answers calls of other nodes.
 pub(crate) struct Switchboard {
-    desk: PlacementDesk,
+    allocator: Arc<Allocator>,
     lookout: Arc<Lookout>,
     progress: Arc<Progress>,
     reads: Reads,
@@ -29,12 +29,12 @@ pub(crate) struct Switchboard {
 
 impl Switchboard {
     pub(crate) fn new(
-        desk: PlacementDesk,
+        allocator: Arc<Allocator>,
         lookout: Arc<Lookout>,
         (progress, reads): (Arc<Progress>, Reads),
         (clock, secrets): (SharedClock, Arc<Secrets>),
     ) -> Self {
-        Self { desk, lookout, progress, reads, clock, secrets, handle: Mutex::new(None) }
+        Self { allocator, lookout, progress, reads, clock, secrets, handle: Mutex::new(None) }
     }
 
     /// Calls are answered from here on. Consensus needs this before it exists itself.
@@ -57,7 +57,7 @@ impl Switchboard {
         let handle = self.slot().clone();
         let handle = handle.ok_or_else(|| "the node is starting or stopping: ask again".to_owned())?;
         Ok(match call {
-            PeerCall::Placer(call) => PeerReply::Placer(self.desk.answer(&handle, call).await),
+            PeerCall::Placer(call) => PeerReply::Placer(self.allocator.answer(&handle, call).await),
             PeerCall::JobStatus => PeerReply::JobStatus(self.progress.status()),
             PeerCall::Time => timekeeping::told(&self.clock),
             PeerCall::OldestRead => PeerReply::OldestRead { seen_at: self.reads.oldest().map(|seen_at| seen_at.0) },

@@ -25,6 +25,8 @@ use super::Fault;
 
 /// The version of the envelope that this program writes, and the only one that it reads.
 const ENVELOPE: u8 = 1;
+/// Most records have fewer bytes, and so are written without being moved.
+const USUAL_BYTES: usize = 256;
 
 pub(crate) fn bad(what: &str) -> Fault {
     Fault(format!("a record holds no valid {what}: it was written by a newer program, or is damaged"))
@@ -58,7 +60,9 @@ pub(crate) trait Choice: Sized {
 pub(crate) trait Record: Message {
     /// What comes before the message.
     fn envelope() -> Vec<u8> {
-        vec![ENVELOPE]
+        let mut bytes = Vec::with_capacity(USUAL_BYTES);
+        bytes.push(ENVELOPE);
+        bytes
     }
 
     fn to_bytes(&self) -> Vec<u8> {

@@ -79,7 +79,17 @@ impl Writer {
 ///
 /// # Errors
 /// When the bytes end in it, or spell it longer than need be.
+#[inline]
 pub(crate) fn take_varint(bytes: &mut &[u8]) -> Result<u64, Fault> {
+    // Nearly all tags and lengths.
+    if let [value @ ..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return Ok(u64::from(*value));
+    }
+    take_long_varint(bytes)
+}
+
+fn take_long_varint(bytes: &mut &[u8]) -> Result<u64, Fault> {
     let before = bytes.len();
     let value = encoding::decode_varint(bytes).map_err(|_| bad("number"))?;
     if before - bytes.len() == encoding::encoded_len_varint(value) { Ok(value) } else { Err(bad("number")) }
@@ -87,7 +97,10 @@ pub(crate) fn take_varint(bytes: &mut &[u8]) -> Result<u64, Fault> {
 
 /// Appends a number.
 pub(crate) fn push_varint(bytes: &mut Vec<u8>, value: u64) {
-    encoding::encode_varint(value, bytes);
+    match u8::try_from(value) {
+        Ok(byte @ ..0x80) => bytes.push(byte),
+        _ => encoding::encode_varint(value, bytes),
+    }
 }
 
 /// What a field holds.

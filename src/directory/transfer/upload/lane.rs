@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt, stream};
 use tokio::sync::mpsc::{self, Receiver, Sender};
-use tokio::task::JoinHandle;
+use tokio::task::JoinError;
 use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::client::blobs::{BlobError, Blobs, Body, PutCopy, ServerAddress, StoredCopy};
 use crate::domain::{BlobId, CopyId, ServerId};
@@ -41,8 +43,11 @@ pub(super) enum SendError {
 
 type Answer = Result<StoredCopy, BlobError>;
 
+type Running = BoxFuture<'static, Result<Answer, JoinError>>;
+
 enum Call {
-    Running(JoinHandle<Answer>),
+    /// It ends where this is dropped.
+    Running(Running),
     /// There is a copy that nobody has taken over yet.
     Stored,
     /// Nothing is left to do for it.
@@ -63,14 +68,14 @@ impl Lane {
     pub(super) fn open(blobs: &Arc<dyn Blobs>, to: ServerAddress, copy: PutCopy) -> Self {
         let (pieces, receiver) = mpsc::channel(BUFFER);
         let (blob_id, copy_id) = (copy.blob_id, copy.copy_id);
-        let call = Call::Running(tokio::spawn(blobs.put(&to, copy, body(receiver))));
+        let call = Call::Running(AbortOnDropHandle::new(tokio::spawn(blobs.put(&to, copy, body(receiver)))).boxed());
         Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, pieces: Some(pieces), call }
     }
 
-    /// One that sends a small body as a whole.
+    /// One that sends a small body as a whole, once its receipt is waited for: it needs no task.
     pub(super) fn sending(blobs: &Arc<dyn Blobs>, to: ServerAddress, copy: BatchedCopy) -> Self {
         let (blob_id, copy_id) = (copy.blob_id, copy.copy_id);
-        let call = Call::Running(tokio::spawn(blobs.put_small(&to, copy)));
+        let call = Call::Running(blobs.put_small(&to, copy).map(Ok).boxed());
         Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, pieces: None, call }
     }
 
@@ -166,15 +171,11 @@ pub(super) fn unreachable_server(server_id: ServerId, cause: &str) -> BlobError 
 }
 
 /// Waits for the end of a call that nobody wants any more. Says whether there may be a copy.
-async fn wind_up(mut call: JoinHandle<Answer>, whole: bool) -> bool {
-    match timeout(if whole { WIND_UP } else { LAST_WORDS }, &mut call).await {
+async fn wind_up(call: Running, whole: bool) -> bool {
+    match timeout(if whole { WIND_UP } else { LAST_WORDS }, call).await {
         Ok(Ok(Ok(_))) => true,
-        Ok(Ok(Err(BlobError::Unreachable { .. })) | Err(_)) => whole,
+        Ok(Ok(Err(BlobError::Unreachable { .. })) | Err(_)) | Err(_) => whole,
         Ok(Ok(Err(_))) => false,
-        Err(_) => {
-            call.abort();
-            whole
-        }
     }
 }
 
