@@ -65,8 +65,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 return Ok(());
             }
             let answers = self.apply_batch(batch).await?;
-            let count = answers.iter().map(Vec::len).sum::<usize>();
-            self.commits.fetch_add(count as u64, Ordering::Relaxed);
             for (answer, responder) in answers.into_iter().zip(responders) {
                 if let Some(responder) = responder {
                     responder.send(answer);
@@ -127,12 +125,14 @@ impl StateMachine {
     async fn apply_batch(&self, batch: Vec<Entry>) -> io::Result<Vec<Vec<Blob>>> {
         if let [entry] = &batch[..]
             && size(entry) <= self.apply_here_bytes
-            && let Ok(answers) = apply_batch(&self.store, &*self.machine, &batch, Pace::AtOnce)
+            && let Ok(answers) = apply_batch(&self.store, &*self.machine, &self.commits, &batch, Pace::AtOnce)
         {
             return Ok(answers);
         }
         let (store, machine) = (Arc::clone(&self.store), Arc::clone(&self.machine));
-        let answers = blocking(&self.tasks, move || apply_batch(&store, &*machine, &batch, Pace::Patient)).await?;
+        let commits = Arc::clone(&self.commits);
+        let answers =
+            blocking(&self.tasks, move || apply_batch(&store, &*machine, &commits, &batch, Pace::Patient)).await?;
         answers.map_err(|fault| self.fatal(&fault))
     }
 
@@ -187,6 +187,7 @@ fn size(entry: &Entry) -> usize {
 fn apply_batch(
     store: &StateStore,
     machine: &dyn Machine,
+    commits: &AtomicU64,
     batch: &[Entry],
     pace: Pace,
 ) -> Result<Vec<Vec<Blob>>, Fault> {
@@ -218,6 +219,8 @@ fn apply_batch(
     }
     let (time, schema) = (machine.cluster_time(&overlay)?, machine.schema(&overlay)?);
     db.write(overlay.into_changes(), &AppliedRecord::new(last.as_ref(), &membership), used, pace)?;
+    // Counted before those who wait for it are woken.
+    commits.fetch_add(answers.iter().map(Vec::len).sum::<usize>() as u64, Ordering::Relaxed);
     store.set_applied(Applied { index: last.map(|id| id.index), time, schema });
     Ok(answers)
 }

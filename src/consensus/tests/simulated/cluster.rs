@@ -14,6 +14,7 @@ use super::dice::Dice;
 use super::node::Node;
 use super::world::{Wires, World};
 use crate::clock::{Clock, SharedClock};
+use crate::consensus::ProposeError;
 use crate::consensus::environment::Environment;
 use crate::consensus::formation::{Home, Identity, Space};
 use crate::consensus::handle::{Start, start};
@@ -23,8 +24,8 @@ use crate::consensus::storage::{self, Opened};
 use crate::consensus::tasks::{Executor, Tasks, Work};
 use crate::consensus::transport::KnownCluster;
 use crate::consensus::{Handle, KeepLog, Member, Tuning};
-use crate::domain::NodeId;
 use crate::domain::terms::Policy;
+use crate::domain::{Answer, NodeId, Proposal};
 
 /// How long a sync of a log takes, mostly, and one in so many.
 const SYNC: (Duration, Duration) = (Duration::from_micros(200), Duration::from_millis(8));
@@ -44,9 +45,21 @@ pub(super) struct Cluster {
 }
 
 /// A node from its start to a power cut.
-struct Life {
+#[derive(Clone)]
+pub(super) struct Life {
     node: Arc<Node>,
     handle: Handle,
+}
+
+impl Life {
+    /// As a request at this node does, in a task that ends with its power.
+    pub(super) async fn propose(self, proposal: Proposal) -> Result<Answer, ProposeError> {
+        let Self { node, handle } = self;
+        node.spawn(async move { handle.propose(proposal).await }).await.unwrap_or_else(|ended| {
+            assert!(ended.is_cancelled(), "{ended}");
+            Err(ProposeError::OutcomeUnknown("the node has lost its power".into()))
+        })
+    }
 }
 
 impl Cluster {
@@ -81,6 +94,10 @@ impl Cluster {
     }
 
     /// The nodes that run.
+    pub(super) fn lives(&self) -> Vec<Life> {
+        self.lives.iter().flatten().cloned().collect()
+    }
+
     pub(super) fn handles(&self) -> Vec<Handle> {
         self.lives.iter().flatten().map(|life| life.handle.clone()).collect()
     }

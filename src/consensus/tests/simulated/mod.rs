@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use self::cluster::Cluster;
+use self::cluster::{Cluster, Life};
 use self::dice::Dice;
 pub(crate) use self::node::Node;
 use self::world::World;
 use crate::consensus::state::digest;
-use crate::consensus::{Handle, ProposeError, ReadError};
+use crate::consensus::{ProposeError, ReadError};
 use crate::domain::terms::{FileRef, Operation, PathRef};
 use crate::domain::{Command, FilePath, Outcome, Proposal, Sha256, UserId, check, command, query};
 
@@ -50,7 +50,7 @@ impl Run {
 }
 
 /// The nodes that clients can go to. Those that are down are not among them.
-type Doors = Arc<Mutex<Vec<Handle>>>;
+type Doors = Arc<Mutex<Vec<Life>>>;
 
 /// Runs a seed. Where that fails, the error says why and where its trace is.
 fn run(seed: u64, flaw: Flaw) -> Result<Run, String> {
@@ -85,7 +85,7 @@ async fn scenario(seed: u64, flaw: Flaw, running: &Mutex<Option<Arc<World>>>) ->
         cluster.start(id).await;
     }
     let (doors, user) = (Doors::default(), sign_up(&cluster).await);
-    *doors.lock().unwrap() = cluster.handles();
+    *doors.lock().unwrap() = cluster.lives();
     if flaw == Flaw::LyingDisks {
         cluster.lie_about_syncs();
     }
@@ -103,11 +103,11 @@ async fn scenario(seed: u64, flaw: Flaw, running: &Mutex<Option<Arc<World>>>) ->
     // Whoever is on the way through one of them finds out by itself.
     doors.lock().unwrap().clear();
     cluster.cut_power(&victims).await;
-    *doors.lock().unwrap() = cluster.handles();
+    *doors.lock().unwrap() = cluster.lives();
     sleep(dice.time(Duration::from_millis(50), Duration::from_secs(3))).await;
     for id in victims {
         cluster.start(id).await;
-        *doors.lock().unwrap() = cluster.handles();
+        *doors.lock().unwrap() = cluster.lives();
     }
 
     let mut acknowledged = BTreeSet::new();
@@ -172,10 +172,7 @@ async fn make_directories(world: Arc<World>, doors: Doors, user: UserId, client:
                 sleep(Duration::from_millis(50)).await;
                 continue;
             };
-            let answered = door.propose(proposal.clone()).await;
-            // Whoever holds a node keeps its data directory from its next life.
-            drop(door);
-            match answered {
+            match door.propose(proposal.clone()).await {
                 Ok(answer) => {
                     world.note(format!("client {client} made {path}: {}", answer.is_ok()));
                     assert!(matches!(answer, Ok(Outcome::Stat(_))), "{answer:?}");
