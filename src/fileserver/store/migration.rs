@@ -3,7 +3,7 @@
 //!
 //! 1. Format 1 had `blobs/ab/cd/` where `blobs/ab/c/` is. Its files are renamed before anything is served; no byte is copied.
 //! 2. Small copies that have files of their own go into packs, while the server is at work. That is also what follows when
-//!    `store.pack_below` is raised. The files go once the copy is synced in its pack and was read back from the disk. In between it
+//!    `store.pack_below` is raised. The files go once the copy is synced in its pack and was read back. In between it
 //!    is there twice: the packed one is read, and a deletion takes both.
 
 use std::fs;
@@ -19,7 +19,7 @@ use super::{Shard, Store, StoreError, disk};
 use crate::domain::BlobId;
 use crate::hashing::sha256;
 
-/// Copies that share a sync. Writes to their shard wait meanwhile: on a disk that turns for a quarter of a second.
+/// Copies that share a sync. Writes to their shard wait meanwhile: eyeballed, for a quarter of a second on a disk that turns.
 const AT_ONCE: usize = 8;
 
 impl Store {
@@ -102,7 +102,8 @@ impl Store {
         Ok(None)
     }
 
-    /// Keeps the packed copy where the disk gives it back, and else the files.
+    /// Keeps the packed copy where it reads back right, and else the files. Pages that it shares with other records may come from
+    /// the kernel's memory: what the disk holds of those is the scrubber's to find.
     fn keep_one(&self, shard: &mut Shard, blob_id: BlobId, written: &Outcome) -> Result<(), StoreError> {
         self.packs.settle(written)?;
         let read = |packed: Packed| packed.read(true).map_err(|what| StoreError::Damaged { blob_id, what });
