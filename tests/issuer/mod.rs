@@ -101,7 +101,9 @@ impl Issuer {
 
     /// With all of its connections.
     pub fn stop(&mut self) {
-        self.runtime.take().expect("it runs").shutdown_background();
+        let runtime = self.runtime.take().expect("it runs");
+        // It answers nothing once this returns. A runtime may not be waited for within another one.
+        std::thread::spawn(move || drop(runtime)).join().expect("its threads end");
     }
 
     pub fn start_again(&mut self) {

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use axum::routing::post;
@@ -113,8 +112,6 @@ pub(crate) struct Server {
     pub(crate) address: ServerAddress,
     dir: TempDir,
     running: Option<(Runtime, FileServer)>,
-    /// Waits for its last threads.
-    ending: Option<JoinHandle<()>>,
 }
 
 pub(crate) struct Servers {
@@ -170,7 +167,7 @@ impl Servers {
             (server, ServerAddress { server_id, epoch, uuid, url: advertise })
         });
         let (server, address) = started.await.expect("no panic");
-        self.servers.push(Server { address: address.clone(), dir, running: Some((runtime, server)), ending: None });
+        self.servers.push(Server { address: address.clone(), dir, running: Some((runtime, server)) });
         address
     }
 
@@ -202,11 +199,12 @@ impl Servers {
 }
 
 impl Server {
-    /// Like `kill -9`: no goodbye, and everything that was under way ends where it is.
+    /// Like `kill -9`: no goodbye, and everything that was under way ends where it is. It answers nothing once this returns.
     pub(crate) fn kill(&mut self) {
         if let Some((runtime, server)) = self.running.take() {
             drop(server);
-            self.ending = Some(std::thread::spawn(move || runtime.shutdown_timeout(DEADLINE)));
+            // On a thread of its own, because a runtime may not be waited for within another one.
+            std::thread::spawn(move || runtime.shutdown_timeout(DEADLINE)).join().expect("its threads end");
         }
     }
 
@@ -230,9 +228,6 @@ impl Drop for Server {
     /// and aborts.
     fn drop(&mut self) {
         self.kill();
-        if let Some(ending) = self.ending.take() {
-            ending.join().expect("its threads end");
-        }
     }
 }
 
