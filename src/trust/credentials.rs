@@ -128,7 +128,7 @@ impl Credentials {
 
     /// Another number with each certificate that is shown, and each change of who is believed. A connection keeps what it
     /// began with.
-    pub(super) fn generation(&self) -> u64 {
+    pub(crate) fn generation(&self) -> u64 {
         self.now().generation
     }
 

@@ -11,6 +11,7 @@
 mod authority;
 mod credentials;
 mod crypto;
+mod dial;
 mod identity;
 mod members;
 mod own;
@@ -22,10 +23,12 @@ mod users;
 pub use self::authority::{Authority, LIFETIME_MS};
 pub use self::credentials::{Credentials, Meeting};
 pub use self::crypto::{http, provider};
+pub(crate) use self::dial::dial;
 pub use self::identity::{Expected, Identity, Proven};
 pub use self::members::Members;
 pub use self::own::{Issued, USERS_LIFETIME_MS, UsersAuthority};
 pub use self::pool::{Pool, Post, PostError};
+pub(crate) use self::reason::causes;
 pub use self::reason::why;
 pub use self::users::{Pair, distrust, for_users};
 

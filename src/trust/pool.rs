@@ -1,10 +1,9 @@
-//! Connections to members, for the calls that every write waits for: a whole body there, a whole body back.
+//! Connections to file servers, for the calls that every write waits for: a whole body there, a whole body back.
 //!
 //! Whoever calls drives the connection in his own task. A general client ([`Members`](super::Members)) has a task for each
 //! connection, parses an url for each call and passes it through layers that nothing here needs. It stays for what is streamed.
 
 use std::collections::HashMap;
-use std::error::Error;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -14,27 +13,17 @@ use futures_util::FutureExt;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioIo;
-use rustls_pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
-use tower::ServiceExt;
 
 use super::credentials::Credentials;
-use super::identity::{Expected, Identity};
+use super::dial::{Stream, dial};
+use super::identity::Identity;
 use super::reason::causes;
 
-/// Members are on one network: who has not answered a SYN and its first repetition is not there.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection is not used after so long without a call. Shorter than what the other side allows, so that this side closes.
 const IDLE: Duration = Duration::from_secs(20);
-
-type BoxError = Box<dyn Error + Send + Sync>;
 
 /// One call.
 #[derive(Debug)]
@@ -52,16 +41,10 @@ pub struct Post<'a> {
     pub timeout: Duration,
 }
 
-/// Why a call has no answer.
+/// Why a call has no answer. It may have arrived.
 #[derive(Debug, thiserror::Error)]
-pub enum PostError {
-    /// There was no connection, so it did not arrive.
-    #[error("{0}")]
-    NotSent(String),
-    /// It may have arrived.
-    #[error("{0}")]
-    Broken(String),
-}
+#[error("{0}")]
+pub struct PostError(String);
 
 /// Connections that wait for their next call. A clone shares them.
 #[derive(Clone)]
@@ -85,7 +68,7 @@ struct Idle {
 struct Connection {
     sender: http1::SendRequest<Full<Bytes>>,
     /// Nothing once it has ended.
-    driver: Option<http1::Connection<TokioIo<TlsStream<TcpStream>>, Full<Bytes>>>,
+    driver: Option<http1::Connection<Stream, Full<Bytes>>>,
     address: String,
     host: HeaderValue,
     /// Of the certificate that it has shown.
@@ -108,16 +91,13 @@ impl Pool {
         let call = async {
             let mut connection = match self.take(to, post.address) {
                 Some(connection) => connection,
-                None => Box::pin(timeout(CONNECT_TIMEOUT, self.connect(to, post.address)))
-                    .await
-                    .unwrap_or_else(|_| Err("the connection timed out".into()))
-                    .map_err(|error| PostError::NotSent(causes(&*error)))?,
+                None => Box::pin(self.connect(to, post.address)).await.map_err(PostError)?,
             };
             let answer = connection.exchange(post).await?;
             self.keep(to, connection);
             Ok(answer)
         };
-        timeout(patience, call).await.unwrap_or_else(|_| Err(PostError::Broken(format!("no answer in {patience:.1?}"))))
+        timeout(patience, call).await.unwrap_or_else(|_| Err(PostError(format!("no answer in {patience:.1?}"))))
     }
 
     fn take(&self, to: Identity, address: &str) -> Option<Box<Connection>> {
@@ -140,20 +120,10 @@ impl Pool {
         idle.sweeper.get_or_insert_with(|| tokio::spawn(sweep(Arc::downgrade(&self.0))));
     }
 
-    async fn connect(&self, to: Identity, address: &str) -> Result<Box<Connection>, BoxError> {
-        let uri: Uri = address.parse()?;
-        let host = HeaderValue::from_str(uri.authority().ok_or("the address names no host")?.as_str())?;
+    async fn connect(&self, to: Identity, address: &str) -> Result<Box<Connection>, String> {
         let generation = self.0.credentials.generation();
-        let tls = TlsConnector::from(Arc::new(self.0.credentials.client(Expected::Member(to))?));
-        let mut connector = HttpConnector::new();
-        connector.enforce_http(false);
-        connector.set_nodelay(true);
-        // It is shared among the addresses of a name.
-        connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        let stream = connector.oneshot(uri).await?.into_inner();
-        // The name is neither sent nor looked at: the certificate has to be that of the member.
-        let stream = tls.connect(ServerName::from(stream.peer_addr()?.ip()), stream).await?;
-        let (sender, driver) = http1::handshake(TokioIo::new(stream)).await?;
+        let (stream, host) = dial(&self.0.credentials, to, address).await?;
+        let (sender, driver) = http1::handshake(stream).await.map_err(|error| causes(&error))?;
         let (driver, address) = (Some(driver), address.to_owned());
         Ok(Box::new(Connection { sender, driver, address, host, generation, used: Instant::now() }))
     }
@@ -190,15 +160,11 @@ impl Connection {
         *request.uri_mut() = Uri::from_static(post.path);
         *request.headers_mut() = post.headers;
         request.headers_mut().insert(header::HOST, self.host.clone());
-        let sent = self.sender.try_send_request(request);
+        let sent = self.sender.send_request(request);
         let mut answer = pin!(async {
-            let answer = sent.await.map_err(|mut error| match error.take_message() {
-                Some(_) => PostError::NotSent(causes(&error.into_error())),
-                None => PostError::Broken(causes(&error.into_error())),
-            });
-            let (head, body) = answer?.into_parts();
+            let (head, body) = sent.await.map_err(|error| PostError(causes(&error)))?.into_parts();
             let body = Limited::new(body, post.max_answer).collect().await;
-            Ok(Response::from_parts(head, body.map_err(|error| PostError::Broken(causes(&*error)))?.to_bytes()))
+            Ok(Response::from_parts(head, body.map_err(|error| PostError(causes(&*error)))?.to_bytes()))
         });
         if let Some(driver) = &mut self.driver {
             tokio::select! {

@@ -189,7 +189,7 @@ async fn no_role_acts_in_another() {
         ("/heartbeat", &beat, [200, 403, 403, 403, 401, 403]),
         ("/access", &access, [200, 200, 200, 403, 401, 403]),
         ("/restore/missing", &json!({"content_ids": []}), [403, 403, 403, 200, 401, 403]),
-        ("/peer/1/status", &json!({}), [403, 403, 403, 403, 403, 400]),
+        ("/peer/1/calls", &json!({}), [403, 403, 403, 403, 403, 400]),
     ] {
         for (client, expected) in [&server, &unknown, &service, &operator, &nobody, &node].into_iter().zip(allowed) {
             let answer = client.post(format!("{}{call}", cluster.member_url(0))).json(body).send().await;
@@ -197,7 +197,7 @@ async fn no_role_acts_in_another() {
         }
     }
     // Neither the members' calls at the users' port, nor the users' at theirs.
-    for call in ["/heartbeat", "/register", "/inventory", "/access", "/join", "/restore/rows", "/peer/1/status"] {
+    for call in ["/heartbeat", "/register", "/inventory", "/access", "/join", "/restore/rows", "/peer/1/calls"] {
         let answer = cluster.http.post(format!("{}{call}", cluster.url(0))).json(&json!({})).send().await;
         assert_eq!(answer.expect("an answer").status().as_u16(), 404, "{call}");
     }

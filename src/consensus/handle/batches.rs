@@ -23,10 +23,10 @@ use crate::domain::proposal::MAX_ROWS;
 use crate::domain::{ClusterTime, Schema, WallTime};
 
 /// For how long one entry without an answer keeps back the next. Several at once would hold less each, and all that an entry costs
-/// three nodes is paid for each. But what takes longer waits for a distance, or for a disk, and does nothing meanwhile.
+/// three nodes is paid for each. But what takes longer waits for a disk, and does nothing meanwhile.
 const ALONE: Duration = Duration::from_millis(20);
-/// The most entries that have no answers yet.
-const UNDER_WAY: usize = 2;
+/// The most entries that have no answers yet. Where the majority is far away, they are spread over a round trip.
+const UNDER_WAY: u32 = 4;
 /// Bounds of a batch beside `MAX_ROWS`. One proposal is always taken.
 const MAX_PROPOSALS: usize = 256;
 const MAX_BYTES: usize = MAX_PROPOSAL_BYTES;
@@ -112,14 +112,15 @@ struct Places {
 
 impl Places {
     fn new() -> Self {
-        Self { first: Arc::new(Semaphore::new(1)), others: Arc::new(Semaphore::new(UNDER_WAY - 1)) }
+        Self { first: Arc::new(Semaphore::new(1)), others: Arc::new(Semaphore::new(UNDER_WAY as usize - 1)) }
     }
 
     /// Waits for one. It ends where nobody waits for it any more.
-    async fn take(&self) -> Option<OwnedSemaphorePermit> {
+    async fn take(&self, distance: Option<Duration>) -> Option<OwnedSemaphorePermit> {
+        let alone = distance.map_or(ALONE, |round_trip| round_trip / UNDER_WAY);
         let first = Arc::clone(&self.first).acquire_owned();
         let mut first = pin!(first);
-        if let Ok(place) = tokio::time::timeout(ALONE, &mut first).await {
+        if let Ok(place) = tokio::time::timeout(alone, &mut first).await {
             return place.ok();
         }
         tokio::select! {
@@ -149,7 +150,7 @@ pub(super) async fn submit_all(node: Arc<Node>, raft: RaftNode, queue: mpsc::Rec
         };
         let place = tokio::select! {
             biased;
-            place = free.take() => place,
+            place = free.take(node.distances.to_majority()) => place,
             () = node.submissions.published().changed_from(&current) => continue,
         };
         let Batch { proposals, answers, schema, .. } = waiting.take_batch();

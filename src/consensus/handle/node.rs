@@ -14,7 +14,7 @@ use super::super::options::Settings;
 use super::super::status::{PeerService, Status};
 use super::super::stopper::Stopper;
 use super::super::storage::Storage;
-use super::super::transport::{KnownAddresses, Pacing, Target};
+use super::super::transport::{Distances, KnownAddresses, Pacing, Target};
 use super::super::types::TypeConfig;
 use super::RaftNode;
 use super::changes::MembershipChanges;
@@ -46,6 +46,7 @@ pub(crate) struct Node {
     pub journal: Journal,
     pub addresses: Arc<KnownAddresses>,
     pub pacing: Arc<Pacing>,
+    pub distances: Arc<Distances>,
     pub introductions: Introductions,
     pub board: Board,
     pub storage: Storage,

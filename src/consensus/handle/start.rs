@@ -106,6 +106,7 @@ pub(crate) async fn start(start: Start) -> anyhow::Result<Handle> {
         journal: Journal::default(),
         addresses: Arc::default(),
         pacing: Arc::new(Pacing::new(move || log.committed())),
+        distances: Arc::default(),
         introductions: Introductions::at(opened.storage.held()),
         storage: opened.storage,
     });
@@ -275,6 +276,7 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
         snapshot_pieces: Pieces { bytes: node.settings.tuning.snapshot_chunk_bytes, at_once: SNAPSHOT_FILES_AT_ONCE },
         turns: Arc::default(),
         pacing: Arc::clone(&node.pacing),
+        distances: Arc::clone(&node.distances),
     };
     let machine = StateMachine {
         store: Arc::clone(&node.storage.state),

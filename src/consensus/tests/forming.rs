@@ -1,6 +1,8 @@
 use super::super::formation;
 use super::*;
-use crate::domain::ServerUuid;
+use crate::consensus::transport::client::HttpPeers;
+use crate::consensus::transport::{Call, CallError, KnownCluster, Peers, Target, encode};
+use crate::domain::{ClusterId, ServerUuid};
 use crate::trust::Members;
 
 over_both_media!(
@@ -167,12 +169,12 @@ async fn different_lists_of_members_and_different_secrets_are_named(on: On) {
 
 async fn calls_with_another_secret_cluster_or_receiver_are_refused(on: On) {
     let cluster = Cluster::started(on, 1, Tuning::default()).await;
-    let url = format!("{}/peer/1/status", cluster.members[0].peer);
+    let url = format!("{}/peer/1/calls", cluster.members[0].peer);
     let client = |node| Members::new(super::credentials(7, node), |client| client);
     let of_cluster = async |node, url: &str, headers: [(&str, &str); 4]| {
         let client = client(node).member(Identity::Directory(NodeId(1))).unwrap();
         let request = headers.iter().fold(client.post(url), |request, (name, value)| request.header(*name, *value));
-        request.body(vec![0xc0]).send().await.unwrap().status().as_u16()
+        request.send().await.unwrap().status().as_u16()
     };
     let id = cluster.node(1).status().cluster_id.unwrap().to_string();
     let post = async |protocol: &str, (from, to): (&str, &str), cluster: &str, url: &str| {
@@ -190,9 +192,18 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused(on: On) {
     assert_eq!(post("3", ("2", "1"), &id, &url).await, 505);
     assert_eq!(post("1", ("3", "1"), &id, &url).await, 403, "its certificate is that of node 2");
     assert_eq!(post("1", ("2", "3"), &id, &url).await, 421);
-    assert_eq!(post("1", ("2", "1"), "000102030405060708090a0b0c0d0e0f", &url).await, 409);
+    let named = KnownCluster::default();
+    let peers = HttpPeers::new(NodeId(2), &super::credentials(7, 2), named.clone());
+    let target = Target { id: NodeId(1), address: cluster.members[0].peer.clone() };
+    for (theirs, is_refused) in [(Some(ClusterId(5)), true), (ClusterId::parse(&id), false), (None, true)] {
+        named.set(theirs);
+        match peers.call(&target, Call::Status, encode(&()), Duration::from_secs(30)).await {
+            Err(CallError::Refused(why)) => assert!(is_refused && why.contains("belongs to cluster"), "{why}"),
+            other => assert!(!is_refused && other.is_ok(), "{other:?}"),
+        }
+    }
     assert_eq!(post("1", ("2", "1"), "nonsense", &url).await, 400);
-    assert_eq!(post("1", ("2", "1"), &id, &url.replace("status", "unknown")).await, 404);
+    assert_eq!(post("1", ("2", "1"), &id, &url.replace("calls", "unknown")).await, 404);
     // Who has shown no certificate, that of another cluster, or that of another role.
     let authority = Authority::new(&ClusterSecret::from_bytes([7; 32])).unwrap();
     let clock = SharedClock::system();

@@ -1,14 +1,18 @@
-//! The peer transport over HTTP/1.1 and TLS: the calling side.
+//! The peer transport, calling side: one [`Channel`] for each node and lane, opened when it is needed.
 
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue};
+use tokio::time::Instant;
 
-use super::{Call, CallError, KnownCluster, Lane, MAX_BODY_BYTES, PROTOCOL, Peers, SNAPSHOT_FILES_AT_ONCE, Target};
-use crate::domain::NodeId;
-use crate::trust::{Credentials, Identity, Pool, Post, PostError};
+use super::channel::Channel;
+use super::{Call, CallError, KnownCluster, Lane, MAX_BODY_BYTES, PROTOCOL, Peers, Target};
+use crate::domain::{ClusterId, NodeId};
+use crate::trust::Credentials;
 
 pub(super) const FROM: &str = "ringmaster-from";
 pub(super) const TO: &str = "ringmaster-to";
@@ -16,29 +20,53 @@ pub(super) const TO: &str = "ringmaster-to";
 pub(super) const SPOKEN: &str = "ringmaster-protocol";
 pub(super) const CLUSTER: &str = "ringmaster-cluster";
 
-/// One pool of connections for each lane and member.
+/// A channel is closed after so long without a call, because a firewall may have forgotten it.
+const IDLE: Duration = Duration::from_secs(20);
+
+/// The way to the other nodes over the network.
 pub(crate) struct HttpPeers {
     node: NodeId,
     cluster: KnownCluster,
-    append: Pool,
-    vital: Pool,
-    snapshot: Pool,
-    forward: Pool,
-    work: Pool,
+    credentials: Credentials,
+    channels: Mutex<HashMap<(Target, Lane), Kept>>,
+}
+
+struct Kept {
+    channel: Arc<Channel>,
+    /// What it said of this node when it was opened: the cluster, and the generation of the certificate.
+    shown: (Option<ClusterId>, u64),
+    used: Instant,
 }
 
 impl HttpPeers {
     pub(crate) fn new(node: NodeId, credentials: &Credentials, cluster: KnownCluster) -> Self {
-        let lane = |max_idle| Pool::new(credentials.clone(), max_idle);
-        Self {
-            node,
-            cluster,
-            append: lane(2),
-            vital: lane(4),
-            snapshot: lane(SNAPSHOT_FILES_AT_ONCE),
-            forward: lane(32),
-            work: lane(4),
+        Self { node, cluster, credentials: credentials.clone(), channels: Mutex::default() }
+    }
+
+    /// One that is replaced ends with its last call.
+    fn channel(&self, target: &Target, lane: Lane) -> Arc<Channel> {
+        let (key, now) = ((target.clone(), lane), Instant::now());
+        let shown = (self.cluster.get(), self.credentials.generation());
+        // Each change is one step.
+        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        channels.retain(|_, kept| kept.shown == shown && now < kept.used + IDLE && kept.channel.is_usable());
+        let kept = channels.entry(key).or_insert_with(|| {
+            let channel = Channel::open(self.credentials.clone(), target.clone(), self.headers(target.id, shown.0));
+            Kept { channel: Arc::new(channel), shown, used: now }
+        });
+        kept.used = now;
+        Arc::clone(&kept.channel)
+    }
+
+    fn headers(&self, to: NodeId, cluster: Option<ClusterId>) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        headers.insert(FROM, self.node.0.into());
+        headers.insert(TO, to.0.into());
+        headers.insert(SPOKEN, PROTOCOL.into());
+        if let Some(cluster) = cluster {
+            headers.insert(CLUSTER, HeaderValue::try_from(cluster.to_string()).expect("an id is digits and letters"));
         }
+        headers
     }
 }
 
@@ -50,35 +78,14 @@ impl Peers for HttpPeers {
         body: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
-        let lane = match call.lane() {
-            Lane::Append => &self.append,
-            Lane::Vital => &self.vital,
-            Lane::Snapshot => &self.snapshot,
-            Lane::Forward => &self.forward,
-            Lane::Work => &self.work,
-        };
-        let mut headers = HeaderMap::with_capacity(6);
-        headers.insert(FROM, self.node.0.into());
-        headers.insert(TO, target.id.0.into());
-        headers.insert(SPOKEN, PROTOCOL.into());
-        if let Some(cluster) = self.cluster.get() {
-            headers.insert(CLUSTER, HeaderValue::try_from(cluster.to_string()).expect("an id is digits and letters"));
-        }
-        let (lane, to, address) = (lane.clone(), Identity::Directory(target.id), target.address.clone());
+        let channel = self.channel(target, call.lane());
         Box::pin(async move {
-            let post =
-                Post { to, address: &address, path: call.path(), headers, body, max_answer: MAX_BODY_BYTES, timeout };
-            let answer = lane.post(post).await.map_err(|error| match error {
-                PostError::NotSent(text) => CallError::Unreachable(text),
-                PostError::Broken(text) => CallError::Broken(text),
-            })?;
-            let text = || String::from_utf8_lossy(answer.body()).into_owned();
-            match answer.status() {
-                status if status.is_success() => Ok(answer.into_body()),
-                // Somebody else is at this address: the call did not arrive.
-                StatusCode::MISDIRECTED_REQUEST => Err(CallError::Unreachable(text())),
-                _ => Err(CallError::Refused(text())),
+            // The other side would end the channel, and the calls of others with it.
+            if body.len() > MAX_BODY_BYTES {
+                return Err(CallError::Refused(format!("the call has more than {MAX_BODY_BYTES} bytes")));
             }
+            let answer = tokio::time::timeout(timeout, channel.call(call, body)).await;
+            answer.unwrap_or_else(|_| Err(CallError::Broken(format!("no answer in {timeout:.1?}"))))
         })
     }
 }

@@ -1,15 +1,21 @@
 //! Calls between directory nodes.
 //!
 //! [`Peers`] is all that the rest of consensus knows of the network, and [`Inbound`] is all that the network knows of
-//! it: a simulation puts itself between the two. The real one is HTTP/1.1 over TLS with binary bodies (`client`, `server`).
+//! it: a simulation puts itself between the two. The real one has a channel for many calls at once (`client`, `channel`;
+//! `server`, `answers`).
 //!
-//! Calls travel in lanes, each with connections of its own: on a connection that carries one request at a time, a large
-//! append would hold up the heartbeat behind it, and a snapshot would hold up both.
+//! Calls travel in lanes, each with a channel of its own: on one connection a large append would hold up the heartbeat behind it,
+//! and a snapshot would hold up both.
 
 mod addresses;
+mod answers;
+mod channel;
 pub(crate) mod client;
+mod distances;
+mod frames;
 mod network;
 mod pacing;
+mod pipeline;
 pub(crate) mod server;
 mod turns;
 
@@ -21,6 +27,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 pub(crate) use self::addresses::{AddressBook, KnownAddresses};
+pub(crate) use self::distances::Distances;
 pub(crate) use self::network::{Finish, Introduction, Network, Sending};
 pub(crate) use self::pacing::Pacing;
 pub use self::server::{AnswerBody, MemberCalls};
@@ -47,33 +54,33 @@ fn check_protocol(theirs: u64) -> Result<(), String> {
 /// size, with room for what is around them.
 pub(crate) const MAX_BODY_BYTES: usize = 16 << 20;
 
-/// What a node asks another one. The number of a body's format is in the path: `/peer/1/append`.
+/// What a node asks another one. The numbers are on the wire, and are never given anew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
-    Append,
-    Heartbeat,
-    Vote,
-    PreVote,
-    Transfer,
-    ReadIndex,
-    SnapshotBegin,
-    SnapshotPiece,
-    SnapshotFinish,
-    Propose,
-    Ask,
-    Status,
-    Change,
-    Removed,
+    Append = 1,
+    Heartbeat = 2,
+    Vote = 3,
+    PreVote = 4,
+    Transfer = 5,
+    ReadIndex = 6,
+    SnapshotBegin = 7,
+    SnapshotPiece = 8,
+    SnapshotFinish = 9,
+    Propose = 10,
+    Ask = 11,
+    Status = 12,
+    Change = 13,
+    Removed = 14,
     /// Says what it has, and asks what it has acknowledged.
-    Recall,
+    Recall = 15,
     /// Promises to understand a schema, and writes that down.
-    Promise,
-    Hello,
-    Form,
+    Promise = 16,
+    Hello = 17,
+    Form = 18,
 }
 
-/// The connections that a call takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The channel that a call takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Lane {
     Append,
     Vital,
@@ -105,29 +112,6 @@ impl Call {
         Self::Form,
     ];
 
-    pub(crate) const fn path(self) -> &'static str {
-        match self {
-            Self::Append => "/peer/1/append",
-            Self::Heartbeat => "/peer/1/heartbeat",
-            Self::Vote => "/peer/1/vote",
-            Self::PreVote => "/peer/1/pre-vote",
-            Self::Transfer => "/peer/1/transfer",
-            Self::ReadIndex => "/peer/1/read-index",
-            Self::SnapshotBegin => "/peer/1/snapshot-begin",
-            Self::SnapshotPiece => "/peer/1/snapshot-piece",
-            Self::SnapshotFinish => "/peer/1/snapshot-finish",
-            Self::Propose => "/peer/1/propose",
-            Self::Ask => "/peer/1/ask",
-            Self::Status => "/peer/1/status",
-            Self::Change => "/peer/1/change",
-            Self::Removed => "/peer/1/removed",
-            Self::Recall => "/peer/1/recall",
-            Self::Promise => "/peer/1/promise",
-            Self::Hello => "/peer/1/hello",
-            Self::Form => "/peer/1/form",
-        }
-    }
-
     pub(crate) const fn lane(self) -> Lane {
         match self {
             Self::Append => Lane::Append,
@@ -150,7 +134,7 @@ impl Call {
 pub(crate) const SNAPSHOT_FILES_AT_ONCE: usize = 4;
 
 /// Where a call goes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Target {
     pub id: NodeId,
     /// `https://host:port`
@@ -223,15 +207,4 @@ pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn neighbouring_versions_understand_each_other_and_no_others() {
-        assert!(check_protocol(PROTOCOL).is_ok());
-        assert!(check_protocol(PROTOCOL + 1).is_ok() && check_protocol(PROTOCOL - 1).is_ok());
-        let refused = check_protocol(PROTOCOL + 2).expect_err("two ahead");
-        assert!(refused.contains("upgrade the older"), "{refused}");
-        assert!(check_protocol(u64::MAX).is_err());
-    }
-}
+mod tests;

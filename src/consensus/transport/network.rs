@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bytes::Bytes;
-use futures_util::Stream;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use futures_util::{Stream, StreamExt};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, stream_append_sequential};
+use openraft::network::RPCOption;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -26,7 +26,7 @@ use super::super::snapshot::{Destination, Offer, Piece, Pieces, Snapshot, Snapsh
 use super::super::tasks::Tasks;
 use super::super::types::{PeerNode, SnapshotMeta, TypeConfig, Vote};
 use super::turns::{Turn, Turns};
-use super::{Call, CallError, KnownAddresses, Pacing, Peers, Target, decode, encode};
+use super::{Call, CallError, Distances, KnownAddresses, Pacing, Peers, Target, decode, encode, pipeline};
 use crate::domain::NodeId;
 
 /// An append waits for the follower's disk, so it gets much longer than a heartbeat; a follower that is gone is
@@ -120,6 +120,7 @@ pub(crate) struct Network {
     pub snapshot_pieces: Pieces,
     pub turns: Arc<Turns>,
     pub pacing: Arc<Pacing>,
+    pub distances: Arc<Distances>,
 }
 
 /// openraft's client to one node for one purpose.
@@ -134,6 +135,7 @@ pub(crate) struct Client {
     /// Of heartbeats.
     turn: Option<Turn>,
     pacing: Arc<Pacing>,
+    distances: Arc<Distances>,
     snapshot_pieces: Pieces,
 }
 
@@ -157,6 +159,7 @@ impl Network {
             target: Target { id: NodeId(target), address: node.peer.clone() },
             turn,
             pacing: Arc::clone(&self.pacing),
+            distances: Arc::clone(&self.distances),
             snapshot_pieces: self.snapshot_pieces,
         }
     }
@@ -206,6 +209,32 @@ impl Client {
         })?;
         decode(&body).map_err(|text| network_error(&format!("node {}: {text}", self.target.id)))
     }
+
+    /// An append, or a heartbeat of which there is one `every` so often.
+    async fn append(
+        &self,
+        rpc: AppendEntriesRequest<C>,
+        every: Duration,
+    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+        let answer = match &self.turn {
+            Some(turn) => {
+                let beat = async {
+                    let begun = Instant::now();
+                    let answer = self.call(Call::Heartbeat, &rpc, every).await;
+                    answer.inspect(|_| self.distances.note(self.target.id, begun.elapsed()))
+                };
+                turn.take(every, beat).await?
+            }
+            None => self.call(Call::Append, &rpc, APPEND_TIMEOUT).await?,
+        };
+        let sent = || rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
+        match &answer {
+            AppendEntriesResponse::Success => self.acknowledged(&rpc.vote, sent().map(|id| id.index)),
+            AppendEntriesResponse::PartialSuccess(upto) => self.acknowledged(&rpc.vote, upto.map(|id| id.index)),
+            AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => {}
+        }
+        Ok(answer)
+    }
 }
 
 fn network_error(text: &str) -> RPCError<C> {
@@ -220,20 +249,7 @@ impl RaftNetworkV2<C> for Client {
         rpc: AppendEntriesRequest<C>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
-        let answer = match &self.turn {
-            Some(turn) => {
-                let every = option.hard_ttl();
-                turn.take(every, self.call(Call::Heartbeat, &rpc, every)).await?
-            }
-            None => self.call(Call::Append, &rpc, APPEND_TIMEOUT).await?,
-        };
-        let sent = || rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
-        match &answer {
-            AppendEntriesResponse::Success => self.acknowledged(&rpc.vote, sent().map(|id| id.index)),
-            AppendEntriesResponse::PartialSuccess(upto) => self.acknowledged(&rpc.vote, upto.map(|id| id.index)),
-            AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => {}
-        }
-        Ok(answer)
+        self.append(rpc, option.hard_ttl()).await
     }
 
     fn stream_append<'s, S>(
@@ -245,7 +261,10 @@ impl RaftNetworkV2<C> for Client {
         S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
     {
         let paced = Arc::clone(&self.pacing).of(self.target.id, input);
-        stream_append_sequential(self, paced, option)
+        let (this, every) = (&*self, option.hard_ttl());
+        let is_far = move || this.turn.is_none() && this.distances.is_far(this.target.id);
+        let answers = pipeline::answers(paced, is_far, move |rpc| this.append(rpc, every)).boxed();
+        Box::pin(std::future::ready(Ok(answers)))
     }
 
     async fn vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {

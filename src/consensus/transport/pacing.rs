@@ -7,7 +7,8 @@
 //!   is late by that at the most, once.
 //! - A follower hears how far the log is committed once in [`COMMIT_LAG`], and applies all of that together.
 //!
-//! A follower that serves reads is left out of both, because its readers wait until it has applied the log.
+//! A follower that serves reads is left out of both, because its readers wait until it has applied the log. So is one that
+//! lacks more than one call holds.
 //!
 //! Raft allows any message to be late, and a commit index to be an older one: none of this bears on safety.
 
@@ -72,8 +73,7 @@ impl Pacing {
         }
     }
 
-    /// openraft's requests for a follower, as they are to be sent. Each has to be answered, and accepted in full, before the next
-    /// one is asked for.
+    /// openraft's requests for a follower, as they are to be sent. None is to be asked for after one that was not accepted in full.
     pub(super) fn of(
         self: Arc<Self>,
         follower: NodeId,
@@ -97,7 +97,7 @@ struct Paced<S> {
     pacing: Arc<Pacing>,
     follower: NodeId,
     requests: Fuse<S>,
-    /// The last entry that the follower is known to have. Nothing before the first call.
+    /// The last entry that was sent. Nothing before the first call.
     there: Option<Option<LogId>>,
     /// Where the last call had entries: when the next one is due at the latest.
     next_entries: Option<Instant>,
@@ -110,7 +110,7 @@ struct Paced<S> {
 impl<S: Stream<Item = Request> + Unpin> Paced<S> {
     async fn next(&mut self) -> Option<Request> {
         let (pacing, follower, (told, due)) = (&*self.pacing, self.follower, self.told);
-        // Its answer has just come, and Raft has not counted it yet.
+        // Raft has not counted its answer yet.
         if let Some(due) = self.next_entries
             && Some((pacing.committed)()) >= self.there
         {
@@ -135,6 +135,7 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
         let added = SELDOM * request.entries.len() as u32;
         self.drained = (self.drained.max(now) + added).min(now + SELDOM * BURST * 2);
         let lag = |under_load| if self.drained > now + SELDOM * BURST { under_load } else { Duration::ZERO };
+        let catches_up = request.leader_commit > last;
         // Where its entries are not committed yet, another request follows when they are.
         if request.leader_commit < last && now < due && !pacing.serves_reads(follower) {
             request.leader_commit = told;
@@ -142,7 +143,7 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
             self.told = (request.leader_commit, now + lag(COMMIT_LAG));
         }
         self.there = Some(last.or(request.prev_log_id));
-        self.next_entries = last.map(|_| now + lag(ENTRIES_LAG));
+        self.next_entries = last.filter(|_| !catches_up).map(|_| now + lag(ENTRIES_LAG));
         Some(request)
     }
 }
@@ -235,6 +236,14 @@ mod tests {
         leader.committed.store(106, Ordering::Relaxed);
         assert_eq!(leader.asks(106, 1, 106).sends().await, (1, 105, ENTRIES_LAG));
         assert_eq!(leader.asks(107, 1, 106).sends().await, (1, 105, AT_ONCE), "107 was not committed without it");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_catches_up_does_not_wait() {
+        let mut leader = Leader::after(100).await;
+        leader.committed.store(999, Ordering::Relaxed);
+        leader.asks(106, 300, 999).sends().await;
+        assert_eq!(leader.asks(406, 300, 999).sends().await, (300, 999, AT_ONCE));
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! The peer transport over HTTP/1.1 and TLS: the answering side. The port is the cluster's: file servers and other members
+//! The peer transport, answering side: who may open a channel. The port is the cluster's: file servers and other members
 //! call at it as well, and what is no call between directory nodes goes on to the floor above.
 
 use std::convert::Infallible;
@@ -10,29 +10,37 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, err};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Full};
 use hyper::service::service_fn;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use super::answers::{Answers, Served};
+use super::channel::PATH;
 use super::client::{CLUSTER, FROM, SPOKEN, TO};
-use super::{Arrived, Call, Inbound, MAX_BODY_BYTES, check_protocol};
+use super::{Arrived, Call, Inbound, check_protocol};
 use crate::domain::{ClusterId, NodeId};
 use crate::listener::{self, Arriving, Gate, Handshake, Port};
 use crate::trust::{Credentials, Identity, Proven};
 
 /// What the paths of all calls between directory nodes begin with.
 const PREFIX: &str = "/peer/";
-const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Server {
     credentials: Credentials,
     node: NodeId,
     inbound: Arc<dyn Inbound>,
     others: Option<Arc<dyn MemberCalls>>,
+}
+
+/// Who has opened a channel.
+struct Caller {
+    proven: Proven,
+    node: NodeId,
+    cluster: Option<ClusterId>,
 }
 
 /// The body of an answer.
@@ -75,7 +83,7 @@ pub(crate) fn start(
 }
 
 impl Server {
-    async fn answer(&self, mut request: Request<Arriving>) -> Response<AnswerBody> {
+    async fn answer(self: Arc<Self>, mut request: Request<Arriving>) -> Response<AnswerBody> {
         if request.extensions().get::<Proven>().is_some_and(|proven| !self.credentials.believes(proven)) {
             // Of a connection that began before its authority ended.
             request.extensions_mut().remove::<Proven>();
@@ -84,8 +92,11 @@ impl Server {
             return others.answer(request).await;
         }
         let body = |bytes| Full::new(bytes).map_err(|never| match never {}).boxed_unsync();
-        match self.try_answer(request).await {
-            Ok(bytes) => Response::new(body(bytes)),
+        match self.caller(&request) {
+            Ok(caller) => {
+                let serve = move |kind, body| self.serve(&caller, kind, body);
+                Response::new(Answers::new(request.into_body(), serve).boxed_unsync())
+            }
             Err((status, text)) => {
                 let mut response = Response::new(body(Bytes::from(text)));
                 *response.status_mut() = status;
@@ -94,21 +105,30 @@ impl Server {
         }
     }
 
-    async fn try_answer(&self, request: Request<Arriving>) -> Result<Bytes, (StatusCode, String)> {
+    fn serve(&self, caller: &Caller, kind: u8, body: Bytes) -> Served {
+        if !self.credentials.believes(&caller.proven) {
+            return Box::pin(err("the caller's certificate is of an authority that has ended".to_owned()));
+        }
+        match Call::ALL.into_iter().find(|call| *call as u8 == kind) {
+            Some(call) => self.inbound.serve(Arrived { from: caller.node, cluster: caller.cluster, call, body }),
+            None => Box::pin(err(format!("node {} knows no call {kind}: it may be of another version", self.node))),
+        }
+    }
+
+    fn caller(&self, request: &Request<Arriving>) -> Result<Caller, (StatusCode, String)> {
         let bad = |text: &str| (StatusCode::BAD_REQUEST, text.to_owned());
         let headers = request.headers();
-        let proven = request.extensions().get::<Proven>().map(|proven| proven.identity);
-        let Some(Identity::Directory(caller)) = proven else {
+        let Some(proven @ &Proven { identity: Identity::Directory(caller), .. }) = request.extensions().get() else {
             let text = "this call is for directory nodes: show the certificate of one".to_owned();
             return Err((StatusCode::FORBIDDEN, text));
         };
         let spoken = number(headers, SPOKEN).ok_or_else(|| bad("the call names no version of the protocol"))?;
         check_protocol(spoken).map_err(|text| (StatusCode::HTTP_VERSION_NOT_SUPPORTED, text))?;
         let path = request.uri().path();
-        let call = Call::ALL.into_iter().find(|call| call.path() == path && request.method() == Method::POST);
-        let call = call.ok_or_else(|| {
-            (StatusCode::NOT_FOUND, format!("node {} knows no call {path}: it may be of another version", self.node))
-        })?;
+        if path != PATH || request.method() != Method::POST {
+            let text = format!("node {} knows no call {path}: it may be of another version", self.node);
+            return Err((StatusCode::NOT_FOUND, text));
+        }
         let from = number(headers, FROM).ok_or_else(|| bad("the call names no sender"))?;
         if from != caller.0 {
             let text = format!("the caller says that it is node {from}, and its certificate is that of node {caller}");
@@ -123,14 +143,7 @@ impl Server {
             Some(text) => Some(ClusterId::parse(text).ok_or_else(|| bad("the call's cluster id is none"))?),
             None => None,
         };
-        let body = Limited::new(request.into_body(), MAX_BODY_BYTES).collect();
-        let body = tokio::time::timeout(BODY_TIMEOUT, body)
-            .await
-            .map_err(|_| (StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time".to_owned()))?
-            .map_err(|error| bad(&format!("the body did not arrive: {error}")))?
-            .to_bytes();
-        let served = self.inbound.serve(Arrived { from: NodeId(from), cluster, call, body }).await;
-        served.map_err(|text| (StatusCode::CONFLICT, text))
+        Ok(Caller { proven: proven.clone(), node: caller, cluster })
     }
 }
 

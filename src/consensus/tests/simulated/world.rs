@@ -18,12 +18,15 @@ use crate::domain::{ClusterId, NodeId};
 /// How long a message takes. Some take much longer, and so overtake one another.
 const FAST: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(3));
 const SLOW: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(60));
+/// In half of all worlds each takes so much longer, so that appends are pipelined.
+const FAR: Duration = Duration::from_millis(4);
 /// Of a thousand messages.
 const SLOW_ONES: u64 = 50;
 const LOST_ONES: u64 = 10;
 
 pub(super) struct World {
     begun: Instant,
+    distance: Duration,
     dice: Mutex<Dice>,
     trace: Mutex<Vec<String>>,
     messages: Mutex<u64>,
@@ -34,9 +37,10 @@ pub(super) struct World {
 type Listener = (Arc<Node>, Arc<dyn Inbound>);
 
 impl World {
-    pub(super) fn new(dice: Dice) -> Arc<Self> {
+    pub(super) fn new(mut dice: Dice) -> Arc<Self> {
         Arc::new(Self {
             begun: Instant::now(),
+            distance: if dice.per_mille(500) { FAR } else { Duration::ZERO },
             dice: Mutex::new(dice),
             trace: Mutex::default(),
             messages: Mutex::default(),
@@ -72,7 +76,7 @@ impl World {
         let mut dice = self.dice.lock().unwrap();
         let lost = dice.per_mille(LOST_ONES);
         let (from, to) = if dice.per_mille(SLOW_ONES) { SLOW } else { FAST };
-        let time = dice.time(from, to);
+        let time = self.distance + dice.time(from, to);
         (!lost).then_some(time)
     }
 

@@ -1,0 +1,231 @@
+//! One connection to another node that carries many calls at once: the calling end.
+//!
+//! It is one HTTP request without an end. Its head says who calls whom, its body is the calls, and the body of its response is the
+//! answers as they get ready (`frames`). Calls that wait together share a TLS record, a system call and a wake-up on either side.
+//! HTTP/2 gives the same, at nearly twice the processor time of HTTP/1.1 for each call.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{Stream, StreamExt, future, stream};
+use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
+use http_body_util::{BodyExt, Limited, StreamBody};
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::frames::{ANSWER, ENOUGH_BYTES, Frame, FrameReader};
+use super::{Call, CallError, Lane, Target};
+use crate::trust::{Credentials, Identity, causes, dial};
+
+/// Where a channel is opened. The number is that of the format of its frames and their bodies.
+pub(super) const PATH: &str = "/peer/1/calls";
+/// Calls that wait to be written. Further callers wait for a place among them.
+const MAX_QUEUED: usize = 1024;
+/// A channel is not given up while it is younger: opening takes three round trips, which may be more than a heartbeat has.
+const YOUNG: Duration = Duration::from_millis(250);
+const MAX_REFUSAL_BYTES: usize = 4096;
+
+type Answer = oneshot::Sender<Result<Bytes, CallError>>;
+
+/// The connection ends when this is dropped.
+pub(super) struct Channel {
+    queue: mpsc::Sender<Queued>,
+    shared: Arc<Shared>,
+    opened: Instant,
+    is_suspect: AtomicBool,
+    _task: AbortOnDropHandle<()>,
+}
+
+/// Between callers and the task of the connection.
+#[derive(Default)]
+struct Shared {
+    /// How often bytes have come.
+    heard: AtomicU64,
+    /// Why it has ended, as a call is told that was not sent.
+    end: OnceLock<CallError>,
+}
+
+struct Queued {
+    call: Call,
+    body: Bytes,
+    /// Set before its first byte leaves.
+    is_sent: Arc<AtomicBool>,
+    answer: Answer,
+}
+
+/// Calls that were sent, by number. The other side bounds them: it stops reading.
+#[derive(Clone, Default)]
+struct Unanswered(Arc<Mutex<HashMap<u64, Answer>>>);
+
+impl Unanswered {
+    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Answer>> {
+        // Each change is one step.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Makes a channel suspect that was silent from the beginning of a call until its caller gave up.
+struct Silence<'a> {
+    channel: &'a Channel,
+    heard: u64,
+}
+
+impl Drop for Silence<'_> {
+    fn drop(&mut self) {
+        if self.channel.shared.heard.load(Ordering::Relaxed) == self.heard && self.channel.opened.elapsed() > YOUNG {
+            self.channel.is_suspect.store(true, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Channel {
+    /// Begins to connect, in a task on the caller's runtime. Calls may be made at once.
+    pub(super) fn open(credentials: Credentials, target: Target, headers: HeaderMap) -> Self {
+        let ((queue, queued), shared) = (mpsc::channel(MAX_QUEUED), Arc::<Shared>::default());
+        let mut task =
+            Connection { queued: Some(queued), unanswered: Unanswered::default(), shared: Arc::clone(&shared) };
+        let task = tokio::spawn(async move {
+            let Err(end) = task.run(&credentials, &target, headers).await;
+            // Callers look at it when the task has let go of their calls.
+            task.shared.end.get_or_init(|| end);
+        });
+        Self {
+            queue,
+            shared,
+            opened: Instant::now(),
+            is_suspect: AtomicBool::new(false),
+            _task: AbortOnDropHandle::new(task),
+        }
+    }
+
+    /// Whether new calls are to take it. Those under way go on in any case.
+    pub(super) fn is_usable(&self) -> bool {
+        !self.queue.is_closed() && !self.is_suspect.load(Ordering::Relaxed)
+    }
+
+    /// Calls are sent in the order in which they are first polled. One whose caller gives up before that is left out.
+    pub(super) async fn call(&self, call: Call, body: Bytes) -> Result<Bytes, CallError> {
+        let _silence = Silence { channel: self, heard: self.shared.heard.load(Ordering::Relaxed) };
+        let ((answer, answered), is_sent) = (oneshot::channel(), Arc::<AtomicBool>::default());
+        // Where the channel has ended it is dropped, like one that was in the queue.
+        drop(self.queue.send(Queued { call, body, is_sent: Arc::clone(&is_sent), answer }).await);
+        answered.await.unwrap_or_else(|_| match self.shared.end.get().cloned().unwrap_or_else(closed) {
+            CallError::Unreachable(why) | CallError::Refused(why) if is_sent.load(Ordering::SeqCst) => {
+                Err(CallError::Broken(why))
+            }
+            end => Err(end),
+        })
+    }
+}
+
+fn closed() -> CallError {
+    CallError::Unreachable("the connection was closed".to_owned())
+}
+
+fn failed(error: &hyper::Error) -> CallError {
+    CallError::Unreachable(causes(error))
+}
+
+struct Connection {
+    /// Until the other side has accepted the channel: a call that it refuses has not arrived.
+    queued: Option<mpsc::Receiver<Queued>>,
+    unanswered: Unanswered,
+    shared: Arc<Shared>,
+}
+
+impl Connection {
+    async fn run(
+        &mut self,
+        credentials: &Credentials,
+        target: &Target,
+        headers: HeaderMap,
+    ) -> Result<Infallible, CallError> {
+        let dialled = dial(credentials, Identity::Directory(target.id), &target.address).await;
+        let (stream, host) = dialled.map_err(CallError::Unreachable)?;
+        let (mut sender, driver) = http1::handshake(stream).await.map_err(|error| failed(&error))?;
+        let (accept, is_accepted) = oneshot::channel();
+        let calls = stream::once(is_accepted).flat_map(stream::iter).flatten();
+        let calls = calls.map(|bytes: Bytes| Ok::<_, Infallible>(http_body::Frame::data(bytes)));
+        let mut request = Request::new(StreamBody::new(StreamExt::boxed(calls)));
+        *request.method_mut() = Method::POST;
+        *request.uri_mut() = Uri::from_static(PATH);
+        *request.headers_mut() = headers;
+        request.headers_mut().insert(header::HOST, host);
+        let exchange = async {
+            let answers = accepted(sender.send_request(request).await.map_err(|error| failed(&error))?).await?;
+            let queued = self.queued.take().ok_or_else(closed)?;
+            drop(accept.send(write_calls(queued, self.unanswered.clone()).boxed()));
+            self.read_answers(answers).await
+        };
+        // What came before its end is still read, and then the reader is told why no more comes.
+        let drive = async {
+            drop(driver.await);
+            future::pending().await
+        };
+        tokio::select! {
+            biased;
+            never = drive => never,
+            end = exchange => end,
+        }
+    }
+
+    async fn read_answers(&self, answers: Incoming) -> Result<Infallible, CallError> {
+        let (mut answers, mut frames) = (answers.into_data_stream(), FrameReader::new());
+        loop {
+            frames.feed(&answers.next().await.ok_or_else(closed)?.map_err(|error| failed(&error))?);
+            self.shared.heard.fetch_add(1, Ordering::Relaxed);
+            while let Some(Frame { number, kind, body }) =
+                frames.next().map_err(|why| CallError::Unreachable(why.into()))?
+            {
+                let Some(answer) = self.unanswered.lock().remove(&number) else { continue };
+                // Whoever gave up is gone.
+                drop(answer.send(if kind == ANSWER { Ok(body) } else { Err(CallError::Refused(text(&body))) }));
+            }
+        }
+    }
+}
+
+/// The answers to come, or why there will be none.
+async fn accepted(response: Response<Incoming>) -> Result<Incoming, CallError> {
+    let (status, body) = (response.status(), response.into_body());
+    if status.is_success() {
+        return Ok(body);
+    }
+    let why = Limited::new(body, MAX_REFUSAL_BYTES).collect().await;
+    let why = why.map_or_else(|_| status.to_string(), |why| text(&why.to_bytes()));
+    // Somebody else is at this address.
+    Err(if status == StatusCode::MISDIRECTED_REQUEST { CallError::Unreachable(why) } else { CallError::Refused(why) })
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// Each item holds the calls that were waiting.
+fn write_calls(queued: mpsc::Receiver<Queued>, unanswered: Unanswered) -> impl Stream<Item = Bytes> + Send {
+    stream::unfold((queued, unanswered, 0), |(mut queued, unanswered, mut number)| async move {
+        let first = queued.recv().await?;
+        if first.call.lane() == Lane::Forward {
+            // Requests come in bursts. Those that are here already go along.
+            tokio::task::yield_now().await;
+        }
+        let (mut next, mut bytes) = (Some(first), BytesMut::new());
+        while let Some(Queued { call, body, is_sent, answer }) = next {
+            if !answer.is_closed() {
+                number += 1;
+                is_sent.store(true, Ordering::SeqCst);
+                unanswered.lock().insert(number, answer);
+                Frame { number, kind: call as u8, body }.write(&mut bytes);
+            }
+            next = if bytes.len() < ENOUGH_BYTES { queued.try_recv().ok() } else { None };
+        }
+        Some((bytes.freeze(), (queued, unanswered, number)))
+    })
+}

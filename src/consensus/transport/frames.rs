@@ -1,0 +1,96 @@
+//! What travels on a channel between two nodes: calls one way, answers the other, each in a frame.
+//!
+//! ```text
+//! length of the rest 4 | number of the call 8 | kind 1 | body
+//! ```
+//!
+//! Integers are big-endian. The kind of a call is its [`Call`](super::Call); that of an answer [`ANSWER`] or [`REFUSAL`].
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use tokio_util::codec::{Decoder, LengthDelimitedCodec};
+
+use super::MAX_BODY_BYTES;
+
+pub(super) const ANSWER: u8 = 0;
+/// Its body is one sentence.
+pub(super) const REFUSAL: u8 = 1;
+/// Frames that are ready go out in one write until they are so many bytes: more would save nothing.
+pub(super) const ENOUGH_BYTES: usize = 64 * 1024;
+const HEAD_BYTES: usize = 9;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Frame {
+    pub number: u64,
+    pub kind: u8,
+    /// At most [`MAX_BODY_BYTES`].
+    pub body: Bytes,
+}
+
+impl Frame {
+    pub(super) fn write(&self, to: &mut BytesMut) {
+        to.reserve(4 + HEAD_BYTES + self.body.len());
+        to.put_u32((HEAD_BYTES + self.body.len()) as u32);
+        to.put_u64(self.number);
+        to.put_u8(self.kind);
+        to.put_slice(&self.body);
+    }
+}
+
+/// Makes frames of bytes, however those were cut.
+pub(super) struct FrameReader {
+    codec: LengthDelimitedCodec,
+    bytes: BytesMut,
+}
+
+impl FrameReader {
+    pub(super) fn new() -> Self {
+        let codec = LengthDelimitedCodec::builder().max_frame_length(HEAD_BYTES + MAX_BODY_BYTES).new_codec();
+        Self { codec, bytes: BytesMut::new() }
+    }
+
+    pub(super) fn feed(&mut self, bytes: &[u8]) {
+        self.bytes.extend_from_slice(bytes);
+    }
+
+    /// Nothing until the next one is whole.
+    ///
+    /// # Errors
+    /// Where its length is none of a frame. What follows cannot be read then.
+    pub(super) fn next(&mut self) -> Result<Option<Frame>, &'static str> {
+        match self.codec.decode(&mut self.bytes) {
+            Ok(None) => Ok(None),
+            Ok(Some(mut rest)) if rest.len() >= HEAD_BYTES => {
+                Ok(Some(Frame { number: rest.get_u64(), kind: rest.get_u8(), body: rest.freeze() }))
+            }
+            _ => Err("a frame is too long or too short"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bent::try_bytes;
+
+    fn read(bytes: &[u8], piece: usize) -> Result<Vec<Frame>, &'static str> {
+        let (mut reader, mut frames) = (FrameReader::new(), Vec::new());
+        for piece in bytes.chunks(piece) {
+            reader.feed(piece);
+            while let Some(frame) = reader.next()? {
+                frames.push(frame);
+            }
+        }
+        Ok(frames)
+    }
+
+    #[test]
+    fn frames_that_are_cut_anywhere_or_bent() {
+        let frames = [0, 40, 1].map(|size| Frame { number: size, kind: 3, body: vec![7; size as usize].into() });
+        let mut bytes = BytesMut::new();
+        frames.iter().for_each(|frame| frame.write(&mut bytes));
+        (1..=bytes.len()).for_each(|piece| assert_eq!(read(&bytes, piece).expect("frames"), frames));
+        read(&[0xff; 4], 4).expect_err("too long, before a byte of it has come");
+        read(&[0, 0, 0, 1, 0], 5).expect_err("too short");
+        try_bytes(&[&bytes], |bent| assert_eq!(read(bent, 1), read(bent, 1000)));
+    }
+}
