@@ -12,6 +12,7 @@
 
 use std::time::Duration;
 
+use super::allocator::leads;
 use super::node::App;
 use super::replication::Shift;
 use crate::consensus::QueryKind;
@@ -42,8 +43,7 @@ pub(crate) async fn run(node: App) {
         if node.is_stopping() {
             return;
         }
-        let status = node.handle().status();
-        if status.leader != Some(status.node_id) {
+        if !leads(node.handle()) {
             shift = None;
             continue;
         }

@@ -15,6 +15,7 @@
 mod commit;
 mod erase;
 mod limits;
+mod look;
 mod queue;
 mod shift;
 mod walk;

@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 use super::commit::Committer;
 use super::erase::erase;
 use super::limits::Limits;
+use super::look::Looker;
 use super::queue::{self, Queue};
 use super::walk::Walks;
 use super::worker::{Mended, Worker};
@@ -82,14 +83,15 @@ impl Shift {
     pub(crate) fn new(node: App) -> Self {
         let settings = node.settings.replication;
         let (committer, committing) = Committer::start(node.clone());
+        let (looker, looking) = Looker::start(node.clone());
         let (limits, giving_out) = Limits::start(settings);
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
-            tokio::join!(committing, giving_out);
+            tokio::join!(looking, committing, giving_out);
             Ended::Support
         });
         Self {
-            worker: Worker { node: node.clone(), limits, committer },
+            worker: Worker { node: node.clone(), limits, looker, committer },
             node,
             tasks,
             queue: Queue::default(),

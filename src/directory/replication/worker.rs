@@ -8,12 +8,11 @@ use tokio::time::{Instant, timeout};
 
 use super::commit::{Committed, Committer};
 use super::limits::{Limits, Place, Urgency};
+use super::look::Looker;
 use crate::client::blobs::{BlobError, CopyOrder, ServerAddress, StoredCopy};
-use crate::consensus::QueryKind;
 use crate::directory::lookout::address;
 use crate::directory::node::App;
-use crate::domain::plan::{Mend, OwedExtent, Scene, mend};
-use crate::domain::query;
+use crate::domain::plan::{Mend, OwedExtent, Scene};
 use crate::domain::terms::{Receipt, Slot};
 use crate::domain::{Command, CopyAt, CopyId, Proposal, ServerId, command};
 use crate::protocol::batch::{BatchedCopy, MAX_COPY_BYTES};
@@ -42,6 +41,7 @@ pub(super) enum Mended {
 pub(super) struct Worker {
     pub(super) node: App,
     pub(super) limits: Limits,
+    pub(super) looker: Looker,
     pub(super) committer: Committer,
 }
 
@@ -70,17 +70,7 @@ impl Worker {
     }
 
     async fn mend(&self, candidate: &OwedExtent) -> anyhow::Result<Mended> {
-        let node = self.node.clone();
-        let (at, goal) = (candidate.at, candidate.goal.clone());
-        let (patience, now) = (node.settings.patience, node.handle().cluster_time());
-        // The record as it is now: the plan may be minutes old.
-        let looked = self.node.handle().read_local_as(QueryKind::Job, move |store| {
-            let scene = Scene::read(store, |servers| node.suspects(servers))?.waiting(patience, now);
-            let extent = query::extent(store, at)?;
-            let mend = extent.map(|extent| mend(store, &scene, at, &extent, goal.as_deref())).transpose()?.flatten();
-            Ok(mend.map(|mend| (scene, mend)))
-        });
-        let Some((scene, mend)) = looked.await? else {
+        let Some((scene, mend)) = self.looker.needs(candidate.clone()).await? else {
             // Nothing can be done for it now, which need not mean that nothing is owed to it.
             return Ok(if candidate.goal.is_some() { Mended::Done } else { Mended::Not });
         };
@@ -108,7 +98,7 @@ impl Worker {
                 Ok(if complete { Mended::Done } else { Mended::Not })
             }
             refused => {
-                tracing::debug!(extent = %at, ?refused, "an extent changed while it was being mended");
+                tracing::debug!(extent = %mend.at, ?refused, "an extent changed while it was being mended");
                 self.condemn(found.made).await?;
                 Ok(Mended::Not)
             }

@@ -13,6 +13,7 @@ use futures_util::{StreamExt, stream};
 use super::answer::Failure;
 use super::authorize::{Caller, authorize};
 use super::blobs::discard;
+use super::parts::read_all;
 use super::{Context, read_whole};
 use crate::fileserver::store::{Store, Stored};
 use crate::fileserver::transfer::blocking;
@@ -75,10 +76,11 @@ pub(super) async fn read(State(context): State<Arc<Context>>, caller: Caller, bo
 async fn find_all(context: &Context, caller: &Caller, body: &mut BodyDataStream) -> Result<Bytes, Failure> {
     let granted = authorize(context, caller, Method::GetBatch, None).await?;
     let parts = batch::read_parts(&read_whole(body, MAX_BYTES, context.pause).await?).ok_or_else(no_batch)?;
-    let outcomes = join_all(parts.into_iter().map(|part| find(context, part))).await;
+    let (store, late) = (Arc::clone(&context.store), tokio::time::sleep(SLOWEST));
+    let outcomes = read_all(parts.len(), late, move |at| read_part(&store, parts[at])).await;
     let mut found = Vec::with_capacity(outcomes.len());
     let parts = outcomes.into_iter().zip(caller.request_ids()).map(|(outcome, request_id)| {
-        let Some(bytes) = outcome.map_err(|failure| failure.of_one(request_id))? else { return Ok(None) };
+        let Some(bytes) = outcome.transpose().map_err(|failure| failure.of_one(request_id))? else { return Ok(None) };
         let length = bytes.len() as u64;
         context.metrics.served_bytes.inc_by(length);
         found.push(bytes);
@@ -127,15 +129,6 @@ async fn delete_all(context: &Context, caller: &Caller, body: &mut BodyDataStrea
 fn refuse(failure: Failure, body: BodyDataStream) -> Failure {
     tokio::spawn(discard(body));
     failure.closing()
-}
-
-/// Nothing where the disk is slow.
-async fn find(context: &Context, part: Part) -> Result<Option<Bytes>, Failure> {
-    let store = Arc::clone(&context.store);
-    match tokio::time::timeout(SLOWEST, blocking(move || read_part(&store, part))).await {
-        Ok(found) => found?.map(Some),
-        Err(_) => Ok(None),
-    }
 }
 
 /// All bytes of a part, checked.

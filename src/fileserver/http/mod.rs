@@ -6,6 +6,7 @@ mod authorize;
 mod batch;
 mod blobs;
 mod copy;
+mod parts;
 mod range;
 mod verify;
 

@@ -1,0 +1,86 @@
+//! The parts of one call are read by one thread while that is quick, and side by side once it is not.
+//!
+//! What the kernel has in memory is read in less time than a thread takes to wake up. What comes from a disk is to wait in the
+//! disk's queue, and not behind a sector that takes seconds.
+
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use tokio::time::timeout;
+
+use crate::fileserver::transfer::blocking;
+
+/// For so long one thread reads alone. Eyeballed: a full call from memory, or a part of one seek.
+const ALONE: Duration = Duration::from_millis(2);
+
+struct Reading<T> {
+    /// The first that nobody has begun.
+    next: usize,
+    found: Vec<Option<T>>,
+}
+
+fn lock<T>(reading: &Mutex<Reading<T>>) -> MutexGuard<'_, Reading<T>> {
+    // Each change is one step.
+    reading.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What `read`, which blocks, gives for each number below `count`; nothing for those that it has not given when `late` comes.
+pub(super) async fn read_all<T: Send + 'static>(
+    count: usize,
+    late: impl Future<Output = ()>,
+    read: impl Fn(usize) -> T + Send + Sync + 'static,
+) -> Vec<Option<T>> {
+    let shared = Arc::new((Mutex::new(Reading { next: 0, found: (0..count).map(|_| None).collect() }), read));
+    let reader = || {
+        let shared = Arc::clone(&shared);
+        blocking(move || {
+            let mut reading = lock(&shared.0);
+            while reading.next < reading.found.len() {
+                let at = reading.next;
+                reading.next += 1;
+                drop(reading);
+                let found = shared.1(at);
+                reading = lock(&shared.0);
+                if let Some(place) = reading.found.get_mut(at) {
+                    *place = Some(found);
+                }
+            }
+        })
+    };
+    let all = async {
+        let mut first = pin!(reader());
+        if count == 1 || timeout(ALONE, &mut first).await.is_err() {
+            let left = lock(&shared.0).next.max(1)..count;
+            drop(join(first, join_all(left.map(|_| reader()))).await);
+        }
+    };
+    tokio::select! {
+        biased;
+        () = all => {}
+        () = late => {}
+    }
+    std::mem::take(&mut lock(&shared.0).found)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+    use std::sync::Barrier;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn parts_that_hang_hold_up_neither_the_others_nor_the_answer() {
+        // None ends before all have begun.
+        let all = Barrier::new(9);
+        let found = read_all(9, pending(), move |at| (all.wait(), at).1);
+        let found = timeout(Duration::from_secs(60), found).await.expect("they are read side by side");
+        assert!(found.into_iter().eq((0..9).map(Some)));
+
+        let (_hangs, until) = std::sync::mpsc::channel::<()>();
+        let until = Mutex::new(until);
+        assert_eq!(read_all(2, ready(()), move |_| until.lock().expect("no panic").recv()).await, [None, None]);
+    }
+}
