@@ -153,7 +153,7 @@ async fn what_was_acknowledged_survives_a_kill_and_nothing_else() {
             acknowledged.push(receipts.recv().await.expect("the writers are at work"));
         }
         process.kill();
-        assert!(temporary_files(dir.path()) >= 2, "killed in the middle of a put");
+        assert!(temporary_files(dir.path()) >= 1, "killed in the middle of a put");
         assert!(halfway.await.expect("no panic").is_err());
         for writer in writers {
             writer.await.expect("no panic");

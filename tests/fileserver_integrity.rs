@@ -43,8 +43,8 @@ async fn a_verified_copy_is_the_one_that_was_stored() {
     flip(&it.server.data_file(blob(1)), 0);
     flip(&it.server.data_file(blob(2)), 40 * CHUNK + 2);
     truncate(&it.server.data_file(blob(3)), size - 1);
-    flip(&it.server.sidecar(blob(4)), 100);
-    std::fs::remove_file(it.server.sidecar(blob(5))).expect("removed");
+    flip(&it.server.data_file(blob(4)), bytes.len() + 4);
+    trailer::cut_off(&it.server.data_file(blob(5)));
     for number in 1..6 {
         let damaged = verify(number, COPY).await;
         assert!(matches!(damaged, Err(BlobError::Corrupt { .. })), "{number}: {damaged:?}");
@@ -68,7 +68,7 @@ async fn a_damaged_copy_is_told_at_once_and_once() {
         put(&it.blobs, &it.at(), blob_id, &bytes).await.expect("stored");
         flip(&it.server.data_file(blob_id), 2 * CHUNK);
     }
-    flip(&it.server.sidecar(headed), 3);
+    trailer::flip_in_record(&it.server.data_file(headed), 3);
 
     for _ in 0..20 {
         assert!(get(&it.blobs, &it.at(), read, None).await.is_err());
@@ -118,7 +118,7 @@ async fn only_a_copy_that_nobody_can_tell_goes_without_its_id() {
         put(&it.blobs, &it.at(), blob_id, &content(CHUNK)).await.expect("stored");
     }
     flip(&it.server.data_file(bad_chunk), 0);
-    flip(&it.server.sidecar(bad_record), 0);
+    trailer::flip_in_record(&it.server.data_file(bad_record), 0);
     for blob_id in [good, bad_chunk, bad_record, BlobId(4)] {
         it.blobs.delete(&it.at(), blob_id, CopyId(0)).await.expect("204");
     }

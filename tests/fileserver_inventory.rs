@@ -41,7 +41,7 @@ async fn everything_is_told_in_pages_after_each_new_epoch() {
     let stored: BTreeMap<_, _> = putting.buffer_unordered(32).collect().await;
     // Where the record is lost, it is told that something is there.
     let lost = *stored.keys().nth(7).expect("there are more");
-    std::fs::remove_file(it.server.sidecar(lost)).expect("removed");
+    trailer::cut_off(&it.server.data_file(lost));
 
     it.directory.with_ledger(|ledger| ledger.refuses_reports = true);
     it.directory.raise_epoch(at.server_id);

@@ -241,7 +241,7 @@ async fn a_shutdown_lets_running_requests_finish() {
     let body = stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) }).boxed();
     let putting = tokio::spawn(it.blobs.put(&at, new_copy(BlobId(1), CopyId(1), None), body));
     sender.send(Ok(content(2_000_000).into())).await.expect("taken");
-    wait_until("the put has begun", || it.server.temporary_files() == 2).await;
+    wait_until("the put has begun", || it.server.temporary_files() == 1).await;
     let finish = async {
         wait_until("no new connection is taken", || {
             std::net::TcpListener::bind(at.url.trim_start_matches("https://")).is_ok()

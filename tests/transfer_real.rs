@@ -13,5 +13,6 @@ mod servers;
 #[path = "fileserver_support/tls.rs"]
 #[allow(dead_code, unreachable_pub, reason = "the tests of the file server use all of it")]
 mod tls;
+mod trailer;
 #[path = "transfer_real/uploads.rs"]
 mod uploads;

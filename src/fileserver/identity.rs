@@ -16,7 +16,7 @@ const IDENTITY: &str = "server.json";
 const LOCK: &str = "lock";
 /// What a directory node keeps in its data directory.
 const DIRECTORY_IDENTITY: &str = "node.json";
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 
 /// A data directory that belongs to this process alone for as long as this value lives.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub(super) struct Identity {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Record {
     format: u32,
-    /// Some of its files may still be where the format before had them.
+    /// Some of its files may still be where an earlier format had them.
     #[serde(default)]
     migrating: bool,
     uuid: ServerUuid,
@@ -133,7 +133,7 @@ impl Identity {
         Ok(Self { dir: dir.to_owned(), record, _lock: lock })
     }
 
-    /// Has `migrate` run where the directory is of the format before, or where that was cut short. The new format is written first,
+    /// Has `migrate` run where the directory is of an earlier format, or where that was cut short. The new format is written first,
     /// so that the release before does not start on what is half migrated.
     ///
     /// # Errors
@@ -142,7 +142,9 @@ impl Identity {
         if self.record.format == FORMAT && !self.record.migrating {
             return Ok(());
         }
-        tracing::info!("the data directory is of an earlier release: its files are moved to their new places first");
+        tracing::info!(
+            "the data directory is of an earlier release: it is migrated, and that release cannot use it any more"
+        );
         self.save(Record { format: FORMAT, migrating: true, ..self.record.clone() })?;
         migrate(&self.dir).with_context(|| {
             format!(

@@ -269,7 +269,7 @@ async fn supervise(
     let _ = report.send(Some(joined.map_err(Arc::new)));
 }
 
-/// Counts what is on the disk, then packs what an earlier release has left in small files.
+/// Counts what is on the disk, then migrates what an earlier release has left.
 async fn take_stock(store: Arc<Store>, mut view: watch::Receiver<View>, stop: CancellationToken) {
     let (counted, stops) = (Arc::clone(&store), stop.clone());
     let counting = async { anyhow::Ok(transfer::blocking(move || counted.count(|| stops.is_cancelled())).await??) };
@@ -281,13 +281,8 @@ async fn take_stock(store: Arc<Store>, mut view: watch::Receiver<View>, stop: Ca
     if stop.run_until_cancelled(admitted).await != Some(true) {
         return;
     }
-    let packing = async { anyhow::Ok(transfer::blocking(move || store.migrate_small(|| stop.is_cancelled())).await??) };
-    match packing.await {
-        Ok(0) => {}
-        Ok(copies) => tracing::info!(copies, "small copies that had files of their own are packed"),
-        Err(error) => {
-            tracing::warn!(%error, "some small copies are served from files of their own: the next start packs them")
-        }
+    if let Err(error) = transfer::blocking(move || store.migrate(|| stop.is_cancelled())).await {
+        tracing::error!(%error, "the migration has failed: the next start goes on with it");
     }
 }
 

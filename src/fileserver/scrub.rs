@@ -29,7 +29,7 @@ use crate::protocol::registration::ScrubPass;
 /// While there is anything to read it is read at least this fast, in bytes per second: the last blob of a small store
 /// need not wait for a week.
 const LEAST_RATE: u64 = 1024 * 1024;
-/// What a blob costs beside its bytes: opening its two files takes a disk about as long as reading so many bytes.
+/// What a blob costs beside its bytes: opening its file takes a disk about as long as reading so many bytes.
 const BLOB_COST: u64 = 16 * 1024;
 const PAGE: usize = 256;
 /// How often the wall clock is looked at while nothing is due.

@@ -149,9 +149,8 @@ async fn what_was_there_in_a_power_cut_counts_once_its_server_vouches_for_it() {
     }
     let blobs = cluster.servers[0].data.join("blobs");
     let large = files_below(&blobs);
-    let sidecar = large.iter().find(|path| path.extension().is_some()).expect("there are large copies");
-    std::fs::remove_file(sidecar.with_extension("")).expect("removed");
-    std::fs::remove_file(sidecar).expect("removed");
+    let copy = large.iter().find(|path| !path.ends_with("probe")).expect("there are large copies");
+    std::fs::remove_file(copy).expect("removed");
     cluster.servers[0].start();
     expect(&cluster, 2, 3).await;
 }

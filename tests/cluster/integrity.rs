@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use crate::repair::{admin_post, brisk, fill};
-use crate::support::{Cluster, files_below, noise, packed_below, sha256, until};
+use crate::support::{Cluster, files_below, noise, packed_below, sha256, trailer, until};
 
-/// The data file of a file's copy on the server at a position.
+/// The file of a file's copy on the server at a position.
 async fn copy_on_disk(cluster: &Cluster, path: &str, copy: usize) -> PathBuf {
     let stat = cluster.get(0, &format!("/stat?path={path}")).await.1;
     let server = stat["replicas"][copy]["server_id"].as_u64().expect("an id");
@@ -18,7 +18,7 @@ async fn copy_on_disk(cluster: &Cluster, path: &str, copy: usize) -> PathBuf {
         .into_iter()
         .find(|file| {
             file.file_name().is_some_and(|name| name.len() == 32)
-                && sha256(&fs::read(file).expect("readable")) == wanted
+                && trailer::blob_in(&fs::read(file).expect("readable")).is_some_and(|blob| sha256(blob) == wanted)
         })
         .expect("the copy is on its disk")
 }

@@ -9,13 +9,12 @@ use serde_json::{Value, json};
 use crate::backup::{back_up, cli, login, quick, read_all, restore, run, text, unused, verify, write};
 use ringmaster::trust::Identity;
 
-use crate::support::{Cluster, PASSWORD, Process, files_below, noise, sha256, until, write_secret};
+use crate::support::{Cluster, PASSWORD, Process, files_below, noise, trailer, until, write_secret};
 
-/// Where a backup has the bytes with this digest.
+/// Where a file server has these bytes.
 fn blob_of(dir: &Path, bytes: &[u8]) -> PathBuf {
-    let wanted = sha256(bytes);
-    let of_file = |path: &PathBuf| sha256(&fs::read(path).expect("it is there")) == wanted;
-    files_below(&dir.join("blobs")).into_iter().find(of_file).expect("it was backed up")
+    let of_file = |path: &PathBuf| fs::read(path).is_ok_and(|file| trailer::blob_in(&file) == Some(bytes));
+    files_below(&dir.join("blobs")).into_iter().find(of_file).expect("it has a copy")
 }
 
 /// The command line as a person has it, without --json: what stands on standard output and on standard error.
@@ -184,12 +183,10 @@ async fn every_file_that_is_lost_is_counted_and_named() {
 
 /// Gives a copy other bytes, in one chunk, and sums that fit them: what a file server cannot tell from what was written.
 fn forge(data: &Path, bytes: &[u8]) {
-    let path = data.with_extension("sum");
-    let header = fs::read(&path).expect("a sidecar")[..96].to_vec();
-    let (copy_id, entry) = (&header[28..44], crc32c::crc32c(bytes).to_be_bytes());
+    let record = *fs::read(data).expect("it is there").last_chunk::<{ trailer::RECORD }>().expect("a record");
+    let (copy_id, entry) = (&record[28..44], crc32c::crc32c(bytes).to_be_bytes());
     let page = crc32c::crc32c(&[copy_id, &0_u64.to_be_bytes(), &entry].concat()).to_be_bytes();
-    fs::write(&path, [&header[..], &entry, &page].concat()).expect("it is written");
-    fs::write(data, bytes).expect("it is written");
+    fs::write(data, [bytes, &entry, &page, &record].concat()).expect("it is written");
 }
 
 #[tokio::test(flavor = "multi_thread")]

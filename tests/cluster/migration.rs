@@ -5,17 +5,18 @@ use std::path::Path;
 
 use crate::absence::expect_nothing_moved;
 use crate::repair::{brisk, expect_files, fill};
-use crate::support::{Cluster, files_below, noise, until};
+use crate::support::{Cluster, files_below, noise, trailer, until};
 
 const SMALL: usize = 60;
 
-/// As format 1 had them: `blobs/ab/cd/`, and no packs.
+/// As format 1 had them: `blobs/ab/cd/`, sidecars, and no packs.
 fn make_old(data: &Path) {
     for file in files_below(&data.join("blobs")) {
         let name = file.file_name().and_then(|name| name.to_str()).expect("an id");
         let leaf = data.join("old").join(&name[..2]).join(&name[2..4]);
         fs::create_dir_all(&leaf).expect("made");
         fs::rename(&file, leaf.join(name)).expect("moved");
+        trailer::move_to_sidecar(&leaf.join(name));
     }
     for dir in ["blobs", "packs"] {
         fs::remove_dir_all(data.join(dir)).expect("removed");
@@ -53,7 +54,7 @@ async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
         server.kill();
     }
     server.start();
-    until("only the large copy has files", async || files_below(&blobs).len() == 2).await;
+    until("only the large copy has a file", async || files_below(&blobs).len() == 1).await;
     until("it serves", async || cluster.read(&cluster.admin, 0, "/large").await == Ok(noise(1, 300_000))).await;
     expect_files(&cluster, "f", SMALL).await;
     cluster.wait_whole(&cluster.admin, 1).await;

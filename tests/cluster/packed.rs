@@ -6,7 +6,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use super::{files_below, sha256};
+use super::{files_below, sha256, trailer};
 
 const HEAD: usize = 92;
 
@@ -60,7 +60,8 @@ impl super::Cluster {
                 if name.len() == 32
                     && let Ok(bytes) = fs::read(&file)
                 {
-                    found.push((at, name, sha256(&bytes)));
+                    // A file without a trailer has the digest of no blob.
+                    found.push((at, name, trailer::blob_in(&bytes).map(sha256).unwrap_or_default()));
                 }
             }
             let packed = packed_below(&server.data);

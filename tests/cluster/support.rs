@@ -7,6 +7,8 @@ mod bytes;
 mod packed;
 #[path = "process.rs"]
 mod process;
+#[path = "../trailer/mod.rs"]
+pub(crate) mod trailer;
 #[path = "waiting.rs"]
 mod waiting;
 

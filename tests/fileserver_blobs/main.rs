@@ -35,7 +35,7 @@ async fn blobs_are_put_read_listed_and_deleted() {
             assert_eq!(it.blobs.head(&it.at(), blob_id).await.expect("there"), stored);
             assert_eq!(get(&it.blobs, &it.at(), blob_id, None).await.expect("read"), bytes);
             if std::env::var_os(PACK_BELOW).is_none() {
-                assert_eq!(std::fs::read(it.server.data_file(blob_id)).expect("on the disk"), bytes);
+                assert_eq!(trailer::read_blob(&it.server.data_file(blob_id)), bytes);
             }
         }
     }
@@ -155,7 +155,7 @@ async fn a_put_that_is_given_up_leaves_nothing() {
         let (blobs, at) = (it.blobs.clone(), it.at());
         let endless = stream::iter([Ok(content(5_000_000).into())]).chain(stream::pending()).boxed();
         let putting = tokio::spawn(async move { blobs.put(&at, new_copy(BLOB, COPY, length), endless).await });
-        wait_until("the bytes arrive", || it.server.temporary_files() == 2).await;
+        wait_until("the bytes arrive", || it.server.temporary_files() == 1).await;
         putting.abort();
         wait_until("temporary files are gone", || it.server.temporary_files() == 0).await;
         assert!(matches!(it.blobs.head(&it.at(), BLOB).await, Err(BlobError::Missing { .. })));
@@ -199,8 +199,8 @@ async fn damage_is_never_served() {
 
     let file = std::fs::File::options().write(true).open(it.server.data_file(damaged(3))).expect("opens");
     file.set_len(size as u64 - 1).expect("cut");
-    std::fs::remove_file(it.server.sidecar(damaged(4))).expect("removed");
-    flip(&it.server.sidecar(damaged(5)), 50);
+    trailer::cut_off(&it.server.data_file(damaged(4)));
+    trailer::flip_in_record(&it.server.data_file(damaged(5)), 50);
     for number in 3..=5 {
         let read = get(&it.blobs, &it.at(), damaged(number), None).await;
         assert!(matches!(read, Err(BlobError::Corrupt { .. })), "{number}: {read:?}");
@@ -243,7 +243,7 @@ async fn a_copy_goes_from_server_to_server() {
     assert_eq!((stored.server_id, stored.copy_id, stored.sha256), (to.server_id, CopyId(77), sha256(&bytes)));
     assert_eq!(it.blobs.copy(&to, order(BLOB)).await.expect("repeated"), stored);
     assert!(get(&it.blobs, &to, BLOB, None).await.expect("read") == bytes);
-    assert!(std::fs::read(target.data_file(BLOB)).expect("on the disk") == bytes);
+    assert!(trailer::read_blob(&target.data_file(BLOB)) == bytes);
     let other = it.blobs.copy(&to, CopyOrder { copy_id: CopyId(78), ..order(BLOB) }).await;
     assert!(matches!(&other, Err(BlobError::Refused { server_id, .. }) if *server_id == to.server_id), "{other:?}");
 

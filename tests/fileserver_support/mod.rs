@@ -6,6 +6,8 @@ pub mod directory;
 #[path = "../rerun/mod.rs"]
 pub mod rerun;
 pub mod tls;
+#[path = "../trailer/mod.rs"]
+pub(crate) mod trailer;
 
 pub use directory::Directory;
 
@@ -122,10 +124,6 @@ impl Server {
 
     pub fn data_file(&self, blob_id: BlobId) -> PathBuf {
         data_file(&self.data_dir, blob_id)
-    }
-
-    pub fn sidecar(&self, blob_id: BlobId) -> PathBuf {
-        self.data_file(blob_id).with_extension("sum")
     }
 
     pub fn temporary_files(&self) -> usize {

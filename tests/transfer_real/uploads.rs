@@ -12,6 +12,7 @@ use ringmaster::domain::{BlobId, CopyId, Sha256};
 use crate::content::{Content, Dice};
 use crate::proxy::{Mode, Proxy};
 use crate::servers::{DEADLINE, Servers};
+use crate::trailer;
 
 fn order(blob_id: BlobId, targets: Vec<(ServerAddress, CopyId)>, length: Option<u64>) -> Upload {
     Upload { blob_id, targets, length, max_bytes: 1 << 40, expected_sha256: None, whole: None }
@@ -22,7 +23,7 @@ async fn check(servers: &Servers, content: Content, uploaded: &Uploaded) {
     assert_eq!((uploaded.size, uploaded.sha256), (content.size, content.sha256()));
     for (copy, at) in uploaded.copies.iter().zip(&uploaded.servers) {
         assert_eq!(copy.server_id, at.server_id);
-        let bytes = std::fs::read(servers.server(copy.server_id).data_of(uploaded.blob_id)).expect("readable");
+        let bytes = trailer::read_blob(&servers.server(copy.server_id).data_of(uploaded.blob_id));
         assert!(bytes == content.bytes(0, content.size), "other bytes on the disk of {}", copy.server_id);
     }
 }
@@ -155,7 +156,7 @@ async fn servers_that_die_are_dropped_and_replaced() {
                     let spare = servers.targets([last]);
                     let made = restore_copies(&servers.blobs, &uploaded, spare, uploaded.lost.len()).await;
                     assert_eq!(made.copies.len(), 1, "the fourth server is well");
-                    let bytes = std::fs::read(servers.servers[last].data_of(blob_id)).expect("readable");
+                    let bytes = trailer::read_blob(&servers.servers[last].data_of(blob_id));
                     assert!(bytes == content.bytes(0, content.size));
                 }
             }

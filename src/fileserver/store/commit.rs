@@ -1,15 +1,13 @@
 //! Putting a finished copy in its place, and taking one away.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::path::Path;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::growing::Temporary;
 use super::layout::position;
 use super::packs::Outcome;
-use super::sidecar::CopyRecord;
 use super::sum::file_row;
+use super::trailer::CopyRecord;
 use super::{Shard, Store, StoreError, disk};
 use crate::domain::plant::{Plant, planted};
 use crate::domain::{BlobId, CopyId};
@@ -35,12 +33,12 @@ pub(super) struct Small<'a> {
 const NO_COPY: CopyId = CopyId(0);
 
 impl Store {
-    /// Renames two synced files into place. The second rename is the commit point.
+    /// Renames a synced file into place, which is the commit point.
     pub(super) fn place(
         &self,
         record: &CopyRecord,
         replaces: Option<CopyId>,
-        files: &Temporary,
+        file: &mut Temporary,
     ) -> Result<Stored, StoreError> {
         let blob_id = record.blob_id;
         let (shard_number, leaf_number) = position(blob_id);
@@ -51,11 +49,10 @@ impl Store {
         self.ensure_leaves(&mut shard, shard_number)?;
         let leaf = self.layout.leaf(shard_number, leaf_number);
         let names = disk::Names::of(&leaf)?;
-        rename(&files.sidecar, &self.layout.sidecar(blob_id))?;
-        rename(&files.data, &self.layout.data(blob_id))?;
+        self.clear_old(blob_id, &names)?;
+        file.rename(&self.layout.data(blob_id))?;
         names.sync()?;
-        let row = File::open(self.layout.data(blob_id)).ok().and_then(|data| file_row(&data, record));
-        self.packs.know_files(&[(blob_id, row)]);
+        self.packs.know_files(&[(blob_id, file_row(&file.data, record))]);
         if shard.counted[usize::from(leaf_number)] {
             self.used.fetch_add(record.size, Ordering::Relaxed);
             self.blobs.fetch_add(1, Ordering::Relaxed);
@@ -104,7 +101,6 @@ impl Store {
                 Ok(Some(Stored { record: there, existed: true }))
             }
             Ok(there) if replaces != Some(there.copy_id) => Err(StoreError::Conflict(there.copy_id)),
-            // Gone from the disk before the new one is there: never old bytes beside new checksums.
             Ok(_) | Err(StoreError::Damaged { .. }) => self.take_away(shard, record.blob_id).map(|()| None),
             Err(error) => Err(error),
         }
@@ -185,11 +181,10 @@ impl Store {
             Err(_) if has_files && !matches!(self.packs.head(blob_id), Ok(Some(_))) => {}
             Err(error) => return Err(error),
         }
-        self.remove_files(shard, blob_id)
+        self.remove_file(shard, blob_id)
     }
 
-    /// Of two files the data goes first: from then on they hold no copy, whatever happens.
-    pub(super) fn remove_files(&self, shard: &mut Shard, blob_id: BlobId) -> Result<(), StoreError> {
+    pub(super) fn remove_file(&self, shard: &mut Shard, blob_id: BlobId) -> Result<(), StoreError> {
         let (shard_number, leaf_number) = position(blob_id);
         let (leaf, data) = (self.layout.leaf(shard_number, leaf_number), self.layout.data(blob_id));
         if !disk::exists(&leaf)? {
@@ -198,12 +193,12 @@ impl Store {
         let names = disk::Names::of(&leaf)?;
         let bytes = self.data_bytes(blob_id);
         if disk::remove(&data)? && shard.counted[usize::from(leaf_number)] {
-            self.used.fetch_sub(bytes, Ordering::Relaxed);
-            self.blobs.fetch_sub(1, Ordering::Relaxed);
+            lower(&self.used, bytes);
+            lower(&self.blobs, 1);
         }
-        disk::remove(&self.layout.sidecar(blob_id))?;
         self.packs.know_files(&[(blob_id, None)]);
-        names.sync()
+        names.sync()?;
+        self.clear_old(blob_id, &names)
     }
 
     /// Makes all directories of a shard where they are not there, with their names synced once in this process: that they
@@ -229,6 +224,7 @@ fn is_meant(copy_id: CopyId, there: Result<CopyRecord, StoreError>) -> Result<bo
     }
 }
 
-pub(super) fn rename(from: &Path, to: &Path) -> Result<(), StoreError> {
-    std::fs::rename(from, to).map_err(disk::failed("cannot put in place", to))
+/// Never below 0, because a file may have grown, or have been put there by hand, since the count.
+fn lower(total: &AtomicU64, by: u64) {
+    _ = total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |total| Some(total.saturating_sub(by)));
 }

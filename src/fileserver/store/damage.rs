@@ -101,7 +101,7 @@ impl Store {
         self.damage_gone(damage);
     }
 
-    /// The size of a copy that was met damaged, as it is on the disk; nothing where it is gone, or another copy is in its
+    /// The size of a copy that was met damaged, as far as it is known; nothing where it is gone, or another copy is in its
     /// place. Its bytes are not read again.
     ///
     /// # Errors

@@ -20,7 +20,7 @@ pub(super) struct Space {
     pub(super) read_only: bool,
 }
 
-/// A copy takes two inodes. Where fewer than this are free, the file system is as good as full: so many writers may be
+/// A copy takes an inode. Where fewer than this are free, the file system is as good as full: so many writers may be
 /// at work.
 const LEAST_INODES: u64 = 256;
 
@@ -83,6 +83,10 @@ impl<'a> Names<'a> {
     pub(super) fn sync(&self) -> Result<(), StoreError> {
         self.dir.sync_all().map_err(|error| die(self.path, &error))
     }
+}
+
+pub(super) fn rename(from: &Path, to: &Path) -> Result<(), StoreError> {
+    std::fs::rename(from, to).map_err(failed("cannot put in place", to))
 }
 
 /// Removes a file; one that is not there is no error.

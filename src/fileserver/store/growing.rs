@@ -1,12 +1,11 @@
-//! A large copy on its way to the disk: two growing files in `tmp/`.
+//! A large copy on its way to the disk: a growing file in `tmp/`.
 
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::layout::Part;
-use super::sidecar::{CHUNK_BYTES, CopyRecord, SidecarWriter};
+use super::trailer::{self, CHUNK_BYTES, CopyRecord};
 use super::{NewCopy, Store, StoreError, disk};
 use crate::local;
 
@@ -18,9 +17,9 @@ const PREALLOCATE_BYTES: u64 = 1024 * 1024;
 
 #[derive(Debug)]
 pub(super) struct Growing {
-    files: Temporary,
-    data: File,
-    sidecar: SidecarWriter,
+    file: Temporary,
+    /// They wait here for the end of the bytes: 64 KiB of them for the largest extent.
+    chunk_crcs: Vec<u32>,
     chunk_crc: u32,
     chunk_bytes: u64,
     unsynced: u64,
@@ -28,19 +27,32 @@ pub(super) struct Growing {
     reserved: u64,
 }
 
-/// The names of the two files. Dropped, it removes what is left.
+/// A file in `tmp/`. It is removed when this is dropped, unless it was renamed.
 #[derive(Debug)]
 pub(super) struct Temporary {
-    pub(super) data: PathBuf,
-    pub(super) sidecar: PathBuf,
+    pub(super) data: File,
+    path: PathBuf,
+    renamed: bool,
+}
+
+impl Temporary {
+    pub(super) fn rename(&mut self, to: &Path) -> Result<(), StoreError> {
+        disk::rename(&self.path, to)?;
+        self.renamed = true;
+        Ok(())
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
+        self.data.write_all(bytes).map_err(disk::failed("cannot write", &self.path))
+    }
 }
 
 impl Drop for Temporary {
     fn drop(&mut self) {
-        for path in [&self.data, &self.sidecar] {
-            if let Err(error) = disk::remove(path) {
-                tracing::warn!(%error, "a temporary file stays until the next start");
-            }
+        if !self.renamed
+            && let Err(error) = disk::remove(&self.path)
+        {
+            tracing::warn!(%error, "a temporary file stays until the next start");
         }
     }
 }
@@ -48,67 +60,58 @@ impl Drop for Temporary {
 impl Growing {
     pub(super) fn begin(store: &Arc<Store>, new: &NewCopy) -> Result<Self, StoreError> {
         let nonce = u64::from_be_bytes(store.clock.random());
-        let name = |part| store.layout.temporary(new.blob_id, new.copy_id, nonce, part);
-        let files = Temporary { data: name(Part::Data), sidecar: name(Part::Sidecar) };
-        let data = create(&files.data)?;
-        let sidecar = SidecarWriter::new(create(&files.sidecar)?, new.copy_id)
-            .map_err(disk::failed("cannot write", &files.sidecar))?;
-        Ok(Self { files, data, sidecar, chunk_crc: 0, chunk_bytes: 0, unsynced: 0, reserved: 0 })
+        let path = store.layout.temporary(new.blob_id, new.copy_id, nonce);
+        let data = local::private().create_new(true).open(&path).map_err(disk::failed("cannot make", &path))?;
+        let file = Temporary { data, path, renamed: false };
+        Ok(Self { file, chunk_crcs: Vec::new(), chunk_crc: 0, chunk_bytes: 0, unsynced: 0, reserved: 0 })
     }
 
     /// Has space on the disk for the bytes up to `through`, so that they lie together.
     pub(super) fn reserve(&mut self, through: u64) -> Result<(), StoreError> {
         if through >= self.reserved + PREALLOCATE_BYTES {
-            disk::preallocate(&self.data, &self.files.data, self.reserved..through)?;
+            disk::preallocate(&self.file.data, &self.file.path, self.reserved..through)?;
             self.reserved = through;
         }
         Ok(())
     }
 
     pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
-        self.data.write_all(bytes).map_err(disk::failed("cannot write", &self.files.data))?;
-        self.checksum(bytes)?;
+        self.file.append(bytes)?;
+        self.checksum(bytes);
         self.unsynced += bytes.len() as u64;
         if self.unsynced >= SYNC_BYTES {
-            disk::sync_data(&self.data, &self.files.data)?;
+            disk::sync_data(&self.file.data, &self.file.path)?;
             self.unsynced = 0;
         }
         Ok(())
     }
 
-    /// Makes both files durable; they have still to be put in their places.
+    /// Appends the trailer and makes the file durable; it has still to be put in its place.
     pub(super) fn finish(mut self, record: &CopyRecord) -> Result<Temporary, StoreError> {
         if self.chunk_bytes > 0 {
-            self.push_chunk()?;
+            self.push_chunk();
         }
-        let sidecar = self.sidecar.finish(record).map_err(disk::failed("cannot write", &self.files.sidecar))?;
-        disk::sync_file(&self.data, &self.files.data)?;
-        disk::sync_file(&sidecar, &self.files.sidecar)?;
-        Ok(self.files)
+        self.file.append(&trailer::encode(record, &self.chunk_crcs))?;
+        disk::sync_file(&self.file.data, &self.file.path)?;
+        Ok(self.file)
     }
 
-    fn checksum(&mut self, mut bytes: &[u8]) -> Result<(), StoreError> {
+    fn checksum(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let room = (CHUNK_BYTES - self.chunk_bytes) as usize;
             let (now, later) = bytes.split_at(room.min(bytes.len()));
             self.chunk_crc = crc32c::crc32c_append(self.chunk_crc, now);
             self.chunk_bytes += now.len() as u64;
             if self.chunk_bytes == CHUNK_BYTES {
-                self.push_chunk()?;
+                self.push_chunk();
             }
             bytes = later;
         }
-        Ok(())
     }
 
-    fn push_chunk(&mut self) -> Result<(), StoreError> {
-        self.sidecar.push(self.chunk_crc).map_err(disk::failed("cannot write", &self.files.sidecar))?;
+    fn push_chunk(&mut self) {
+        self.chunk_crcs.push(self.chunk_crc);
         self.chunk_crc = 0;
         self.chunk_bytes = 0;
-        Ok(())
     }
-}
-
-fn create(path: &Path) -> Result<File, StoreError> {
-    local::private().create_new(true).open(path).map_err(disk::failed("cannot make", path))
 }

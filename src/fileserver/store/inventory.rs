@@ -1,8 +1,8 @@
 //! Listing what the store holds.
 
-use super::layout::{self, LEAVES, Part, parse_stored, position};
+use super::layout::{self, LEAVES, blob_in, position};
 use super::recovery::files_of;
-use super::sidecar::CopyRecord;
+use super::trailer::CopyRecord;
 use super::{Store, StoreError, disk};
 use crate::domain::BlobId;
 
@@ -10,7 +10,7 @@ use crate::domain::BlobId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Listed {
     pub(crate) blob_id: BlobId,
-    /// Of the data file as it is.
+    /// Of the blob; it may be an estimate where the record is damaged.
     pub(crate) size: u64,
     /// Nothing where the record is damaged.
     pub(crate) record: Option<CopyRecord>,
@@ -82,10 +82,7 @@ impl Store {
         let files = if has_files { files_of(&self.layout.leaf(at.0, at.1))? } else { Vec::new() };
         let packed = if with_packed { self.packs.copies(&layout::ids_of(at.0, at.1))? } else { Vec::new() };
         let mut ids: Vec<BlobId> = packed.into_iter().map(|(blob_id, _)| blob_id).collect();
-        ids.extend(files.iter().filter_map(|entry| match parse_stored(entry.file_name().to_str()?)? {
-            (blob_id, Part::Data) => Some(blob_id),
-            (_, Part::Sidecar) => None,
-        }));
+        ids.extend(files.iter().filter_map(blob_in));
         ids.retain(|blob_id| after.is_none_or(|after| *blob_id > after));
         ids.sort_unstable();
         ids.dedup();

@@ -1,10 +1,8 @@
 //! Where things are on the disk. A path comes from ids alone; nothing that a user names ever reaches it.
 //!
 //! ```text
-//! blobs/ab/c/abcd….           the bytes, as they are          (32 hexadecimal digits: the blob id)
-//! blobs/ab/c/abcd….sum        the sidecar: checksums and the copy's record
-//! tmp/BLOB.COPY.NONCE.data    the same two while they are being written
-//! tmp/BLOB.COPY.NONCE.sum
+//! blobs/ab/c/abcd…            the bytes, then a trailer       (32 hexadecimal digits: the blob id)
+//! tmp/BLOB.COPY.NONCE         the same while it is being written
 //! packs/SALT/00000001         small blobs, see `packs/`
 //! packs/index/
 //! ```
@@ -12,6 +10,7 @@
 //! Two levels, of 256 and 16, keep a directory at about 2,500 blobs where a server has ten million, and are made with a few
 //! hundred syncs.
 
+use std::fs::DirEntry;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
@@ -21,21 +20,11 @@ use crate::domain::{BlobId, CopyId};
 /// Directories in a shard.
 pub(super) const LEAVES: u8 = 16;
 
-const SIDECAR_SUFFIX: &str = ".sum";
-const DATA_SUFFIX: &str = ".data";
-
 #[derive(Debug)]
 pub(super) struct Layout {
     pub(super) blobs: PathBuf,
     pub(super) tmp: PathBuf,
     pub(super) packs: PathBuf,
-}
-
-/// Which of the two files of a copy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Part {
-    Data,
-    Sidecar,
 }
 
 impl Layout {
@@ -65,17 +54,8 @@ impl Layout {
         self.leaf(shard, leaf).join(blob_id.to_string())
     }
 
-    pub(super) fn sidecar(&self, blob_id: BlobId) -> PathBuf {
-        let (shard, leaf) = position(blob_id);
-        self.leaf(shard, leaf).join(format!("{blob_id}{SIDECAR_SUFFIX}"))
-    }
-
-    pub(super) fn temporary(&self, blob_id: BlobId, copy_id: CopyId, nonce: u64, part: Part) -> PathBuf {
-        let suffix = match part {
-            Part::Data => DATA_SUFFIX,
-            Part::Sidecar => SIDECAR_SUFFIX,
-        };
-        self.tmp.join(format!("{blob_id}.{copy_id}.{nonce:016x}{suffix}"))
+    pub(super) fn temporary(&self, blob_id: BlobId, copy_id: CopyId, nonce: u64) -> PathBuf {
+        self.tmp.join(format!("{blob_id}.{copy_id}.{nonce:016x}"))
     }
 }
 
@@ -91,19 +71,7 @@ pub(super) fn ids_of(shard: u8, leaf: u8) -> RangeInclusive<u128> {
     first..=first | (u128::MAX >> 12)
 }
 
-/// What a file in a leaf directory is.
-pub(super) fn parse_stored(name: &str) -> Option<(BlobId, Part)> {
-    match name.strip_suffix(SIDECAR_SUFFIX) {
-        Some(id) => Some((BlobId::parse(id)?, Part::Sidecar)),
-        None => Some((BlobId::parse(name)?, Part::Data)),
-    }
-}
-
-/// What a file in `tmp/` is.
-pub(super) fn parse_temporary(name: &str) -> Option<(BlobId, Part)> {
-    let (rest, part) = match name.strip_suffix(SIDECAR_SUFFIX) {
-        Some(rest) => (rest, Part::Sidecar),
-        None => (name.strip_suffix(DATA_SUFFIX)?, Part::Data),
-    };
-    Some((BlobId::parse(rest.split('.').next()?)?, part))
+/// The blob that a file in a leaf directory holds.
+pub(super) fn blob_in(entry: &DirEntry) -> Option<BlobId> {
+    BlobId::parse(entry.file_name().to_str()?)
 }

@@ -1,22 +1,15 @@
 //! The blob store: immutable blobs on one disk, with checksums of all their bytes.
 //!
-//! Small ones are packed, many in a file (`packs/`). The rest of this is about large ones, which have two files each.
+//! Small ones are packed, many in a file (`packs/`). The rest of this is about large ones, which have a file each: the bytes as
+//! they are, then a trailer with their checksums and the copy's record (`trailer.rs`).
 //!
-//! **Write.** Bytes and checksums go to two files in `tmp/`; both are synced; the sidecar is renamed into place, then
-//! the data, whose rename is the commit point; the directory is synced; only then is there a receipt. What a crash may
-//! leave, and what [`Store::open`] makes of it:
+//! **Write.** The file grows in `tmp/` and is synced. Its rename into place is the commit point. The directory is synced; only
+//! then is there a receipt. So a crash leaves a whole copy, or a file in `tmp/`, which [`Store::open`] removes.
 //!
-//! - files in `tmp/`, nothing in place: removed;
-//! - the sidecar in place, the data in `tmp/`: both removed. A sidecar without data counts as nothing anyway;
-//! - the data in place, the sidecar still in `tmp/` (only on a file system that reorders renames; no receipt was given,
-//!   since the directory was not synced): both removed;
-//! - after a delete was cut short, a sidecar without data: counts as nothing, removed by the next count.
+//! A file without a sound trailer was damaged later. It is kept, answers as damaged, and gives way to the next copy of the blob.
 //!
-//! Data whose sidecar is gone without such a trace was damaged later. It is kept, answers as damaged, and gives way to
-//! the next copy of the blob.
-//!
-//! One file with the checksums at its end would need one sync less. It was dropped because the blob then is no plain
-//! file any more, which people can compare and save with the tools they have when all else fails.
+//! Checksums in a second file were tried and dropped: they cost a sync, a rename and an inode more, and a crash or a reader could
+//! come between the two files.
 //!
 //! All calls here block: run them where blocking is allowed.
 
@@ -32,8 +25,8 @@ mod packs;
 mod reader;
 mod recovery;
 mod refusal;
-mod sidecar;
 mod sum;
+mod trailer;
 mod writer;
 
 #[cfg(test)]
@@ -49,9 +42,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use self::damage::DamageQueue;
 use self::layout::{LEAVES, Layout, position};
+use self::migration::OldLeaves;
 use self::packs::{Packed, Packs};
+use self::reader::CopyFile;
 use self::refusal::Refusals;
-use self::sidecar::{SidecarError, SidecarReader};
+use self::trailer::{Trailer, TrailerError};
 use crate::clock::SharedClock;
 use crate::domain::{BlobId, CopyId};
 
@@ -61,7 +56,7 @@ pub(super) use self::inventory::Listed;
 pub(super) use self::packs::Swept;
 pub(super) use self::reader::{Block, Reader};
 pub(super) use self::refusal::HANGS;
-pub(super) use self::sidecar::CopyRecord;
+pub(super) use self::trailer::CopyRecord;
 pub(super) use self::writer::{NewCopy, Writer};
 
 /// What is kept free, so that the file system stays usable: one percent, but no more than this.
@@ -85,7 +80,7 @@ pub(super) enum StoreError {
     Io { doing: String, error: io::Error },
     #[error("what small copies are here is looked up anew, which may take minutes")]
     Unready,
-    #[error("a newer release wrote the copy (sidecar version {0}): start that release again")]
+    #[error("a newer release wrote the copy (trailer version {0}): start that release again")]
     Newer(u32),
 }
 
@@ -130,6 +125,7 @@ struct Shard {
 /// A store. See the module's description.
 pub(super) struct Store {
     layout: Layout,
+    old: OldLeaves,
     packs: Packs,
     /// Copies up to this size are packed; none where it is 0.
     pack_below: u64,
@@ -202,6 +198,7 @@ impl Store {
             packs,
             pack_below: room.pack_below,
             layout,
+            old: OldLeaves::unknown(),
             shards,
             clock,
             refusals,
@@ -224,7 +221,7 @@ impl Store {
     /// # Errors
     /// `Missing`, `Damaged` or `Io`.
     pub(super) fn head(&self, blob_id: BlobId) -> Result<CopyRecord, StoreError> {
-        self.found(|| self.packs.head(blob_id), || self.open_pair(blob_id).map(|(_, sidecar)| sidecar.record))
+        self.found(|| self.packs.head(blob_id), || self.open_file(blob_id).map(|file| file.trailer.record))
     }
 
     /// How full the store is.
@@ -341,9 +338,19 @@ impl Store {
         self.damaged.load(Ordering::Relaxed)
     }
 
-    /// The size of a data file as it is; 0 where it is gone.
+    /// The size of the blob in a file, which may be damaged; 0 where it is gone. The index is asked first, as the count does, so
+    /// that a file that was cut since takes from the totals what it has added to them.
     fn data_bytes(&self, blob_id: BlobId) -> u64 {
-        std::fs::metadata(self.layout.data(blob_id)).map_or(0, |metadata| metadata.len())
+        let Ok(file) = std::fs::metadata(self.layout.data(blob_id)) else { return 0 };
+        match self.packs.files(&(blob_id.0..=blob_id.0)).as_deref() {
+            Ok([(_, row)]) if row.inode == file.ino() => row.size,
+            _ => self.size_in(blob_id, file.len()),
+        }
+    }
+
+    /// The size of a blob whose file has `length` bytes.
+    fn size_in(&self, blob_id: BlobId, length: u64) -> u64 {
+        self.size_in_old(blob_id, length).unwrap_or_else(|| trailer::size_in(length))
     }
 
     fn shard(&self, shard: u8) -> MutexGuard<'_, Shard> {
@@ -351,60 +358,39 @@ impl Store {
         self.shards[usize::from(shard)].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The two files of a copy, that belong together, without a lock.
-    ///
-    /// A copy may be deleted, and another put in its place, between the two openings. The data is opened first, and must
-    /// still be under its name afterwards; otherwise the two are looked for again. That suffices because a deletion
-    /// begins with the data and a commit ends with it.
-    fn open_pair(&self, blob_id: BlobId) -> Result<(File, SidecarReader), StoreError> {
-        let path = self.layout.data(blob_id);
-        for _ in 0..16 {
-            let data = match File::open(&path) {
-                Ok(data) => data,
-                Err(error) if error.kind() == ErrorKind::NotFound => return Err(StoreError::Missing),
-                Err(error) if disk::is_damage(&error) => {
-                    return Err(self.damage(blob_id, None, format!("its data cannot be opened: {error}")));
-                }
-                Err(error) => return Err(disk::failed("cannot open", &path)(error)),
-            };
-            let sidecar = self.open_sidecar(blob_id);
-            let opened = data.metadata().map_err(disk::failed("cannot examine", &path))?;
-            let named = match std::fs::metadata(&path) {
-                Ok(named) => named,
-                Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                Err(error) => return Err(disk::failed("cannot examine", &path)(error)),
-            };
-            if (opened.dev(), opened.ino()) != (named.dev(), named.ino()) {
-                continue;
-            }
-            let sidecar = sidecar.map_err(|error| self.sidecar_failed(blob_id, None, error))?;
-            if opened.len() != sidecar.record.size {
-                let what = format!("{} bytes are there of {}", opened.len(), sidecar.record.size);
-                return Err(self.damage(blob_id, Some(sidecar.record.copy_id), what));
-            }
-            return Ok((data, sidecar));
+    /// Opens a large copy, without a lock.
+    fn open_file(&self, blob_id: BlobId) -> Result<CopyFile, StoreError> {
+        if let Some(old) = self.open_old(blob_id)? {
+            return Ok(old);
         }
-        Err(StoreError::Missing)
+        let data = self.open_data(blob_id)?;
+        let trailer =
+            Trailer::open(Arc::clone(&data), blob_id).map_err(|error| self.trailer_failed(blob_id, None, error))?;
+        Ok(CopyFile { data, trailer })
     }
 
-    fn open_sidecar(&self, blob_id: BlobId) -> Result<SidecarReader, SidecarError> {
-        match File::open(self.layout.sidecar(blob_id)) {
-            Ok(file) => SidecarReader::open(file, blob_id),
-            Err(error) if error.kind() == ErrorKind::NotFound => Err(SidecarError::Damaged("its sidecar is gone")),
-            Err(error) => Err(error.into()),
+    fn open_data(&self, blob_id: BlobId) -> Result<Arc<File>, StoreError> {
+        let path = self.layout.data(blob_id);
+        match File::open(&path) {
+            Ok(data) => Ok(Arc::new(data)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Err(StoreError::Missing),
+            Err(error) if disk::is_damage(&error) => {
+                Err(self.damage(blob_id, None, format!("its file cannot be opened: {error}")))
+            }
+            Err(error) => Err(disk::failed("cannot open", &path)(error)),
         }
     }
 
     /// `copy_id` where the record could be read.
-    fn sidecar_failed(&self, blob_id: BlobId, copy_id: Option<CopyId>, error: SidecarError) -> StoreError {
+    fn trailer_failed(&self, blob_id: BlobId, copy_id: Option<CopyId>, error: TrailerError) -> StoreError {
         match error {
-            SidecarError::Damaged(what) => self.damage(blob_id, copy_id, what.to_owned()),
+            TrailerError::Damaged(what) => self.damage(blob_id, copy_id, what.to_owned()),
             // A sector that cannot be read is damage as well; too many open files are not.
-            SidecarError::Io(error) if disk::is_damage(&error) => {
-                self.damage(blob_id, copy_id, format!("its sidecar cannot be read: {error}"))
+            TrailerError::Io(error) if disk::is_damage(&error) => {
+                self.damage(blob_id, copy_id, format!("its checksums cannot be read: {error}"))
             }
-            SidecarError::Newer(version) => StoreError::Newer(version),
-            SidecarError::Io(error) => disk::failed("cannot read", &self.layout.sidecar(blob_id))(error),
+            TrailerError::Newer(version) => StoreError::Newer(version),
+            TrailerError::Io(error) => disk::failed("cannot read the checksums of", &self.layout.data(blob_id))(error),
         }
     }
 

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::packs::Packed;
-use super::sidecar::{CHUNK_BYTES, CopyRecord, SidecarError, SidecarReader};
+use super::trailer::{CHUNK_BYTES, CopyRecord, Trailer, TrailerError};
 use super::{Store, StoreError, disk};
 use crate::domain::BlobId;
 
@@ -39,14 +39,14 @@ pub(crate) struct Reader {
 #[derive(Debug)]
 enum Source {
     Pack(Box<Packed>),
-    Files(Box<Pair>),
+    File(Box<CopyFile>),
 }
 
-/// The two files of a large copy.
+/// A large copy that is open.
 #[derive(Debug)]
-struct Pair {
-    data: File,
-    sidecar: SidecarReader,
+pub(super) struct CopyFile {
+    pub(super) data: Arc<File>,
+    pub(super) trailer: Trailer,
 }
 
 /// Checked bytes, and why no more follow where that is so.
@@ -63,13 +63,13 @@ impl Store {
     /// `Missing`, `Damaged` or `Io`.
     pub(crate) fn read(self: &Arc<Self>, blob_id: BlobId) -> Result<Reader, StoreError> {
         let of_pack = |packed: Packed| self.reader(packed.record(), Source::Pack(Box::new(packed)));
-        self.found(|| Ok(self.find_packed(blob_id)?.map(of_pack)), || self.read_files(blob_id))
+        self.found(|| Ok(self.find_packed(blob_id)?.map(of_pack)), || self.read_file(blob_id))
     }
 
     /// As [`Self::read`], without a look at the packs.
-    pub(super) fn read_files(self: &Arc<Self>, blob_id: BlobId) -> Result<Reader, StoreError> {
-        let (data, sidecar) = self.open_pair(blob_id)?;
-        Ok(self.reader(sidecar.record, Source::Files(Box::new(Pair { data, sidecar }))))
+    pub(super) fn read_file(self: &Arc<Self>, blob_id: BlobId) -> Result<Reader, StoreError> {
+        let file = self.open_file(blob_id)?;
+        Ok(self.reader(file.trailer.record, Source::File(Box::new(file))))
     }
 
     fn reader(self: &Arc<Self>, record: CopyRecord, from: Source) -> Reader {
@@ -106,8 +106,8 @@ impl Reader {
     #[must_use]
     pub(crate) fn past_cache(mut self) -> Self {
         self.from_disk = true;
-        if let Source::Files(files) = &self.from {
-            files.sidecar.forget_cached();
+        if let Source::File(file) = &self.from {
+            file.trailer.forget_cached();
         }
         self
     }
@@ -133,11 +133,11 @@ impl Reader {
             Source::Pack(packed) => {
                 (0, packed.read(self.from_disk).map_err(|what| (Bytes::new(), Failure::Damage(what))))
             }
-            Source::Files(files) => {
+            Source::File(file) => {
                 let start = self.position - self.position % CHUNK_BYTES;
                 let stop =
                     self.end.next_multiple_of(CHUNK_BYTES).min(self.record.size).min(start - start % block + block);
-                (start, files.read(start..stop, self.from_disk))
+                (start, file.read(start..stop, self.from_disk))
             }
         };
         let (good, failure) = match read {
@@ -169,7 +169,7 @@ impl Reader {
         let CopyRecord { blob_id, copy_id, .. } = self.record;
         match failure {
             Failure::Damage(what) => self.store.damage(blob_id, Some(copy_id), what),
-            Failure::Sidecar(error) => self.store.sidecar_failed(blob_id, Some(copy_id), error),
+            Failure::Trailer(error) => self.store.trailer_failed(blob_id, Some(copy_id), error),
         }
     }
 }
@@ -203,10 +203,10 @@ impl Drop for Unread {
 /// Why bytes are not served.
 enum Failure {
     Damage(String),
-    Sidecar(SidecarError),
+    Trailer(TrailerError),
 }
 
-impl Pair {
+impl CopyFile {
     /// The bytes of whole chunks; or those before the first bad one, and what is wrong with it.
     fn read(&mut self, range: Range<u64>, from_disk: bool) -> Result<Bytes, (Bytes, Failure)> {
         let mut buffer = vec![0; (range.end - range.start) as usize];
@@ -236,7 +236,7 @@ impl Pair {
         for (number, chunk) in buffer.chunks(CHUNK_BYTES as usize).enumerate() {
             let at = number * CHUNK_BYTES as usize;
             let offset = start + at as u64;
-            let wanted = self.sidecar.chunk_crc(offset / CHUNK_BYTES).map_err(|error| (at, Failure::Sidecar(error)))?;
+            let wanted = self.trailer.chunk_crc(offset / CHUNK_BYTES).map_err(|error| (at, Failure::Trailer(error)))?;
             if crc32c::crc32c(chunk) != wanted {
                 return Err((at, Failure::Damage(format!("the chunk at byte {offset} fails its checksum"))));
             }

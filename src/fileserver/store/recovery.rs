@@ -7,27 +7,13 @@ use std::os::unix::fs::DirEntryExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-use super::layout::{LEAVES, Part, ids_of, parse_stored, parse_temporary};
+use super::layout::{LEAVES, blob_in, ids_of};
 use super::{Shard, Store, StoreError, disk};
-use crate::domain::BlobId;
 
 impl Store {
-    /// Empties `tmp/`, and first undoes the commits that its files show to have been cut short.
+    /// Empties `tmp/`.
     pub(super) fn recover(&self) -> Result<(), StoreError> {
-        let left = files_of(&self.layout.tmp)?;
-        for entry in &left {
-            let name = entry.file_name();
-            let Some((blob_id, part)) = name.to_str().and_then(parse_temporary) else { continue };
-            let (placed, lacking) = match part {
-                Part::Sidecar => (self.layout.data(blob_id), self.layout.sidecar(blob_id)),
-                Part::Data => (self.layout.sidecar(blob_id), self.layout.data(blob_id)),
-            };
-            if disk::exists(&placed)? && !disk::exists(&lacking)? {
-                tracing::info!(%blob_id, "a copy whose storing was cut short is removed");
-                disk::remove(&placed)?;
-            }
-        }
-        for entry in left {
+        for entry in files_of(&self.layout.tmp)? {
             disk::remove(&entry.path())?;
         }
         Ok(())
@@ -57,6 +43,7 @@ impl Store {
                 // Looked at again under the lock: a commit may have made it meanwhile.
                 if !disk::exists(&self.layout.shard(shard_number))? {
                     shard.counted = [true; LEAVES as usize];
+                    (0..LEAVES).for_each(|leaf| self.old.note((shard_number, leaf), &[]));
                     continue;
                 }
             }
@@ -79,32 +66,24 @@ impl Store {
         let known = self.packs.files(&ids_of(shard_number, leaf_number)).unwrap_or_default();
         let known: BTreeMap<_, _> = known.into_iter().collect();
         let (mut used, mut blobs) = (0, 0);
-        for entry in files_of(&dir)? {
-            match entry.file_name().to_str().and_then(parse_stored) {
-                Some((blob_id, Part::Data)) => {
-                    let size = match known.get(&blob_id).filter(|row| row.inode == entry.ino()) {
-                        Some(row) => row.size,
-                        None => entry.metadata().map_err(disk::failed("cannot examine", &entry.path()))?.len(),
-                    };
-                    shard.has_small[usize::from(leaf_number)] |= self.is_packed(size);
-                    used += size;
-                    blobs += 1;
+        let entries = files_of(&dir)?;
+        self.old.note((shard_number, leaf_number), &entries);
+        for entry in entries {
+            let Some(blob_id) = blob_in(&entry) else { continue };
+            let size = match known.get(&blob_id).filter(|row| row.inode == entry.ino()) {
+                Some(row) => row.size,
+                None => {
+                    let file = entry.metadata().map_err(disk::failed("cannot examine", &entry.path()))?;
+                    self.size_in(blob_id, file.len())
                 }
-                Some((blob_id, Part::Sidecar)) => self.remove_lone_sidecar(blob_id)?,
-                None => {}
-            }
+            };
+            shard.has_small[usize::from(leaf_number)] |= self.is_packed(size);
+            used += size;
+            blobs += 1;
         }
         self.used.fetch_add(used, Ordering::Relaxed);
         self.blobs.fetch_add(blobs, Ordering::Relaxed);
         shard.counted[usize::from(leaf_number)] = true;
-        Ok(())
-    }
-
-    /// The caller holds the shard's lock, so that no commit is between its two renames.
-    fn remove_lone_sidecar(&self, blob_id: BlobId) -> Result<(), StoreError> {
-        if !disk::exists(&self.layout.data(blob_id))? {
-            disk::remove(&self.layout.sidecar(blob_id))?;
-        }
         Ok(())
     }
 }

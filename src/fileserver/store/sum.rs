@@ -1,13 +1,13 @@
 //! What the store holds, as sums that the directory compares with its records.
 //!
-//! To tell which copy lies in a pair of files, one of them has to be opened: with ten million, that is more than a disk does
+//! To tell which copy lies in a file, it has to be opened: with ten million, that is more than a disk does
 //! between two inventories. So the index of small copies knows that of large ones, too.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::unix::fs::{DirEntryExt, MetadataExt};
 
-use super::layout::{self, LEAVES, Part, parse_stored};
+use super::layout::{self, LEAVES, blob_in};
 use super::packs::FileRow;
 use super::recovery::files_of;
 use super::{CopyRecord, Store, StoreError};
@@ -61,23 +61,16 @@ impl Store {
     /// The names are listed, since files vanish without a word; only what is not known by its file yet is looked into.
     fn sum_of_files(&self, at: (u8, u8)) -> Result<Option<CopySum>, StoreError> {
         let mut known: BTreeMap<BlobId, FileRow> = self.packs.files(&layout::ids_of(at.0, at.1))?.into_iter().collect();
-        let (mut data, mut sidecars) = (Vec::new(), BTreeSet::new());
-        for entry in files_of(&self.layout.leaf(at.0, at.1))? {
-            match entry.file_name().to_str().and_then(parse_stored) {
-                Some((blob_id, Part::Data)) => data.push((blob_id, entry.ino())),
-                Some((blob_id, Part::Sidecar)) => _ = sidecars.insert(blob_id),
-                None => {}
-            }
-        }
         let (mut sum, mut news, mut is_sound) = (CopySum::default(), Vec::new(), true);
-        for (blob_id, inode) in data {
-            let row = known.remove(&blob_id).filter(|row| row.inode == inode && sidecars.contains(&blob_id));
+        for entry in files_of(&self.layout.leaf(at.0, at.1))? {
+            let Some(blob_id) = blob_in(&entry) else { continue };
+            let row = known.remove(&blob_id).filter(|row| row.inode == entry.ino());
             let copy_id = match row {
                 Some(row) => row.copy_id,
-                None => match self.open_pair(blob_id) {
-                    Ok((data, sidecar)) => {
-                        news.push((blob_id, file_row(&data, &sidecar.record)));
-                        sidecar.record.copy_id
+                None => match self.open_file(blob_id) {
+                    Ok(file) => {
+                        news.push((blob_id, file_row(&file.data, &file.trailer.record)));
+                        file.trailer.record.copy_id
                     }
                     Err(StoreError::Missing) => continue,
                     Err(StoreError::Damaged { .. }) => {
@@ -145,10 +138,11 @@ mod tests {
         expect_sums(&store);
         // Nobody says so where a file vanishes.
         fs::remove_file(store.layout.data(id(40))).expect("removed");
-        fs::remove_file(store.layout.sidecar(id(40))).expect("removed");
         expect_sums(&store);
-        // And where a record is damaged, its part is to be listed.
-        fs::remove_file(store.layout.sidecar(id(38))).expect("removed");
+        // And where a file without a record has taken the place of a copy, its part is to be listed.
+        let other = store.layout.tmp.join("other");
+        fs::write(&other, bytes(38)).expect("written");
+        fs::rename(other, store.layout.data(id(38))).expect("renamed");
         let (mut first, mut unsure) = (Some(0), 0);
         while let Some(from) = first {
             let part = store.sum(from).expect("added up");
@@ -170,7 +164,7 @@ mod tests {
         // Not closed in good order.
         drop(store);
         for blob_id in &ids {
-            fs::write(super::super::Layout::new(dir.path()).sidecar(*blob_id), b"").expect("written");
+            fs::write(super::super::Layout::new(dir.path()).data(*blob_id), b"").expect("written");
         }
         let store = open_packing(dir.path(), 1);
         assert_eq!(store.sum(0).expect("added up"), sum);

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::protocol::batch::BatchedCopy;
 
-const CHUNK: usize = sidecar::CHUNK_BYTES as usize;
+const CHUNK: usize = trailer::CHUNK_BYTES as usize;
 const BLOB: BlobId = BlobId(0xabcd_0000_0000_0000_0000_0000_0000_0001);
 const COPY: CopyId = CopyId(7);
 
@@ -35,7 +35,7 @@ fn fresh() -> (TempDir, Arc<Store>) {
 }
 
 /// Bytes without any regularity that a mistaken offset could hide in.
-fn content(size: usize) -> Vec<u8> {
+pub(super) fn content(size: usize) -> Vec<u8> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let mut bytes = Vec::with_capacity(size + 8);
     while bytes.len() < size {
@@ -60,7 +60,7 @@ fn read(store: &Arc<Store>, blob_id: BlobId, range: &Range<u64>) -> Result<Vec<u
     store.read(blob_id)?.select(range).all().map(Vec::from)
 }
 
-fn read_all(store: &Arc<Store>, blob_id: BlobId) -> Result<Vec<u8>, StoreError> {
+pub(super) fn read_all(store: &Arc<Store>, blob_id: BlobId) -> Result<Vec<u8>, StoreError> {
     read(store, blob_id, &(0..u64::MAX))
 }
 
@@ -72,6 +72,15 @@ pub(super) fn flip(path: &Path, byte: usize, bit: u8) {
     let mut bytes = fs::read(path).expect("the file is there");
     bytes[byte] ^= 1 << bit;
     fs::write(path, bytes).expect("the file is written");
+}
+
+pub(super) fn resize(path: &Path, length: u64) {
+    fs::File::options().write(true).open(path).expect("opens").set_len(length).expect("resized");
+}
+
+/// A place in the file of a blob of `size` bytes.
+fn byte_of(size: usize, in_trailer: bool, at: prop::sample::Index) -> usize {
+    if in_trailer { size + at.index(trailer::length_for(size as u64) as usize) } else { at.index(size) }
 }
 
 #[test]
@@ -127,28 +136,24 @@ proptest! {
     #[test]
     fn no_flipped_bit_is_served(
         size in 1..5 * CHUNK,
-        in_sidecar in any::<bool>(),
+        in_trailer in any::<bool>(),
         position in any::<prop::sample::Index>(),
         bit in 0_u8..8,
     ) {
         let (_dir, store) = fresh();
         let bytes = content(size);
         put(&store, BLOB, COPY, &bytes).expect("stored");
-        let path = if in_sidecar { store.layout.sidecar(BLOB) } else { store.layout.data(BLOB) };
-        let length = fs::metadata(&path).expect("there").len() as usize;
-        flip(&path, position.index(length), bit);
+        flip(&store.layout.data(BLOB), byte_of(size, in_trailer, position), bit);
         let failure = read_all(&store, BLOB).expect_err("damaged");
         assert!(matches!(failure, StoreError::Damaged { .. }), "{failure}");
         prop_assert!(store.damaged() > 0);
     }
 
     #[test]
-    fn no_cut_file_is_served(size in 1..5 * CHUNK, in_sidecar in any::<bool>(), cut in any::<prop::sample::Index>()) {
+    fn no_cut_file_is_served(size in 1..5 * CHUNK, in_trailer in any::<bool>(), cut in any::<prop::sample::Index>()) {
         let (_dir, store) = fresh();
         put(&store, BLOB, COPY, &content(size)).expect("stored");
-        let path = if in_sidecar { store.layout.sidecar(BLOB) } else { store.layout.data(BLOB) };
-        let length = fs::metadata(&path).expect("there").len() as usize;
-        fs::File::options().write(true).open(&path).expect("opens").set_len(cut.index(length) as u64).expect("cut");
+        resize(&store.layout.data(BLOB), byte_of(size, in_trailer, cut) as u64);
         assert!(matches!(read_all(&store, BLOB), Err(StoreError::Damaged { .. })));
         assert!(matches!(store.head(BLOB), Err(StoreError::Damaged { .. })));
     }
@@ -181,11 +186,12 @@ fn what_is_before_a_bad_chunk_is_served_and_nothing_after() {
 fn two_swapped_pages_of_checksums_are_noticed() {
     let (_dir, store) = fresh();
     put(&store, BLOB, COPY, &content(512 * CHUNK)).expect("stored");
-    let path = store.layout.sidecar(BLOB);
-    let bytes = fs::read(&path).expect("there");
-    let (header, pages) = bytes.split_at(sidecar::HEADER_BYTES);
-    let (one, two) = pages.split_at(pages.len() / 2);
-    fs::write(&path, [header, two, one].concat()).expect("written");
+    let path = store.layout.data(BLOB);
+    let mut bytes = fs::read(&path).expect("there");
+    let end = bytes.len() - trailer::RECORD_BYTES;
+    let pages = &mut bytes[512 * CHUNK..end];
+    pages.rotate_left(pages.len() / 2);
+    fs::write(&path, bytes).expect("written");
     assert!(matches!(read_all(&store, BLOB), Err(StoreError::Damaged { .. })));
 }
 
@@ -274,45 +280,33 @@ fn a_dropped_writer_leaves_nothing() {
     assert_eq!(store.in_flight.load(Ordering::Relaxed), 0);
 }
 
-/// The files of a finished copy, brought into each state that a crash can leave behind.
+/// The file of a finished copy, brought into each state that a crash can leave behind.
 #[test]
 fn a_crash_leaves_nothing_or_the_whole() {
-    let states: [(&str, bool, bool, bool, bool); 6] = [
-        // what, data in place, sidecar in place, data in tmp, sidecar in tmp
-        ("before the first rename", false, false, true, true),
-        ("between the renames", false, true, true, false),
-        ("the renames reordered by the file system", true, false, false, true),
-        ("a lone sidecar without a trace in tmp", false, true, false, false),
-        ("while the sidecar was not made yet", false, false, true, false),
-        ("a copy in place and another attempt under way", true, true, true, true),
+    let states = [
+        // what, in place, bytes that the file in tmp lacks
+        ("among the bytes", false, 1000),
+        ("in the trailer", false, 50),
+        ("before the rename", false, 0),
+        ("a copy in place and another attempt under way", true, 0),
     ];
-    for (what, data_placed, sidecar_placed, data_left, sidecar_left) in states {
+    for (what, placed, lacking) in states {
         let (dir, store) = fresh();
         put(&store, BLOB, COPY, &content(CHUNK + 1)).expect("stored");
-        let files = [
-            (store.layout.data(BLOB), data_placed, data_left, layout::Part::Data),
-            (store.layout.sidecar(BLOB), sidecar_placed, sidecar_left, layout::Part::Sidecar),
-        ];
-        for (placed, stays, left, part) in &files {
-            if *left {
-                fs::copy(placed, store.layout.temporary(BLOB, COPY, 5, *part)).expect("copied");
-            }
-            if !stays {
-                fs::remove_file(placed).expect("removed");
-            }
+        let (path, left) = (store.layout.data(BLOB), store.layout.temporary(BLOB, COPY, 5));
+        resize(&left, fs::copy(&path, &left).expect("copied") - lacking);
+        if !placed {
+            fs::remove_file(path).expect("removed");
         }
         drop(store);
         let store = open(dir.path());
         store.count(|| false).expect("counted");
         assert!(is_empty(&dir.path().join("tmp")), "{what}");
-        if data_placed && sidecar_placed {
+        if placed {
             assert_eq!(read_all(&store, BLOB).expect(what).len(), CHUNK + 1);
             continue;
         }
         assert!(matches!(store.head(BLOB), Err(StoreError::Missing)), "{what}");
-        for (placed, ..) in &files {
-            assert!(!placed.exists(), "{what}: {}", placed.display());
-        }
         assert_eq!(store.usage().expect("measured").blobs, 0, "{what}");
         put(&store, BLOB, CopyId(9), b"anew").expect(what);
         assert_eq!(read_all(&store, BLOB).expect(what), b"anew");
@@ -320,31 +314,46 @@ fn a_crash_leaves_nothing_or_the_whole() {
 }
 
 #[test]
-fn data_without_its_sidecar_is_damaged_kept_and_gives_way() {
-    let (dir, store) = fresh();
-    put(&store, BLOB, COPY, b"bytes").expect("stored");
-    fs::remove_file(store.layout.sidecar(BLOB)).expect("removed");
-    drop(store);
-    let store = open(dir.path());
-    store.count(|| false).expect("counted");
-    assert!(matches!(read_all(&store, BLOB), Err(StoreError::Damaged { .. })));
-    assert!(store.layout.data(BLOB).exists(), "what may still be saved is not removed");
-    let (listed, _) = store.list(None, 10).expect("listed");
-    assert_eq!(listed, [Listed { blob_id: BLOB, size: 5, record: None }]);
-    put(&store, BLOB, CopyId(8), b"mended").expect("gives way");
-    assert_eq!(read_all(&store, BLOB).expect("read"), b"mended");
-    assert_eq!(store.usage().expect("measured").used, 6);
+fn a_cut_or_grown_file_is_damaged_kept_and_gives_way() {
+    for length in [0, 5, 6 + trailer::length_for(5), 100_000] {
+        let (dir, store) = fresh();
+        put(&store, BLOB, COPY, b"bytes").expect("stored");
+        resize(&store.layout.data(BLOB), length);
+        drop(store);
+        let store = open(dir.path());
+        store.count(|| false).expect("counted");
+        assert!(matches!(read_all(&store, BLOB), Err(StoreError::Damaged { .. })));
+        assert!(store.layout.data(BLOB).exists(), "what may still be saved is not removed");
+        let (listed, _) = store.list(None, 10).expect("listed");
+        assert_eq!(listed, [Listed { blob_id: BLOB, size: 5, record: None }]);
+        put(&store, BLOB, CopyId(8), b"mended").expect("gives way");
+        assert_eq!(read_all(&store, BLOB).expect("read"), b"mended");
+        assert_eq!(store.totals(), (6, 1));
+    }
 }
 
 #[test]
-fn a_newer_sidecar_is_not_taken_for_damage() {
+fn a_grown_file_that_the_index_does_not_know_takes_no_more_than_was_counted() {
     let (_dir, store) = fresh();
     put(&store, BLOB, COPY, b"bytes").expect("stored");
-    let path = store.layout.sidecar(BLOB);
+    store.packs.know_files(&[(BLOB, None)]);
+    store.count(|| false).expect("counted");
+    assert_eq!(store.totals(), (5, 1));
+    resize(&store.layout.data(BLOB), 100_000);
+    assert!(store.delete(BLOB, COPY).expect("deleted"));
+    assert_eq!(store.totals(), (0, 0));
+}
+
+#[test]
+fn a_newer_trailer_is_not_taken_for_damage() {
+    let (_dir, store) = fresh();
+    put(&store, BLOB, COPY, b"bytes").expect("stored");
+    let path = store.layout.data(BLOB);
     let mut bytes = fs::read(&path).expect("there");
-    bytes[7] = 2;
-    let crc = crc32c::crc32c(&bytes[..sidecar::HEADER_BYTES - 4]);
-    bytes[sidecar::HEADER_BYTES - 4..sidecar::HEADER_BYTES].copy_from_slice(&crc.to_be_bytes());
+    let record = bytes.last_chunk_mut::<{ trailer::RECORD_BYTES }>().expect("a record");
+    let (body, crc) = record.split_at_mut(trailer::RECORD_BYTES - 4);
+    body[7] = 2;
+    crc.copy_from_slice(&crc32c::crc32c(body).to_be_bytes());
     fs::write(&path, bytes).expect("written");
     assert!(matches!(store.head(BLOB), Err(StoreError::Newer(2))));
     assert!(matches!(put(&store, BLOB, CopyId(8), b"other"), Err(StoreError::Newer(2))));

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use super::commit::Small;
 use super::growing::Growing;
-use super::sidecar::CopyRecord;
+use super::trailer::CopyRecord;
 use super::{Store, StoreError, Stored};
 use crate::domain::{BlobId, CopyId, Sha256};
 use crate::hashing::Hasher;
@@ -43,7 +43,7 @@ pub(crate) struct Writer {
 enum To {
     /// As long as they are few enough for a pack.
     Memory(Vec<u8>),
-    Files(Box<Growing>),
+    File(Box<Growing>),
 }
 
 /// The bytes that it takes of the store's room.
@@ -87,7 +87,7 @@ impl Store {
         let to = if self.is_packed(length) {
             To::Memory(Vec::with_capacity(length as usize))
         } else {
-            To::Files(Box::new(Growing::begin(self, &new)?))
+            To::File(Box::new(Growing::begin(self, &new)?))
         };
         let room = Reserved::none(Arc::clone(self));
         Ok(Writer { store: Arc::clone(self), new, room, to, sha256: Hasher::new(), size: 0 })
@@ -118,17 +118,17 @@ impl Writer {
             && !self.store.is_packed(size)
         {
             let before = mem::take(before);
-            let mut files = Growing::begin(&self.store, &self.new)?;
-            files.write(&before)?;
-            self.to = To::Files(Box::new(files));
+            let mut file = Growing::begin(&self.store, &self.new)?;
+            file.write(&before)?;
+            self.to = To::File(Box::new(file));
         }
         match &mut self.to {
             To::Memory(before) => before.extend_from_slice(bytes),
-            To::Files(files) => {
+            To::File(file) => {
                 if self.new.length.is_some() {
-                    files.reserve(self.room.bytes)?;
+                    file.reserve(self.room.bytes)?;
                 }
-                files.write(bytes)?;
+                file.write(bytes)?;
             }
         }
         self.sha256.update(bytes);
@@ -175,7 +175,7 @@ impl Writer {
                 let copy = Small { record, replaces: self.new.replaces, bytes: &bytes };
                 self.store.pack(&[copy]).remove(0)
             }
-            To::Files(files) => self.store.place(&record, self.new.replaces, &files.finish(&record)?),
+            To::File(file) => self.store.place(&record, self.new.replaces, &mut file.finish(&record)?),
         }
     }
 }

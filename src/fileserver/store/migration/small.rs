@@ -1,64 +1,25 @@
-//! A data directory of an earlier release is brought into today's form. Either step may be cut short anywhere, and is gone on with
-//! at the next start.
-//!
-//! 1. Format 1 had `blobs/ab/cd/` where `blobs/ab/c/` is. Its files are renamed before anything is served; no byte is copied.
-//! 2. Small copies that have files of their own go into packs, while the server is at work. That is also what follows when
-//!    `store.pack_below` is raised. The files go once the copy is synced in its pack and was read back. In between it
-//!    is there twice: the packed one is read, and a deletion takes both.
+//! Small copies that have files of their own go into packs, while the server is at work. That is also what follows when
+//! `store.pack_below` is raised. The file goes once the copy is synced in its pack and was read back. In between the copy is there
+//! twice: the packed one is read, and a deletion takes both.
 
-use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::commit::rename;
-use super::layout::{LEAVES, Layout, Part, parse_stored, position};
-use super::packs::{Outcome, Packed};
-use super::recovery::files_of;
-use super::{Shard, Store, StoreError, disk};
 use crate::domain::BlobId;
+use crate::fileserver::store::layout::{LEAVES, position};
+use crate::fileserver::store::packs::{Outcome, Packed};
+use crate::fileserver::store::{Shard, Store, StoreError};
 use crate::hashing::sha256;
 
 /// Copies that share a sync. Writes to their shard wait meanwhile: eyeballed, for a quarter of a second on a disk that turns.
 const AT_ONCE: usize = 8;
 
 impl Store {
-    /// Moves the files of format 1 below `root` to their places, durably. Before the store is opened.
-    ///
-    /// # Errors
-    /// `Full` or `Io`. Each file is in its old place or in its new one then.
-    pub(in crate::fileserver) fn migrate_layout(root: &Path) -> Result<(), StoreError> {
-        let layout = Layout::new(root);
-        for shard in 0..=u8::MAX {
-            let dir = layout.shard(shard);
-            let old: Vec<_> =
-                files_of(&dir)?.iter().filter(|leaf| leaf.file_name().len() == 2).map(fs::DirEntry::path).collect();
-            if old.is_empty() {
-                continue;
-            }
-            layout.make_leaves(shard)?;
-            for leaf in &old {
-                for file in files_of(leaf)? {
-                    match file.file_name().to_str().and_then(parse_stored) {
-                        Some((blob_id, Part::Data)) => rename(&file.path(), &layout.data(blob_id))?,
-                        Some((blob_id, Part::Sidecar)) => rename(&file.path(), &layout.sidecar(blob_id))?,
-                        None => {}
-                    }
-                }
-            }
-            (0..LEAVES).try_for_each(|leaf| disk::Names::of(&layout.leaf(shard, leaf))?.sync())?;
-            // One in which somebody has put files of his own stays.
-            old.iter().for_each(|leaf| _ = fs::remove_dir(leaf));
-            disk::Names::of(&dir)?.sync()?;
-        }
-        Ok(())
-    }
-
     /// Packs the small copies that [`Self::count`] has found in files of their own, until `stop` says so. How many there were.
     ///
     /// # Errors
     /// `Full`, `Refused`, `Unready` or `Io`. What is left is served from its files.
-    pub(in crate::fileserver) fn migrate_small(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
+    pub(super) fn migrate_small(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
         for (shard, leaf) in (0..=u8::MAX).flat_map(|shard| (0..LEAVES).map(move |leaf| (shard, leaf))) {
             if stop() || !self.shard(shard).has_small[usize::from(leaf)] {
                 continue;
@@ -87,10 +48,10 @@ impl Store {
     /// Nothing where there is no sound copy to be packed.
     fn copy_to_pack(self: &Arc<Self>, shard: &mut Shard, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
         self.packs.rest(blob_id);
-        match self.read_files(blob_id).and_then(|reader| Ok((reader.record(), reader.all()?))) {
+        match self.read_file(blob_id).and_then(|reader| Ok((reader.record(), reader.all()?))) {
             // A deletion has missed the files, and another copy has come since.
             Ok((record, _)) if self.packs.head(blob_id)?.is_some_and(|packed| packed.copy_id != record.copy_id) => {
-                self.remove_files(shard, blob_id)?;
+                self.remove_file(shard, blob_id)?;
             }
             // Also where it is packed already: nobody knows whether that one was read back.
             Ok((record, bytes)) if sha256(&bytes) == record.sha256 => return self.packs.put(&record, &bytes).map(Some),
@@ -112,15 +73,18 @@ impl Store {
             return Err(error);
         }
         self.repacked.fetch_add(1, Ordering::SeqCst);
-        self.remove_files(shard, blob_id)
+        self.remove_file(shard, blob_id)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{flip, open_packing, packing, put};
+    use std::path::Path;
+
     use super::*;
     use crate::domain::CopyId;
+    use crate::fileserver::store::recovery::files_of;
+    use crate::fileserver::store::tests::{flip, open_packing, packing, put};
 
     const BLOBS: u128 = 60;
     /// All but the last ten are small.

@@ -1,0 +1,40 @@
+//! Format 1 had `blobs/ab/cd/` where `blobs/ab/c/` is. Its files are renamed before anything is served; no byte is copied.
+
+use std::fs;
+use std::path::Path;
+
+use super::sidecars::sidecar_in;
+use crate::fileserver::store::layout::{LEAVES, Layout, blob_in};
+use crate::fileserver::store::recovery::files_of;
+use crate::fileserver::store::{Store, StoreError, disk};
+
+impl Store {
+    /// Moves the files of format 1 below `root` to their places, durably. Before the store is opened.
+    ///
+    /// # Errors
+    /// `Full` or `Io`. Each file is in its old place or in its new one then.
+    pub(in crate::fileserver) fn migrate_layout(root: &Path) -> Result<(), StoreError> {
+        let layout = Layout::new(root);
+        for shard in 0..=u8::MAX {
+            let dir = layout.shard(shard);
+            let old: Vec<_> =
+                files_of(&dir)?.iter().filter(|leaf| leaf.file_name().len() == 2).map(fs::DirEntry::path).collect();
+            if old.is_empty() {
+                continue;
+            }
+            layout.make_leaves(shard)?;
+            for leaf in &old {
+                for file in files_of(leaf)? {
+                    if let Some(blob_id) = blob_in(&file).or_else(|| sidecar_in(&file)) {
+                        disk::rename(&file.path(), &layout.data(blob_id).with_file_name(file.file_name()))?;
+                    }
+                }
+            }
+            (0..LEAVES).try_for_each(|leaf| disk::Names::of(&layout.leaf(shard, leaf))?.sync())?;
+            // One in which somebody has put files of his own stays.
+            old.iter().for_each(|leaf| _ = fs::remove_dir(leaf));
+            disk::Names::of(&dir)?.sync()?;
+        }
+        Ok(())
+    }
+}

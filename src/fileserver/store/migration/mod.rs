@@ -1,0 +1,40 @@
+//! A data directory of an earlier release is brought into today's form. Each step may be cut short anywhere, and is gone on with
+//! at the next start.
+//!
+//! 1. `leaves`: the files of format 1 move to their directories, before anything is served.
+//! 2. `small`: small copies go into packs, while the server is at work.
+//! 3. `trailers`: the other copies of formats 1 and 2 get trailers. Until then `sidecars` serves them.
+//!
+//! Nothing outside this folder knows what a sidecar is.
+
+mod leaves;
+mod sidecars;
+mod small;
+mod trailers;
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use super::Store;
+
+pub(super) use self::sidecars::OldLeaves;
+
+impl Store {
+    /// Does the steps that run while the server is at work, until `stop` says so. After [`Self::count`].
+    pub(in crate::fileserver) fn migrate(self: &Arc<Self>, stop: impl Fn() -> bool) {
+        match self.migrate_small(&stop) {
+            Ok(0) => {}
+            Ok(copies) => tracing::info!(copies, "small copies that had files of their own are packed"),
+            Err(error) => {
+                tracing::warn!(%error, "some small copies are served from files of their own: the next start packs them");
+            }
+        }
+        match self.migrate_large(&stop) {
+            Ok(0) => {}
+            Ok(copies) => tracing::info!(copies, "large copies that had two files have one"),
+            Err(error) => tracing::warn!(%error, "some copies are served from two files: the next start tries again"),
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Serving the copies of formats 1 and 2, which have their record and their checksums in a second file.
+//!
+//! ```text
+//! blobs/ab/c/abcd…        the bytes, and perhaps some or all of a trailer
+//! blobs/ab/c/abcd….sum    the sidecar: the record, then the pages, each as a trailer has them
+//! ```
+//!
+//! While a sidecar is there it alone is believed. Three rules make that safe without a lock, and through a power cut:
+//!
+//! - No sidecar is ever made.
+//! - A sidecar goes only after the trailer is durable, or the removal of the data.
+//! - A new copy comes only after the removal of the sidecar is durable.
+
+use std::fs::{DirEntry, File};
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::domain::BlobId;
+use crate::fileserver::store::layout::{LEAVES, position};
+use crate::fileserver::store::reader::CopyFile;
+use crate::fileserver::store::trailer::{self, RECORD_BYTES, Trailer, TrailerError};
+use crate::fileserver::store::{CopyRecord, Store, StoreError, disk};
+
+/// The leaf directories that may hold sidecars. Nobody looks for one in the others.
+pub(in crate::fileserver::store) struct OldLeaves(Vec<[AtomicBool; LEAVES as usize]>);
+
+impl OldLeaves {
+    /// Each may, until it was listed.
+    pub(in crate::fileserver::store) fn unknown() -> Self {
+        Self((0..=u8::MAX).map(|_| std::array::from_fn(|_| AtomicBool::new(true))).collect())
+    }
+
+    /// Learns from the listing of a directory.
+    pub(in crate::fileserver::store) fn note(&self, (shard, leaf): (u8, u8), entries: &[DirEntry]) {
+        if entries.iter().all(|entry| sidecar_in(entry).is_none()) {
+            self.0[usize::from(shard)][usize::from(leaf)].store(false, Ordering::Release);
+        }
+    }
+
+    pub(super) fn contains(&self, (shard, leaf): (u8, u8)) -> bool {
+        self.0[usize::from(shard)][usize::from(leaf)].load(Ordering::Acquire)
+    }
+}
+
+/// The blob whose sidecar a file is.
+pub(super) fn sidecar_in(entry: &DirEntry) -> Option<BlobId> {
+    BlobId::parse(entry.file_name().to_str()?.strip_suffix(".sum")?)
+}
+
+impl Store {
+    /// Opens a copy by its sidecar. Nothing where there is none: then a file that is opened afterwards must have a trailer.
+    pub(in crate::fileserver::store) fn open_old(&self, blob_id: BlobId) -> Result<Option<CopyFile>, StoreError> {
+        let Some(sidecar) = self.open_sidecar(blob_id).transpose() else { return Ok(None) };
+        let data = self.open_data(blob_id)?;
+        // The data may be that of a new copy, unless the sidecar is still there.
+        if matches!(self.sidecar(blob_id).try_exists(), Ok(false)) {
+            return Ok(None);
+        }
+        let trailer = sidecar.map_err(|error| self.trailer_failed(blob_id, None, error))?;
+        let CopyRecord { copy_id, size, .. } = trailer.record;
+        let length = data.metadata().map_err(disk::failed("cannot examine", &self.layout.data(blob_id)))?.len();
+        if length.checked_sub(size).is_none_or(|behind| behind > trailer::length_for(size)) {
+            return Err(self.damage(blob_id, Some(copy_id), format!("{length} bytes are there of {size}")));
+        }
+        Ok(Some(CopyFile { data, trailer }))
+    }
+
+    /// The size of a blob whose file has `length` bytes, where it has a sidecar.
+    pub(in crate::fileserver::store) fn size_in_old(&self, blob_id: BlobId, length: u64) -> Option<u64> {
+        Some(self.open_sidecar(blob_id).transpose()?.map_or(length, |sidecar| sidecar.record.size))
+    }
+
+    /// Removes a blob's sidecar from the directory `names`, durably. The caller holds the shard's lock.
+    pub(in crate::fileserver::store) fn clear_old(
+        &self,
+        blob_id: BlobId,
+        names: &disk::Names<'_>,
+    ) -> Result<(), StoreError> {
+        if self.old.contains(position(blob_id)) && disk::remove(&self.sidecar(blob_id))? {
+            names.sync()?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn sidecar(&self, blob_id: BlobId) -> PathBuf {
+        self.layout.data(blob_id).with_extension("sum")
+    }
+
+    fn open_sidecar(&self, blob_id: BlobId) -> Result<Option<Trailer>, TrailerError> {
+        if !self.old.contains(position(blob_id)) {
+            return Ok(None);
+        }
+        let file = match File::open(self.sidecar(blob_id)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            file => file?,
+        };
+        let record = trailer::read_record(&file, 0, blob_id)?;
+        if file.metadata()?.len() != trailer::length_for(record.size) {
+            return Err(TrailerError::Damaged("its sidecar has the wrong length"));
+        }
+        Ok(Some(Trailer::at(Arc::new(file), RECORD_BYTES as u64, record)))
+    }
+}

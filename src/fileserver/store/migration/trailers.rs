@@ -1,0 +1,112 @@
+//! Copies with sidecars get trailers, one by one, while the server is at work. The bytes stay where they are.
+//!
+//! The copy is checked; the trailer is appended, synced and read back; then the sidecar goes. A trailer that an earlier try has
+//! left is written again, because nobody knows whether it was synced. The shard's lock is not held meanwhile: a copy that is
+//! deleted gets its trailer in a file that has no name any more.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::sidecars::sidecar_in;
+use crate::domain::BlobId;
+use crate::fileserver::store::layout::{LEAVES, position};
+use crate::fileserver::store::recovery::files_of;
+use crate::fileserver::store::trailer::{self, Trailer, TrailerError};
+use crate::fileserver::store::{CopyRecord, Store, StoreError, disk};
+
+/// The longest rest between two blocks, so that a disk that has hung does not hold up a stop as well. Eyeballed.
+const LONGEST_REST: Duration = Duration::from_millis(100);
+
+impl Store {
+    /// Gives copies their trailers until `stop` says so. How many there were.
+    ///
+    /// # Errors
+    /// `Full`, `Refused` or `Io`. What is left is served by its sidecar.
+    pub(super) fn migrate_large(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
+        let (mut copies, mut failure) = (0, None);
+        let leaves = (0..=u8::MAX).flat_map(|shard| (0..LEAVES).map(move |leaf| (shard, leaf)));
+        for at in leaves.filter(|at| self.old.contains(*at)).take_while(|_| !stop()) {
+            let leaf = self.layout.leaf(at.0, at.1);
+            for blob_id in files_of(&leaf)?.iter().filter_map(sidecar_in).take_while(|_| !stop()) {
+                match self.migrate_copy(blob_id, &stop) {
+                    Ok(done) => copies += u64::from(done),
+                    // Damage is reported, and the copy stays as it is until a sound one takes its place.
+                    Err(StoreError::Missing | StoreError::Damaged { .. } | StoreError::Newer(_)) => {}
+                    Err(refused @ StoreError::Refused(_)) => return Err(refused),
+                    // Also on a full disk: the next trailer may fit into its file's last block, and its sidecar makes room.
+                    Err(error) => failure = Some(error),
+                }
+            }
+            self.old.note(at, &files_of(&leaf)?);
+        }
+        failure.map_or(Ok(copies), Err)
+    }
+
+    /// Whether it got a trailer.
+    fn migrate_copy(self: &Arc<Self>, blob_id: BlobId, stop: impl Fn() -> bool) -> Result<bool, StoreError> {
+        let path = self.layout.data(blob_id);
+        // Opened before the sidecar: if that is there afterwards, this is no new copy.
+        let data = match File::options().read(true).write(true).open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return self.remove_sidecar(blob_id).map(|()| false);
+            }
+            data => data,
+        };
+        let Some(old) = self.open_old(blob_id)? else { return Ok(false) };
+        let data = Arc::new(data.map_err(disk::failed("cannot open", &path))?);
+        if !self.read_through(blob_id, stop)? {
+            return Ok(false);
+        }
+        self.writing_anew(|| self.append_trailer(&data, &old.trailer))?;
+        if !matches!(reads_back(data, &old.trailer), Ok(true)) {
+            return Err(disk::failed("cannot migrate", &path)(io::Error::other("its trailer does not read back")));
+        }
+        self.remove_sidecar(blob_id).map(|()| true)
+    }
+
+    /// Checks every chunk, and leaves half of the disk's time to others. Whether it came to the end.
+    fn read_through(self: &Arc<Self>, blob_id: BlobId, stop: impl Fn() -> bool) -> Result<bool, StoreError> {
+        let mut reader = self.read_file(blob_id)?.past_cache();
+        while !reader.is_done() && !stop() {
+            let begun = self.clock.monotonic();
+            reader.next_block().failure.map_or(Ok(()), Err)?;
+            std::thread::sleep(self.clock.monotonic().saturating_sub(begun).min(LONGEST_REST));
+        }
+        Ok(reader.is_done())
+    }
+
+    /// Page by page, because an old blob may be far larger than an extent.
+    fn append_trailer(&self, data: &File, sidecar: &Trailer) -> Result<(), StoreError> {
+        let CopyRecord { blob_id, copy_id, size, .. } = sidecar.record;
+        let path = self.layout.data(blob_id);
+        let pages = (0..trailer::pages_of(size)).map(|page| sidecar.read_page(page));
+        let mut at = size;
+        for part in pages.chain([Ok(trailer::encode_record(&sidecar.record).to_vec())]) {
+            let part = part.map_err(|error| self.trailer_failed(blob_id, Some(copy_id), error))?;
+            data.write_all_at(&part, at).map_err(disk::failed("cannot write", &path))?;
+            at += part.len() as u64;
+        }
+        disk::sync_file(data, &path)
+    }
+
+    fn remove_sidecar(&self, blob_id: BlobId) -> Result<(), StoreError> {
+        let (shard, leaf) = position(blob_id);
+        let _shard = self.shard(shard);
+        self.writing_anew(|| self.clear_old(blob_id, &disk::Names::of(&self.layout.leaf(shard, leaf))?))
+    }
+}
+
+/// Whether the trailer on the disk says all that the sidecar says.
+pub(super) fn reads_back(data: Arc<File>, sidecar: &Trailer) -> Result<bool, TrailerError> {
+    disk::forget_cached(&data, 0, 0);
+    let written = Trailer::open(data, sidecar.record.blob_id)?;
+    for page in 0..trailer::pages_of(sidecar.record.size) {
+        if written.read_page(page)? != sidecar.read_page(page)? {
+            return Ok(false);
+        }
+    }
+    Ok(written.record == sidecar.record)
+}
