@@ -76,8 +76,8 @@ impl Limits {
     }
 
     /// Half of a directory node's descriptors are its databases'. Of the other half users have a quarter, since each may
-    /// need two connections to file servers more; nodes have two quarters, as each request of a user may come to be one of
-    /// theirs. A file server opens two files for each connection.
+    /// need two connections to file servers more; members have two quarters, as every file server calls there.
+    /// A file server opens up to two files for each connection.
     pub(crate) fn for_descriptors(purpose: Purpose, allowed: u64) -> Self {
         let (part, most) = match purpose {
             Purpose::Users => (allowed / 8, 16_384),

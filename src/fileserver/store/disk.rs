@@ -124,6 +124,14 @@ pub(super) fn forget_cached(file: &File, start: u64, bytes: u64) {
     let _ = fadvise(file, start, NonZeroU64::new(bytes), Advice::DontNeed);
 }
 
+/// Has the kernel begin to write a part of a file that was just written, without waiting for it. A failure is told by the next sync.
+pub(super) fn begin_writing(file: &File, part: Range<u64>) {
+    // Linux starts the write-back of what it is asked to forget, and keeps those pages. `sync_file_range` would need `unsafe`.
+    if !part.is_empty() {
+        forget_cached(file, part.start, part.end - part.start);
+    }
+}
+
 pub(super) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }

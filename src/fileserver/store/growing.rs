@@ -12,6 +12,8 @@ use crate::local;
 /// How much is written between two syncs. It bounds what the last one has left to do, and thereby how long the receipt
 /// takes: a writer that waits for it drops the server after ten seconds. Eyeballed: a third of a second on a poor disk.
 const SYNC_BYTES: u64 = 32 * 1024 * 1024;
+/// The disk begins to write whenever so many bytes have come, and not only at the sync, during which none arrive. Eyeballed.
+const WRITE_BEHIND_BYTES: u64 = 2 * 1024 * 1024;
 /// Below that, reserving space costs more than it tells.
 const PREALLOCATE_BYTES: u64 = 1024 * 1024;
 
@@ -22,7 +24,7 @@ pub(super) struct Growing {
     chunk_crcs: Vec<u32>,
     chunk_crc: u32,
     chunk_bytes: u64,
-    unsynced: u64,
+    written: u64,
     /// Up to here it has space on the disk, as far as that was asked for.
     reserved: u64,
 }
@@ -63,7 +65,7 @@ impl Growing {
         let path = store.layout.temporary(new.blob_id, new.copy_id, nonce);
         let data = local::private().create_new(true).open(&path).map_err(disk::failed("cannot make", &path))?;
         let file = Temporary { data, path, renamed: false };
-        Ok(Self { file, chunk_crcs: Vec::new(), chunk_crc: 0, chunk_bytes: 0, unsynced: 0, reserved: 0 })
+        Ok(Self { file, chunk_crcs: Vec::new(), chunk_crc: 0, chunk_bytes: 0, written: 0, reserved: 0 })
     }
 
     /// Has space on the disk for the bytes up to `through`, so that they lie together.
@@ -78,11 +80,13 @@ impl Growing {
     pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
         self.file.append(bytes)?;
         self.checksum(bytes);
-        self.unsynced += bytes.len() as u64;
-        if self.unsynced >= SYNC_BYTES {
-            disk::sync_data(&self.file.data, &self.file.path)?;
-            self.unsynced = 0;
+        let before = self.written;
+        self.written += bytes.len() as u64;
+        let filled = |step: u64| before / step * step..self.written / step * step;
+        if !filled(SYNC_BYTES).is_empty() {
+            return disk::sync_data(&self.file.data, &self.file.path);
         }
+        disk::begin_writing(&self.file.data, filled(WRITE_BEHIND_BYTES));
         Ok(())
     }
 
