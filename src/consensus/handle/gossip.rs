@@ -308,9 +308,11 @@ fn ask(node: &Arc<Node>, id: NodeId) {
     let node = Arc::clone(node);
     node.environment.tasks.clone().spawn(async move {
         let Some(target) = node.target(id) else { return };
+        let begun = tokio::time::Instant::now();
         let answer = node.environment.peers.call(&target, Call::Status, encode(&()), TIMEOUT).await;
         let word = answer.map_err(|error| error.to_string()).and_then(|body| decode::<PeerStatus>(&body));
         if let Ok(word) = word {
+            node.distances.note(id, begun.elapsed());
             if word.you_were_removed {
                 leave_for_good(&node).await;
                 return;

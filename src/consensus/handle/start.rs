@@ -277,6 +277,7 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
         turns: Arc::default(),
         pacing: Arc::clone(&node.pacing),
         distances: Arc::clone(&node.distances),
+        log: node.storage.log.clone(),
     };
     let machine = StateMachine {
         store: Arc::clone(&node.storage.state),
@@ -322,6 +323,8 @@ fn config(tuning: &Tuning, cluster_name: &str) -> anyhow::Result<Config> {
         snapshot_policy: SnapshotPolicy::LogsSinceLast(tuning.snapshot_after),
         // See `log/length.rs`.
         max_in_snapshot_log_to_keep: u64::MAX,
+        // `transport/pipeline.rs` asks for an entry as soon as the log has it.
+        broadcast_submitted_on_append: Some(true),
         api_channel_size: Some(4096),
         // The default starts at 200 ms, which a restarted follower would wait before it is served.
         backoff: "50ms 100ms 200ms ...500ms".into(),

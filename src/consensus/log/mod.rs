@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use openraft::OptionalSend;
 use openraft::storage::{LogState, RaftLogStorage};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use self::flusher::{Flusher, FlusherOptions};
@@ -70,6 +71,7 @@ struct Inner {
     flusher: Flusher,
     medium: Arc<dyn Medium>,
     ends: Mutex<Ends>,
+    grown: Notify,
     recent: Recent,
     milestones: Mutex<Milestones>,
     max_read_bytes: usize,
@@ -137,6 +139,7 @@ impl LogStore {
             flusher: Flusher::start(syncs, FlusherOptions { sync_delay, stopper }),
             medium,
             ends: Mutex::new(ends),
+            grown: Notify::new(),
             recent: Recent::default(),
             milestones: Mutex::new(milestones),
             max_read_bytes,
@@ -185,6 +188,18 @@ impl LogStore {
     /// How far this node knows the log to be committed.
     pub(crate) fn committed(&self) -> Option<LogId> {
         self.ends().committed
+    }
+
+    /// Returns once there is an entry behind `last`.
+    pub(crate) async fn grows_beyond(&self, last: Option<LogId>) {
+        loop {
+            // Made before the look, so that no append falls between the two.
+            let grown = self.0.grown.notified();
+            if self.ends().last > last {
+                return;
+            }
+            grown.await;
+        }
     }
 
     /// Where the log was last purged.
@@ -335,6 +350,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 }
             });
         }
+        self.0.grown.notify_waiters();
         self.0.flusher.sync_then(callback, last.map(|id| id.index));
         Ok(())
     }

@@ -1,21 +1,21 @@
 //! One connection from another node that carries many calls at once: the answering end.
 
+use std::collections::HashMap;
 use std::error::Error;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{AbortHandle, BoxFuture, abortable};
 use futures_util::stream::FuturesUnordered;
 use http_body::Body;
 
 use super::MAX_BODY_BYTES;
-use super::frames::{ANSWER, ENOUGH_BYTES, Frame, FrameReader, REFUSAL};
+use super::frames::{ANSWER, CANCEL, ENOUGH_BYTES, Frame, FrameReader, MAX_IN_HAND, REFUSAL};
 use crate::listener::Arriving;
 
-/// No more calls are read while so many are in hand, or so many bytes of them. Four entries of the log hold as many proposals.
-pub(super) const MAX_IN_HAND: usize = 1024;
+/// No more calls are read while so many bytes of them are in hand.
 const MAX_BYTES_IN_HAND: usize = 2 * MAX_BODY_BYTES;
 
 type BoxError = Box<dyn Error + Send + Sync>;
@@ -31,6 +31,7 @@ pub(super) struct Answers<S> {
     /// Each gives the bytes of its call, and its answer.
     in_hand: FuturesUnordered<BoxFuture<'static, (usize, Frame)>>,
     bytes_in_hand: usize,
+    cancels: HashMap<u64, AbortHandle>,
 }
 
 impl<S: Fn(u8, Bytes) -> Served> Answers<S> {
@@ -42,16 +43,16 @@ impl<S: Fn(u8, Bytes) -> Served> Answers<S> {
             serve,
             in_hand: FuturesUnordered::new(),
             bytes_in_hand: 0,
+            cancels: HashMap::new(),
         }
     }
 
     /// Takes in the calls that have come, as far as there is room.
     fn read(&mut self, cx: &mut Context<'_>) -> Result<(), BoxError> {
-        while self.in_hand.len() < MAX_IN_HAND && self.bytes_in_hand < MAX_BYTES_IN_HAND {
-            if let Some(Frame { number, kind, body }) = self.frames.next()? {
-                let (bytes, served) = (body.len(), (self.serve)(kind, body));
-                self.bytes_in_hand += bytes;
-                self.in_hand.push(Box::pin(async move { (bytes, answer(number, served.await)) }));
+        // A caller that keeps to its bound is still heard when it cancels, or hangs up.
+        while self.in_hand.len() <= MAX_IN_HAND && self.bytes_in_hand < MAX_BYTES_IN_HAND {
+            if let Some(frame) = self.frames.next()? {
+                self.take(frame);
                 continue;
             }
             match self.calls.as_mut().map(|calls| Pin::new(calls).poll_frame(cx)) {
@@ -61,6 +62,17 @@ impl<S: Fn(u8, Bytes) -> Served> Answers<S> {
             }
         }
         Ok(())
+    }
+
+    fn take(&mut self, Frame { number, kind, body }: Frame) {
+        if kind == CANCEL {
+            self.cancels.get(&number).inspect(|cancel| cancel.abort());
+            return;
+        }
+        let (bytes, (served, cancel)) = (body.len(), abortable((self.serve)(kind, body)));
+        self.bytes_in_hand += bytes;
+        self.cancels.insert(number, cancel);
+        self.in_hand.push(Box::pin(async move { (bytes, answer(number, served.await.unwrap_or(Ok(Bytes::new())))) }));
     }
 }
 
@@ -87,6 +99,7 @@ impl<S: Fn(u8, Bytes) -> Served + Unpin> Body for Answers<S> {
             && let Poll::Ready(Some((bytes, answer))) = self.in_hand.poll_next_unpin(cx)
         {
             self.bytes_in_hand -= bytes;
+            self.cancels.remove(&answer.number);
             answer.write(&mut ready);
         }
         if !ready.is_empty() {

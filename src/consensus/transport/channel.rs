@@ -16,27 +16,29 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::frames::{ANSWER, ENOUGH_BYTES, Frame, FrameReader};
+use super::frames::{ANSWER, CANCEL, ENOUGH_BYTES, Frame, FrameReader, MAX_IN_HAND};
 use super::{Call, CallError, Lane, Target};
 use crate::trust::{Credentials, Identity, causes, dial};
 
 /// Where a channel is opened. The number is that of the format of its frames and their bodies.
 pub(super) const PATH: &str = "/peer/1/calls";
-/// Calls that wait to be written. Further callers wait for a place among them.
-const MAX_QUEUED: usize = 1024;
-/// A channel is not given up while it is younger: opening takes three round trips, which may be more than a heartbeat has.
-const YOUNG: Duration = Duration::from_millis(250);
+/// A channel is not given up while it is younger: its first answer takes four round trips, and a heartbeat has time for one.
+const YOUNG: Duration = Duration::from_millis(400);
 const MAX_REFUSAL_BYTES: usize = 4096;
 
-type Answer = oneshot::Sender<Result<Bytes, CallError>>;
+/// Where the answer to a call goes, and its place among those in hand.
+type Waiting = (oneshot::Sender<Result<Bytes, CallError>>, OwnedSemaphorePermit);
 
 /// The connection ends when this is dropped.
 pub(super) struct Channel {
-    queue: mpsc::Sender<Queued>,
+    /// Bounded by the places.
+    queue: mpsc::UnboundedSender<Queued>,
+    places: Arc<Semaphore>,
+    next_number: AtomicU64,
     shared: Arc<Shared>,
     opened: Instant,
     is_suspect: AtomicBool,
@@ -44,43 +46,50 @@ pub(super) struct Channel {
 }
 
 /// Between callers and the task of the connection.
-#[derive(Default)]
 struct Shared {
-    /// How often bytes have come.
-    heard: AtomicU64,
+    /// When bytes came last.
+    heard: Mutex<Instant>,
     /// Why it has ended, as a call is told that was not sent.
     end: OnceLock<CallError>,
 }
 
-struct Queued {
-    call: Call,
-    body: Bytes,
-    /// Set before its first byte leaves.
-    is_sent: Arc<AtomicBool>,
-    answer: Answer,
+enum Queued {
+    /// `is_sent` is set before its first byte leaves.
+    Call {
+        frame: Frame,
+        lane: Lane,
+        is_sent: Arc<AtomicBool>,
+        waiting: Waiting,
+    },
+    Cancel(u64),
 }
 
-/// Calls that were sent, by number. The other side bounds them: it stops reading.
-#[derive(Clone, Default)]
-struct Unanswered(Arc<Mutex<HashMap<u64, Answer>>>);
+/// Calls that were sent, by number.
+type Unanswered = Arc<Mutex<HashMap<u64, Waiting>>>;
 
-impl Unanswered {
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Answer>> {
-        // Each change is one step.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Each change is one step.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Makes a channel suspect that was silent from the beginning of a call until its caller gave up.
-struct Silence<'a> {
+/// A call for as long as its caller waits. Who gives up cancels it, and suspects a channel that was silent for the second half of
+/// his wait.
+struct Awaited<'a> {
     channel: &'a Channel,
-    heard: u64,
+    since: Instant,
+    /// Once it is in the queue.
+    number: Option<u64>,
+    is_over: bool,
 }
 
-impl Drop for Silence<'_> {
+impl Drop for Awaited<'_> {
     fn drop(&mut self) {
-        if self.channel.shared.heard.load(Ordering::Relaxed) == self.heard && self.channel.opened.elapsed() > YOUNG {
-            self.channel.is_suspect.store(true, Ordering::Relaxed);
+        let Self { channel, since, number, is_over: false } = *self else { return };
+        if let Some(number) = number {
+            drop(channel.queue.send(Queued::Cancel(number)));
+        }
+        if lock(&channel.shared.heard).elapsed() >= since.elapsed() / 2 && channel.opened.elapsed() > YOUNG {
+            channel.is_suspect.store(true, Ordering::Relaxed);
         }
     }
 }
@@ -88,7 +97,8 @@ impl Drop for Silence<'_> {
 impl Channel {
     /// Begins to connect, in a task on the caller's runtime. Calls may be made at once.
     pub(super) fn open(credentials: Credentials, target: Target, headers: HeaderMap) -> Self {
-        let ((queue, queued), shared) = (mpsc::channel(MAX_QUEUED), Arc::<Shared>::default());
+        let ((queue, queued), opened) = (mpsc::unbounded_channel(), Instant::now());
+        let shared = Arc::new(Shared { heard: Mutex::new(opened), end: OnceLock::new() });
         let mut task =
             Connection { queued: Some(queued), unanswered: Unanswered::default(), shared: Arc::clone(&shared) };
         let task = tokio::spawn(async move {
@@ -98,8 +108,10 @@ impl Channel {
         });
         Self {
             queue,
+            places: Arc::new(Semaphore::new(MAX_IN_HAND)),
+            next_number: AtomicU64::new(0),
             shared,
-            opened: Instant::now(),
+            opened,
             is_suspect: AtomicBool::new(false),
             _task: AbortOnDropHandle::new(task),
         }
@@ -112,11 +124,21 @@ impl Channel {
 
     /// Calls are sent in the order in which they are first polled. One whose caller gives up before that is left out.
     pub(super) async fn call(&self, call: Call, body: Bytes) -> Result<Bytes, CallError> {
-        let _silence = Silence { channel: self, heard: self.shared.heard.load(Ordering::Relaxed) };
+        let mut awaited = Awaited { channel: self, since: Instant::now(), number: None, is_over: false };
+        let place = Arc::clone(&self.places).acquire_owned().await.map_err(|_| closed())?;
+        let number = *awaited.number.insert(self.next_number.fetch_add(1, Ordering::Relaxed));
         let ((answer, answered), is_sent) = (oneshot::channel(), Arc::<AtomicBool>::default());
+        let frame = Frame { number, kind: call as u8, body };
         // Where the channel has ended it is dropped, like one that was in the queue.
-        drop(self.queue.send(Queued { call, body, is_sent: Arc::clone(&is_sent), answer }).await);
-        answered.await.unwrap_or_else(|_| match self.shared.end.get().cloned().unwrap_or_else(closed) {
+        drop(self.queue.send(Queued::Call {
+            frame,
+            lane: call.lane(),
+            is_sent: Arc::clone(&is_sent),
+            waiting: (answer, place),
+        }));
+        let answer = answered.await;
+        awaited.is_over = true;
+        answer.unwrap_or_else(|_| match self.shared.end.get().cloned().unwrap_or_else(closed) {
             CallError::Unreachable(why) | CallError::Refused(why) if is_sent.load(Ordering::SeqCst) => {
                 Err(CallError::Broken(why))
             }
@@ -135,7 +157,7 @@ fn failed(error: &hyper::Error) -> CallError {
 
 struct Connection {
     /// Until the other side has accepted the channel: a call that it refuses has not arrived.
-    queued: Option<mpsc::Receiver<Queued>>,
+    queued: Option<mpsc::UnboundedReceiver<Queued>>,
     unanswered: Unanswered,
     shared: Arc<Shared>,
 }
@@ -149,6 +171,7 @@ impl Connection {
     ) -> Result<Infallible, CallError> {
         let dialled = dial(credentials, Identity::Directory(target.id), &target.address).await;
         let (stream, host) = dialled.map_err(CallError::Unreachable)?;
+        self.hear();
         let (mut sender, driver) = http1::handshake(stream).await.map_err(|error| failed(&error))?;
         let (accept, is_accepted) = oneshot::channel();
         let calls = stream::once(is_accepted).flat_map(stream::iter).flatten();
@@ -160,6 +183,7 @@ impl Connection {
         request.headers_mut().insert(header::HOST, host);
         let exchange = async {
             let answers = accepted(sender.send_request(request).await.map_err(|error| failed(&error))?).await?;
+            self.hear();
             let queued = self.queued.take().ok_or_else(closed)?;
             drop(accept.send(write_calls(queued, self.unanswered.clone()).boxed()));
             self.read_answers(answers).await
@@ -176,15 +200,19 @@ impl Connection {
         }
     }
 
+    fn hear(&self) {
+        *lock(&self.shared.heard) = Instant::now();
+    }
+
     async fn read_answers(&self, answers: Incoming) -> Result<Infallible, CallError> {
         let (mut answers, mut frames) = (answers.into_data_stream(), FrameReader::new());
         loop {
             frames.feed(&answers.next().await.ok_or_else(closed)?.map_err(|error| failed(&error))?);
-            self.shared.heard.fetch_add(1, Ordering::Relaxed);
+            self.hear();
             while let Some(Frame { number, kind, body }) =
                 frames.next().map_err(|why| CallError::Unreachable(why.into()))?
             {
-                let Some(answer) = self.unanswered.lock().remove(&number) else { continue };
+                let Some((answer, _place)) = lock(&self.unanswered).remove(&number) else { continue };
                 // Whoever gave up is gone.
                 drop(answer.send(if kind == ANSWER { Ok(body) } else { Err(CallError::Refused(text(&body))) }));
             }
@@ -209,23 +237,26 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// Each item holds the calls that were waiting.
-fn write_calls(queued: mpsc::Receiver<Queued>, unanswered: Unanswered) -> impl Stream<Item = Bytes> + Send {
-    stream::unfold((queued, unanswered, 0), |(mut queued, unanswered, mut number)| async move {
-        let first = queued.recv().await?;
-        if first.call.lane() == Lane::Forward {
-            // Requests come in bursts. Those that are here already go along.
-            tokio::task::yield_now().await;
+fn write_calls(queued: mpsc::UnboundedReceiver<Queued>, unanswered: Unanswered) -> impl Stream<Item = Bytes> + Send {
+    stream::unfold((queued, unanswered), |(mut queued, unanswered)| async move {
+        let (mut next, mut bytes) = (Some(queued.recv().await?), BytesMut::new());
+        if matches!(next, Some(Queued::Call { lane: Lane::Forward | Lane::Ask, .. })) {
+            // Requests come in bursts: those that are here already go along. In a task of its own, because hyper polls a body
+            // again at once, which ends a yield.
+            drop(tokio::spawn(tokio::task::yield_now()).await);
         }
-        let (mut next, mut bytes) = (Some(first), BytesMut::new());
-        while let Some(Queued { call, body, is_sent, answer }) = next {
-            if !answer.is_closed() {
-                number += 1;
-                is_sent.store(true, Ordering::SeqCst);
-                unanswered.lock().insert(number, answer);
-                Frame { number, kind: call as u8, body }.write(&mut bytes);
+        while let Some(one) = next {
+            match one {
+                Queued::Call { waiting, .. } if waiting.0.is_closed() => {}
+                Queued::Call { frame, is_sent, waiting, .. } => {
+                    is_sent.store(true, Ordering::SeqCst);
+                    lock(&unanswered).insert(frame.number, waiting);
+                    frame.write(&mut bytes);
+                }
+                Queued::Cancel(number) => Frame { number, kind: CANCEL, body: Bytes::new() }.write(&mut bytes),
             }
             next = if bytes.len() < ENOUGH_BYTES { queued.try_recv().ok() } else { None };
         }
-        Some((bytes.freeze(), (queued, unanswered, number)))
+        Some((bytes.freeze(), (queued, unanswered)))
     })
 }

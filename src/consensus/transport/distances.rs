@@ -1,4 +1,4 @@
-//! How far away the followers are, by the round trips of heartbeats.
+//! How far away the followers are, by the round trips of heartbeats, and of the question for their status, which waits for no disk.
 //!
 //! Nearby, what a call costs is processor time, and one call at a time makes the largest batches. Far away it is the wait, and
 //! several are under way at once.
@@ -14,7 +14,7 @@ use crate::domain::NodeId;
 /// A round trip from here on is a distance. Eyeballed: in one room the shortest of some is below it, however busy the machines are.
 const FAR: Duration = Duration::from_millis(4);
 /// The shortest round trip of this period and the one before counts, because load only ever adds to one.
-const PERIOD: Duration = Duration::from_secs(2);
+const PERIOD: Duration = Duration::from_secs(5);
 
 /// By follower.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ impl Shortest {
 }
 
 impl Distances {
-    pub(super) fn note(&self, follower: NodeId, round_trip: Duration) {
+    pub(crate) fn note(&self, follower: NodeId, round_trip: Duration) {
         let begin = |before| Shortest { now: round_trip, before, since: Instant::now() };
         let mut all = self.lock();
         let shortest = all.entry(follower).or_insert_with(|| begin(round_trip));

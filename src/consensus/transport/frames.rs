@@ -4,13 +4,17 @@
 //! length of the rest 4 | number of the call 8 | kind 1 | body
 //! ```
 //!
-//! Integers are big-endian. The kind of a call is its [`Call`](super::Call); that of an answer [`ANSWER`] or [`REFUSAL`].
+//! Integers are big-endian. The kind of a call is its [`Call`](super::Call), or [`CANCEL`]; that of an answer [`ANSWER`] or [`REFUSAL`].
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 
 use super::MAX_BODY_BYTES;
 
+/// Calls of one channel without an answer. Four entries of the log hold as many proposals.
+pub(super) const MAX_IN_HAND: usize = 1024;
+/// Nobody waits for the call of this number any more. It is answered all the same, which frees its place.
+pub(super) const CANCEL: u8 = 0;
 pub(super) const ANSWER: u8 = 0;
 /// Its body is one sentence.
 pub(super) const REFUSAL: u8 = 1;

@@ -85,8 +85,10 @@ pub(crate) enum Lane {
     Append,
     Vital,
     Snapshot,
-    /// What the floor above asks of other nodes, from its own threads.
+    /// Proposals, from the threads of the floor above.
     Forward,
+    /// What else that floor asks of other nodes: it does not wait where commits do.
+    Ask,
     Work,
 }
 
@@ -117,7 +119,8 @@ impl Call {
             Self::Append => Lane::Append,
             Self::Heartbeat | Self::Vote | Self::PreVote | Self::Transfer | Self::ReadIndex => Lane::Vital,
             Self::SnapshotBegin | Self::SnapshotPiece | Self::SnapshotFinish => Lane::Snapshot,
-            Self::Propose | Self::Ask => Lane::Forward,
+            Self::Propose => Lane::Forward,
+            Self::Ask => Lane::Ask,
             Self::Status | Self::Change | Self::Removed | Self::Recall | Self::Promise | Self::Hello | Self::Form => {
                 Lane::Work
             }

@@ -8,13 +8,12 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use futures_util::stream::BoxStream;
-use futures_util::{Stream, StreamExt};
+use futures_util::{FutureExt, Stream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use serde::de::DeserializeOwned;
@@ -22,11 +21,13 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::super::acknowledged::{Acknowledged, Recollections};
+use super::super::log::LogStore;
 use super::super::snapshot::{Destination, Offer, Piece, Pieces, Snapshot, SnapshotFiles, send};
 use super::super::tasks::Tasks;
 use super::super::types::{PeerNode, SnapshotMeta, TypeConfig, Vote};
+use super::pipeline::{self, Answers};
 use super::turns::{Turn, Turns};
-use super::{Call, CallError, Distances, KnownAddresses, Pacing, Peers, Target, decode, encode, pipeline};
+use super::{Call, CallError, Distances, KnownAddresses, Pacing, Peers, Target, decode, encode};
 use crate::domain::NodeId;
 
 /// An append waits for the follower's disk, so it gets much longer than a heartbeat; a follower that is gone is
@@ -37,8 +38,6 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(20);
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 type C = TypeConfig;
-/// To the requests of a stream.
-type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<C>, RPCError<C>>>;
 
 /// Snapshots that are being sent: to whom, how many bytes are there, and how many in all. For people to watch.
 #[derive(Clone, Debug, Default)]
@@ -121,6 +120,7 @@ pub(crate) struct Network {
     pub turns: Arc<Turns>,
     pub pacing: Arc<Pacing>,
     pub distances: Arc<Distances>,
+    pub log: LogStore,
 }
 
 /// openraft's client to one node for one purpose.
@@ -136,6 +136,7 @@ pub(crate) struct Client {
     turn: Option<Turn>,
     pacing: Arc<Pacing>,
     distances: Arc<Distances>,
+    log: LogStore,
     snapshot_pieces: Pieces,
 }
 
@@ -160,6 +161,7 @@ impl Network {
             turn,
             pacing: Arc::clone(&self.pacing),
             distances: Arc::clone(&self.distances),
+            log: self.log.clone(),
             snapshot_pieces: self.snapshot_pieces,
         }
     }
@@ -260,10 +262,11 @@ impl RaftNetworkV2<C> for Client {
     where
         S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
     {
-        let paced = Arc::clone(&self.pacing).of(self.target.id, input);
         let (this, every) = (&*self, option.hard_ttl());
+        let pace = move |requests| Arc::clone(&this.pacing).of(this.target.id, requests);
         let is_far = move || this.turn.is_none() && this.distances.is_far(this.target.id);
-        let answers = pipeline::answers(paced, is_far, move |rpc| this.append(rpc, every)).boxed();
+        let next = move |last| is_far().then(|| this.log.grows_beyond(last).boxed());
+        let answers = pipeline::answers(input, pace, next, move |rpc| this.append(rpc, every));
         Box::pin(std::future::ready(Ok(answers)))
     }
 

@@ -1,57 +1,98 @@
 //! The appends to one follower as one ordered stream, with several under way where it is far (Raft dissertation 10.2.2).
+//!
+//! **Only entries may follow an append that has no answer.** openraft notes when each request is taken from its stream. It counts an
+//! answer for all requests that end at the same entry, and takes the time of the newest for one at which it still led. A request that
+//! only tells of a commit ends where the one before does: an old answer would confirm a newer read, at a leader that may be deposed.
+//! So the stream is asked only when the log has grown, and should it give such a request all the same, the answers are thrown away.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Poll, ready};
 
-use futures_util::stream::FuturesOrdered;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::future::{BoxFuture, MaybeDone, maybe_done};
+use futures_util::stream::{BoxStream, FuturesOrdered};
+use futures_util::{FutureExt, Stream, StreamExt, stream};
 use openraft::EntryPayload;
 use openraft::errors::{NetworkError, RPCError};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
 
-use super::super::types::TypeConfig as C;
+use super::super::types::{LogId, TypeConfig as C};
 
-/// The most appends without an answer: the entries that a leader has under way, and as many that only tell of commits.
+/// The most appends without an answer: twice the entries that a leader has under way, for a follower beyond the majority.
 const WINDOW: usize = 8;
 /// None follows behind so many bytes, because on a slow link its time would run out while it waits for them.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// The answers to `requests` in their order, up to the first that is not a full success. Unless the follower `is_far`, a request is
-/// not asked for before the last one is answered.
-pub(super) fn answers<F: Future<Output = Result<AppendEntriesResponse<C>, RPCError<C>>>>(
-    requests: impl Stream<Item = AppendEntriesRequest<C>> + Unpin,
-    is_far: impl Fn() -> bool,
-    send: impl Fn(AppendEntriesRequest<C>) -> F,
-) -> impl Stream<Item = Result<StreamAppendResult<C>, RPCError<C>>> {
-    let (mut requests, mut under_way, mut bytes, mut has_ended) = (requests.fuse(), FuturesOrdered::new(), 0, false);
-    stream::poll_fn(move |cx| {
+type Request = AppendEntriesRequest<C>;
+pub(super) type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<C>, RPCError<C>>>;
+
+/// An append as it was sent.
+struct Sent {
+    prev: Option<LogId>,
+    last: Option<LogId>,
+    bytes: usize,
+    /// Whether an earlier one had no answer yet.
+    follows: bool,
+    /// How many requests without entries openraft had given.
+    empty_ones: u64,
+}
+
+/// The answers to openraft's `requests` in their order, up to the first that is not a full success.
+///
+/// `pace` may hold requests back and leave some out. `next` waits for an entry behind the given one; where it gives nothing, the
+/// answers are waited for first.
+pub(super) fn answers<'s, P, F>(
+    requests: impl Stream<Item = Request> + Send + 'static,
+    pace: impl FnOnce(BoxStream<'static, Request>) -> P,
+    next: impl Fn(Option<LogId>) -> Option<BoxFuture<'s, ()>> + Send + 's,
+    send: impl Fn(Request) -> F + Send + 's,
+) -> Answers<'s>
+where
+    P: Stream<Item = Request> + Unpin + Send + 's,
+    F: Future<Output = Result<AppendEntriesResponse<C>, RPCError<C>>> + Send + 's,
+{
+    let empty_ones = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&empty_ones);
+    let count = move |request: &Request| _ = counter.fetch_add(request.entries.is_empty().into(), Ordering::Relaxed);
+    let mut requests = pace(requests.inspect(count).boxed()).fuse();
+    let (mut under_way, mut bytes, mut has_ended) = (FuturesOrdered::new(), 0, false);
+    let mut more: Option<MaybeDone<BoxFuture<'s, ()>>> = None;
+    Box::pin(stream::poll_fn(move |cx| {
         if has_ended {
             return Poll::Ready(None);
         }
-        while (under_way.is_empty() || (under_way.len() < WINDOW && bytes < WINDOW_BYTES && is_far()))
-            && let Poll::Ready(Some(request)) = requests.poll_next_unpin(cx)
-        {
-            let (size, follows, prev) = (size(&request), !under_way.is_empty(), request.prev_log_id);
-            let last = request.entries.last().map(|entry| entry.log_id).or(prev);
-            let sent = send(request);
-            bytes += size;
-            under_way.push_back(async move {
-                let answer = sent.await.and_then(|answer| match answer {
-                    // It may have overtaken the one before, on a new connection. After that one's success openraft would take a
-                    // conflict for a follower that has lost entries, and stop.
-                    AppendEntriesResponse::Conflict if follows => {
-                        Err(RPCError::Network(NetworkError::from_string("an append arrived out of order")))
-                    }
-                    answer => Ok(answer.into_stream_result(prev, last)),
-                });
-                (size, matches!(answer, Ok(Ok(there)) if there == last), answer)
-            });
+        loop {
+            let has_room = under_way.len() < WINDOW && bytes < WINDOW_BYTES;
+            if !(under_way.is_empty() || has_room && more.as_mut().is_some_and(|more| more.poll_unpin(cx).is_ready())) {
+                break;
+            }
+            let Poll::Ready(Some(request)) = requests.poll_next_unpin(cx) else { break };
+            let sent = Sent {
+                prev: request.prev_log_id,
+                last: request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id),
+                bytes: size(&request),
+                follows: !under_way.is_empty(),
+                empty_ones: empty_ones.load(Ordering::Relaxed),
+            };
+            (bytes, more) = (bytes + sent.bytes, next(sent.last).map(maybe_done));
+            under_way.push_back(send(request).map(|answer| (sent, answer)));
         }
-        let Some((size, is_whole, answer)) = ready!(under_way.poll_next_unpin(cx)) else {
+        let Some((sent, answer)) = ready!(under_way.poll_next_unpin(cx)) else {
             return if requests.is_done() { Poll::Ready(None) } else { Poll::Pending };
         };
-        (bytes, has_ended) = (bytes - size, !is_whole);
+        let again = |why| Err(RPCError::Network(NetworkError::from_string(why)));
+        let answer = answer.and_then(|answer| match answer {
+            _ if sent.empty_ones != empty_ones.load(Ordering::Relaxed) => {
+                again("an answer would count for a later append")
+            }
+            // It may have overtaken the one before, on a new connection. After that one's success openraft would take a conflict
+            // for a follower that has lost entries, and stop.
+            AppendEntriesResponse::Conflict if sent.follows => again("an append arrived out of order"),
+            answer => Ok(answer.into_stream_result(sent.prev, sent.last)),
+        });
+        (bytes, has_ended) = (bytes - sent.bytes, !matches!(answer, Ok(Ok(there)) if there == sent.last));
         Poll::Ready(Some(answer))
-    })
+    }))
 }
 
 fn size(request: &AppendEntriesRequest<C>) -> usize {
@@ -64,32 +105,42 @@ fn size(request: &AppendEntriesRequest<C>) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::future::{pending, ready};
     use std::time::Duration;
 
     use openraft::raft::StreamAppendError;
     use tokio::time::{Instant, sleep};
 
-    use super::super::super::types::{Blob, Entry, LeaderId, LogId, Vote};
+    use super::super::super::types::{Blob, Entry, LeaderId, Vote};
     use super::*;
 
     type Answers = Vec<Result<StreamAppendResult<C>, RPCError<C>>>;
 
+    fn at(index: u64) -> LogId {
+        LogId::new(LeaderId { term: 3, node_id: 2 }, index)
+    }
+
+    /// With one entry of so many bytes, or none.
+    fn request(behind: u64, bytes: Option<usize>) -> Request {
+        let entry =
+            |bytes| Entry { log_id: at(behind + 1), payload: EntryPayload::Normal(Blob(vec![0; bytes].into())) };
+        let entries = bytes.into_iter().map(entry).collect();
+        Request { vote: Vote::new_committed(3, 2), prev_log_id: Some(at(behind)), entries, leader_commit: None }
+    }
+
     /// Sixteen appends of `bytes` each; the one behind entry `conflict` is refused. With the round trips that it took.
     async fn run(is_far: bool, bytes: usize, conflict: u64) -> (Answers, u64) {
-        let at = |index| LogId::new(LeaderId { term: 3, node_id: 2 }, index);
-        let requests = (0..16).map(|index| AppendEntriesRequest {
-            vote: Vote::new_committed(3, 2),
-            prev_log_id: Some(at(index)),
-            entries: vec![Entry { log_id: at(index + 1), payload: EntryPayload::Normal(Blob(vec![0; bytes].into())) }],
-            leader_commit: None,
-        });
+        let requests = (0..16).map(move |index| request(index, Some(bytes)));
         let send = |request: AppendEntriesRequest<C>| async move {
             sleep(Duration::from_secs(1)).await;
             let fits = request.prev_log_id != Some(at(conflict));
             Ok(if fits { AppendEntriesResponse::Success } else { AppendEntriesResponse::Conflict })
         };
         let begun = Instant::now();
-        (answers(stream::iter(requests), || is_far, send).collect().await, begun.elapsed().as_secs())
+        (
+            answers(stream::iter(requests), |all| all, |_| is_far.then(|| ready(()).boxed()), send).collect().await,
+            begun.elapsed().as_secs(),
+        )
     }
 
     #[tokio::test(start_paused = true)]
@@ -99,6 +150,18 @@ mod tests {
             assert!(answers.into_iter().flatten().flatten().flatten().map(|there| there.index).eq(1..=16));
             assert_eq!(took, round_trips);
         }
+    }
+
+    #[tokio::test]
+    async fn no_answer_counts_for_a_request_that_was_made_later() {
+        let requests = || stream::iter([request(0, Some(1)), request(1, None)]);
+        let send = |_| ready(Ok(AppendEntriesResponse::Success));
+        let one_by_one: Answers = answers(requests(), |all| all, |_| Some(pending().boxed()), send).collect().await;
+        assert!(matches!(one_by_one[..], [Ok(Ok(_)), Ok(Ok(_))]), "the log has not grown");
+        // openraft counts it though it is never sent.
+        let leave_out = |all: BoxStream<'static, Request>| all.filter(|request| ready(!request.entries.is_empty()));
+        let too_early: Answers = answers(requests(), leave_out, |_| Some(ready(()).boxed()), send).collect().await;
+        assert!(matches!(too_early[..], [Err(RPCError::Network(_))]));
     }
 
     #[tokio::test(start_paused = true)]

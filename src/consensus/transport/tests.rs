@@ -9,8 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep};
 
-use super::answers::MAX_IN_HAND;
 use super::client::HttpPeers;
+use super::frames::MAX_IN_HAND;
 use super::*;
 use crate::clock::SharedClock;
 use crate::listener::{Counts, Gate, Limits};
@@ -132,6 +132,18 @@ async fn calls_in_hand_are_bounded_and_hold_up_no_other_lane() {
     assert_eq!(pair.held(), MAX_IN_HAND);
     pair.echo.let_go.close();
     assert!(calls.await.unwrap().iter().all(Result::is_ok));
+}
+
+#[tokio::test]
+async fn a_call_that_is_given_up_ends_at_the_other_side_and_no_other_does() {
+    let pair = Pair::new().await;
+    let stays = tokio::spawn(pair.ask("hold"));
+    let given_up = tokio::spawn(join_all((1..MAX_IN_HAND).map(|_| pair.ask("hold"))));
+    until(async || pair.held() == MAX_IN_HAND).await;
+    given_up.abort();
+    until(async || Arc::strong_count(&pair.echo.let_go) == 2).await;
+    pair.echo.let_go.close();
+    assert_eq!(stays.await.unwrap().unwrap(), "hold");
 }
 
 #[tokio::test]
