@@ -321,7 +321,9 @@ impl Cluster {
         loop {
             if self.nodes[at].is_started() {
                 let (status, said) = answer(request(at)).await;
-                if !matches!(status, 0 | 503 | 504) {
+                // Passwords wait for the processor, which other tests may have.
+                let is_busy = status == 429 && said["detail"].to_string().contains("logins at once");
+                if !is_busy && !matches!(status, 0 | 503 | 504) {
                     return (status, said);
                 }
                 eprintln!("node {} answered {status} {said}", at + 1);
