@@ -220,8 +220,9 @@ pub(crate) fn pure_domain(files: &[SourceFile]) -> Vec<String> {
 }
 
 /// Where consensus may meet the world itself; everywhere else it asks its `Environment`, so that a simulation can put its
-/// own in place.
-const WORLD_OF_CONSENSUS: &[&str] = &["consensus/production.rs", "consensus/transport/server.rs"];
+/// own in place. The two ends of the sockets are what it replaces.
+const WORLD_OF_CONSENSUS: &[&str] =
+    &["consensus/production.rs", "consensus/transport/channel.rs", "consensus/transport/server.rs"];
 
 /// Tests of consensus are threads and sockets as they come. Of tokio's own time there is one, which a simulation stops.
 pub(crate) fn consensus_asks_for_its_world(files: &[SourceFile]) -> Vec<String> {

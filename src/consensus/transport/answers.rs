@@ -49,7 +49,7 @@ impl<S: Fn(u8, Bytes) -> Served> Answers<S> {
 
     /// Takes in the calls that have come, as far as there is room.
     fn read(&mut self, cx: &mut Context<'_>) -> Result<(), BoxError> {
-        // A caller that keeps to its bound is still heard when it cancels, or hangs up.
+        // One more than a caller sends, so that one with all its places taken is still heard when it cancels.
         while self.in_hand.len() <= MAX_IN_HAND && self.bytes_in_hand < MAX_BYTES_IN_HAND {
             if let Some(frame) = self.frames.next()? {
                 self.take(frame);

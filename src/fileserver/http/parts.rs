@@ -14,6 +14,8 @@ use crate::fileserver::transfer::blocking;
 
 /// For so long one thread reads alone. Eyeballed: a full call from memory, or a part of one seek.
 const ALONE: Duration = Duration::from_millis(2);
+/// So many join it then, at the most: writes need threads of the same pool.
+const HELPERS: usize = 16;
 
 struct Reading<T> {
     /// The first that nobody has begun.
@@ -53,7 +55,7 @@ pub(super) async fn read_all<T: Send + 'static>(
         let mut first = pin!(reader());
         if count == 1 || timeout(ALONE, &mut first).await.is_err() {
             let left = lock(&shared.0).next.max(1)..count;
-            drop(join(first, join_all(left.map(|_| reader()))).await);
+            drop(join(first, join_all(left.take(HELPERS).map(|_| reader()))).await);
         }
     };
     tokio::select! {
