@@ -281,6 +281,7 @@ fn values_that_do_not_go_together() {
     says(&refused("name = \"local\"", "name = \"local\"\njoin = true"), &["`cluster.join`", "list only the members"]);
     says(&refused("name = \"local\"", "name = \"a b\""), &["`cluster.name`", "letters"]);
     says(&refused("copies = 2", "copies = 6"), &["`replication.copies` is 6", "1 to 5"]);
+    says(&refused("[replication]", "[placement]\nhigh_water = 101\n[replication]"), &["is 101", "10 to 98"]);
     says(&refused("copies = 2", "copies = 0"), &["`replication.copies` is 0"]);
     says(&refused("dead_after = \"5s\"", "dead_after = \"1s\""), &["`detection.dead_after` is 1s", "heartbeat"]);
     says(&refused("interval = \"30s\"", "interval = \"0s\""), &["`replication.interval`", "between"]);

@@ -128,6 +128,9 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
     problems.require((1..=5).contains(&config.replication.copies), || {
         format!("`replication.copies` is {}: use 1 to 5", config.replication.copies)
     });
+    problems.require((10..=98).contains(&config.placement.high_water), || {
+        format!("`placement.high_water` is {}: use 10 to 98, in percent", config.placement.high_water)
+    });
     let ms = Duration::from_millis;
     problems.at_least("replication.interval", config.replication.interval, ms(10));
     problems.require((1..=64).contains(&config.replication.streams), || {

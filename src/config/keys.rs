@@ -239,6 +239,7 @@ const DIRECTORY: &[Key] = &[
     upkeep::REPLICATION_SERVER_BANDWIDTH,
     upkeep::REPLICATION_BANDWIDTH,
     upkeep::PLACEMENT_BY,
+    upkeep::PLACEMENT_HIGH_WATER,
     key(
         "garbage.linger",
         Duration,

@@ -155,6 +155,8 @@ pub struct Replication {
 pub struct Placement {
     #[serde(deserialize_with = "values::level_by")]
     pub by: LevelBy,
+    /// In percent of a server's capacity, 10 to 98.
+    pub high_water: u64,
 }
 
 /// The first two are only the values at bootstrap; what holds is the replicated policy.

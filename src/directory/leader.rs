@@ -22,8 +22,8 @@ use crate::domain::{Command, Proposal, ServerId, command};
 
 /// How often the state is looked at.
 const TICK: Duration = Duration::from_millis(250);
-/// A server is full below this share of its capacity, and has room again above twice as much.
-const FULL_BELOW: u64 = 50; // One fiftieth: 2 %.
+/// A full server has room again so many percent of its capacity below the high-water mark.
+const MARGIN: u64 = 2;
 
 /// Runs until the node is dropped.
 pub(crate) async fn run(node: App) {
@@ -97,10 +97,7 @@ impl super::node::Node {
     /// state with every file. One whose disk takes no writes is as good as full.
     fn fullness(&self, server_id: ServerId, was_full: bool) -> Option<bool> {
         let heartbeat = self.servers.last(server_id)?;
-        let limit = heartbeat.capacity / FULL_BELOW;
-        Some(
-            heartbeat.refusal.is_some()
-                || if was_full { heartbeat.free < limit.saturating_mul(2) } else { heartbeat.free < limit },
-        )
+        let percent = 100 - self.settings.high_water + if was_full { MARGIN } else { 0 };
+        Some(heartbeat.refusal.is_some() || heartbeat.free < heartbeat.capacity / 100 * percent)
     }
 }

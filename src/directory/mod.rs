@@ -201,6 +201,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
             dead_after: config.detection.dead_after,
             patience: config.detection.patience(),
             level_by: config.placement.by,
+            high_water: config.placement.high_water,
             replication: ReplicationSettings {
                 interval: config.replication.interval,
                 streams: config.replication.streams,

@@ -92,6 +92,8 @@ pub(crate) struct Settings {
     pub(crate) patience: Patience,
     /// What file servers are to have equal parts of.
     pub(crate) level_by: LevelBy,
+    /// The percent of its capacity above which a file server is full.
+    pub(crate) high_water: u64,
     pub(crate) replication: ReplicationSettings,
 }
 

@@ -15,7 +15,11 @@ const MIB: usize = 1 << 20;
 
 /// Each server may hold so much; the defaults of garbage are what operators have.
 async fn small_servers(nodes: usize, capacities: &[&str]) -> Cluster {
-    let mut cluster = Cluster::prepare(&Setup::new(nodes, capacities.len()));
+    with_capacities(&Setup::new(nodes, capacities.len()), capacities).await
+}
+
+async fn with_capacities(setup: &Setup, capacities: &[&str]) -> Cluster {
+    let mut cluster = Cluster::prepare(setup);
     for (server, capacity) in cluster.servers.iter().zip(capacities) {
         let config = fs::read_to_string(&server.config).expect("its configuration");
         let config = config.replace("zone = \"a\"\n", &format!("zone = \"a\"\ncapacity = \"{capacity}\"\n"));
@@ -50,6 +54,44 @@ fn shown(cluster: &Cluster, command: [&str; 2]) -> String {
         .output()
         .expect("the command runs");
     String::from_utf8_lossy(&shown.stdout).into_owned()
+}
+
+/// The servers that a new file goes to, the primary first.
+async fn placed(cluster: &Cluster, number: u64, bytes: usize) -> Vec<u64> {
+    let (status, stat) =
+        cluster.insist_put(&cluster.admin, 0, &format!("/write?path=/{number}"), &noise(number, bytes)).await;
+    assert_eq!(status, 201, "{stat}");
+    stat["replicas"].as_array().expect("a list").iter().filter_map(|replica| replica["server_id"].as_u64()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_above_the_high_water_mark_is_passed_by() {
+    let setup = Setup::new(1, 3).with("RINGMASTER__PLACEMENT__HIGH_WATER", "30");
+    let cluster = with_capacities(&setup, &["8MiB", "100MiB", "100MiB"]).await;
+    let mut number = 0;
+    while !placed(&cluster, number, 3 * MIB).await.contains(&1) {
+        number += 1;
+    }
+    until("it counts as full, with more than half of its room left", async || {
+        cluster.ring_row(0).await["full"] == true
+    })
+    .await;
+    // Placement may go by rows that were read a moment ago.
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    for number in 100..110 {
+        assert!(!placed(&cluster, number, 1000).await.contains(&1));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn by_room_a_larger_server_gets_more_files() {
+    let setup = Setup::new(1, 3).with("RINGMASTER__PLACEMENT__BY", "room");
+    let cluster = with_capacities(&setup, &["100MiB", "100MiB", "800MiB"]).await;
+    let mut at_the_large_one = 0;
+    for number in 0..60 {
+        at_the_large_one += u32::from(placed(&cluster, number, 1000).await[0] == 3);
+    }
+    assert!(at_the_large_one > 30, "{at_the_large_one} of 60");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -36,6 +36,12 @@ pub(super) const PLACEMENT_BY: Key = key(
     Value("files"),
     "what file servers have equal parts of: `files`, or `room`, so that a disk of twice the size gets twice as many; the same at all nodes",
 );
+pub(super) const PLACEMENT_HIGH_WATER: Key = key(
+    "placement.high_water",
+    Integer,
+    Value("98"),
+    "percent of a file server's capacity above which it is full and gets no new copies, until it is 2 below; 10 to 98, the same at all nodes",
+);
 pub(super) const DETECTION_HEARTBEAT: Key = key(
     "detection.heartbeat",
     Duration,
