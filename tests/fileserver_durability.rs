@@ -1,5 +1,7 @@
 //! What a file server keeps through a `kill -9`, on a full disk, and with a blob far larger than its memory.
 
+#[path = "fileserver_durability/batches.rs"]
+mod batches;
 mod fileserver_support;
 #[path = "skip/mod.rs"]
 mod skip;

@@ -34,6 +34,15 @@ impl Default for Seconds {
     }
 }
 
+#[derive(Debug)]
+struct Sizes(Histogram);
+
+impl Default for Sizes {
+    fn default() -> Self {
+        Self(Histogram::new(exponential_buckets(1.0, 2.0, 9)))
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Metrics {
     pub(super) stored: Counter,
@@ -41,6 +50,7 @@ pub(super) struct Metrics {
     pub(super) served_bytes: Counter,
     pub(super) deleted: Counter,
     seconds: Seconds,
+    batches: Sizes,
     pub(super) registrations: Counter,
     pub(super) heartbeats_failed: Counter,
     pub(super) inventories: Counter,
@@ -68,6 +78,10 @@ impl Metrics {
         self.seconds.0.get_or_create(&Asked { call }).observe(took.as_secs_f64());
     }
 
+    pub(super) fn count_batch(&self, copies: usize) {
+        self.batches.0.observe(copies as f64);
+    }
+
     pub(super) fn registry(&self, connections: &Counts) -> Registry {
         let mut all = Registry::default();
         let (open, cut, refused) = (Counts::OPEN, Counts::CUT, Counts::REFUSED);
@@ -86,6 +100,7 @@ impl Metrics {
             "From the head of a request to the head of its answer, by call",
             self.seconds.0.clone(),
         );
+        registry.register("batch_copies", "Small copies that came in one call", self.batches.0.clone());
         registry.register("registrations", "Times admitted by the directory", self.registrations.clone());
         registry.register("heartbeats_failed", "Heartbeats without an answer", self.heartbeats_failed.clone());
         registry.register("inventories", "Times the directory was told of everything held", self.inventories.clone());

@@ -34,6 +34,7 @@ async fn small_copies_that_go_together_share_no_fate() {
         assert_eq!((stored.copy_id, stored.size, stored.sha256), (CopyId(2), bytes.len() as u64, sha256(&bytes)));
     }
     assert_eq!(stored().await - before, 100);
+    assert!((1..101).contains(&metric(it.server.server.monitored_at(), "batch_copies_count").await));
 
     // Small parts come together as well, of damaged copies and ones that are gone too.
     flip(&it.server.data_file(BlobId(2)), 17);

@@ -43,6 +43,7 @@ async fn store_all(context: &Context, caller: &Caller, body: &mut BodyDataStream
     let granted = authorize(context, caller, Method::PutBatch, None).await?;
     let epoch = granted.epoch()?;
     let copies = batch::read(read_whole(body, MAX_BYTES, context.pause).await?).ok_or_else(no_batch)?;
+    context.metrics.count_batch(copies.len());
     let (store, together) = (Arc::clone(&context.store), copies.clone());
     let packed = blocking(move || store.store_packed(&together)).await?;
     let outcomes = packed.into_iter().zip(copies).map(async |(packed, copy)| match packed {

@@ -405,6 +405,12 @@ fn limit_holds(pack_below: u64) {
     assert!(store.delete(BlobId(1), COPY).expect("deleted"));
     put(&store, BlobId(2), COPY, &[1; 600]).expect("fits now");
     assert!(is_empty(&dir.path().join("tmp")));
+    store.close();
+    // After a stop, then after a crash; nothing is counted yet.
+    for _ in 0..2 {
+        let store = Store::open(dir.path(), room, SharedClock::system()).expect("opens");
+        assert!(matches!(put(&store, BlobId(4), COPY, &[1; 600]), Err(StoreError::Full)));
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Small copies, packed: many share a file, and whatever comes while one sync is under way shares the next.
 //!
-//! A copy in files of its own costs five syncs and two names; on a disk that needs ten milliseconds for a sync, that is what an
+//! A copy in a file of its own costs two syncs and a name; on a disk that needs ten milliseconds for a sync, that is what an
 //! upload of a small file waits for. Here it is a record at the end of the current *segment*, and there is a receipt once that
 //! is synced. A deletion is a record as well. An index says where each copy lies; it follows from the segments and can be made
 //! anew from them (`index.rs`), so that nothing but a record itself can damage its copy: one bad sector is one bad copy.

@@ -1,5 +1,5 @@
 //! The files that small copies lie in: `packs/SALT/00000001` and so on. They are written from front to back, and never
-//! changed afterwards.
+//! changed afterwards. Another format of records needs another form of name: a store with one that it does not know is not opened.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};

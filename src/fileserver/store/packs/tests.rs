@@ -398,3 +398,15 @@ fn what_is_on_its_way_is_waited_for() {
     packs.rest(blob(7));
     assert_eq!(packs.head(blob(7)).expect("known"), Some(copy));
 }
+
+#[test]
+fn a_segment_of_a_newer_format_is_refused_and_nothing_is_lost() {
+    let dir = TempDir::new().expect("a temporary directory");
+    let copies = some(&open(dir.path()), 0..10);
+    let newer = segments(dir.path())[0].with_file_name("00000002.2");
+    std::fs::write(&newer, "whatever it has").expect("written");
+    let refused = Packs::open(dir.path(), [0; 16]).err().expect("it is refused").to_string();
+    assert!(refused.contains("00000002.2") && refused.contains("start the one that wrote it"), "{refused}");
+    std::fs::remove_file(newer).expect("it is still there");
+    holds(&open(dir.path()), &copies);
+}
