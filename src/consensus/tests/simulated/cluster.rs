@@ -64,8 +64,8 @@ impl Life {
 
 impl Cluster {
     /// Empty disks.
-    pub(super) fn new(mut dice: Dice) -> Self {
-        let world = World::new(dice.split());
+    pub(super) fn new(mut dice: Dice, is_far: bool) -> Self {
+        let world = World::new(dice.split(), is_far);
         let ids = 1..=3_u64;
         let members =
             ids.clone().map(|id| Member { id: NodeId(id), url: format!("user://{id}"), peer: format!("peer://{id}") });

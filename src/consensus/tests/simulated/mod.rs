@@ -77,7 +77,7 @@ fn run(seed: u64, flaw: Flaw) -> Result<Run, String> {
 /// moment, come back after a while, and go on.
 async fn scenario(seed: u64, flaw: Flaw, running: &Mutex<Option<Arc<World>>>) -> Run {
     let mut dice = Dice::new(seed);
-    let mut cluster = Cluster::new(dice.split());
+    let mut cluster = Cluster::new(dice.split(), seed.is_multiple_of(3));
     let world = Arc::clone(&cluster.world);
     *running.lock().unwrap() = Some(Arc::clone(&world));
     for id in cluster.ids() {

@@ -18,7 +18,7 @@ use crate::domain::{ClusterId, NodeId};
 /// How long a message takes. Some take much longer, and so overtake one another.
 const FAST: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(3));
 const SLOW: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(60));
-/// In half of all worlds each takes so much longer, so that appends are pipelined.
+/// Between nodes that are far apart each takes so much longer, so that appends are pipelined.
 const FAR: Duration = Duration::from_millis(4);
 /// Of a thousand messages.
 const SLOW_ONES: u64 = 50;
@@ -37,10 +37,10 @@ pub(super) struct World {
 type Listener = (Arc<Node>, Arc<dyn Inbound>);
 
 impl World {
-    pub(super) fn new(mut dice: Dice) -> Arc<Self> {
+    pub(super) fn new(dice: Dice, is_far: bool) -> Arc<Self> {
         Arc::new(Self {
             begun: Instant::now(),
-            distance: if dice.per_mille(500) { FAR } else { Duration::ZERO },
+            distance: if is_far { FAR } else { Duration::ZERO },
             dice: Mutex::new(dice),
             trace: Mutex::default(),
             messages: Mutex::default(),
