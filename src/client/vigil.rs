@@ -72,8 +72,10 @@ impl Wire {
     async fn better_elsewhere(&self, url: &Url, large_body: bool, sent: impl Fn() -> u64) -> Elsewhere {
         let (path, patience) =
             if large_body { ("/healthz", FOR_A_WORD_WITH_A_LARGE_BODY) } else { ("/readyz", FOR_A_WORD) };
-        let (mut silent, mut unready, mut taken) = (0, 0, 0);
-        sleep(FIRST_DOUBT).await;
+        sleep(FIRST_DOUBT / 2).await;
+        // A small body that went at once is no sign of life, because the kernel of a frozen node takes it too.
+        let (mut silent, mut unready, mut taken) = (0, 0, if large_body { 0 } else { sent() });
+        sleep(FIRST_DOUBT / 2).await;
         loop {
             let asked = Instant::now();
             let now = sent();
