@@ -4,6 +4,7 @@
 mod cluster;
 mod dice;
 mod node;
+mod reads;
 mod world;
 
 use std::collections::BTreeSet;

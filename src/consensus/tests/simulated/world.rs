@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ pub(super) struct World {
     dice: Mutex<Dice>,
     trace: Mutex<Vec<String>>,
     messages: Mutex<u64>,
+    /// Calls that are made meanwhile are lost. Earlier ones arrive, and are answered.
+    pub(super) is_mute: AtomicBool,
     /// The nodes that listen.
     listeners: Mutex<BTreeMap<NodeId, Listener>>,
 }
@@ -44,6 +47,7 @@ impl World {
             dice: Mutex::new(dice),
             trace: Mutex::default(),
             messages: Mutex::default(),
+            is_mute: AtomicBool::new(false),
             listeners: Mutex::default(),
         })
     }
@@ -89,6 +93,9 @@ impl World {
         };
         let (from, call) = (arrived.from, arrived.call);
         self.note(format!("#{number} {from} -> {to} {call:?} {}", digest(&arrived.body)));
+        if self.is_mute.load(Ordering::Relaxed) {
+            return std::future::pending().await;
+        }
         self.travel(number, "call").await;
         let listener = self.listeners.lock().unwrap().get(&to).cloned();
         let Some((node, inbound)) = listener else {
