@@ -37,11 +37,38 @@ pub(crate) struct StateMachine {
     pub max_batch_bytes: usize,
     /// A lone entry of no more bytes is applied on Raft's own thread, as far as it needs no disk.
     pub apply_here_bytes: usize,
+    pub backoff: Backoff,
     pub deferral: Deferral,
     /// Proposals applied by this process.
     pub commits: Arc<AtomicU64>,
     pub stopper: Stopper,
     pub tasks: Tasks,
+}
+
+/// An attempt on Raft's thread that needs the disk after all is work done twice. After such ones fewer are made, exponentially.
+#[derive(Default)]
+pub(crate) struct Backoff {
+    /// Entries for which none is made after the next failure, and from now on.
+    next: u8,
+    left: u8,
+}
+
+impl Backoff {
+    /// Eyeballed: then less than 2 % of the work is wasted.
+    const MOST: u8 = 63;
+
+    fn attempt<T>(&mut self, work: impl FnOnce() -> Option<T>) -> Option<T> {
+        if self.left > 0 {
+            self.left -= 1;
+            return None;
+        }
+        let done = work();
+        *self = match done {
+            Some(_) => Self { next: self.next / 2, left: 0 },
+            None => Self { next: (2 * self.next + 1).min(Self::MOST), left: self.next },
+        };
+        done
+    }
 }
 
 type Answered = (Vec<Entry>, Vec<Option<ApplyResponder<TypeConfig>>>);
@@ -122,10 +149,11 @@ impl Drop for StateMachine {
 impl StateMachine {
     /// A small entry is applied here where all that it needs is in memory: to have another thread do it, and to be woken when it
     /// is done, takes as long again. Several at a time come to followers, where nobody waits for them and the next append would.
-    async fn apply_batch(&self, batch: Vec<Entry>) -> io::Result<Vec<Vec<Blob>>> {
+    async fn apply_batch(&mut self, batch: Vec<Entry>) -> io::Result<Vec<Vec<Blob>>> {
+        let here = || apply_batch(&self.store, &*self.machine, &self.commits, &batch, Pace::AtOnce).ok();
         if let [entry] = &batch[..]
             && size(entry) <= self.apply_here_bytes
-            && let Ok(answers) = apply_batch(&self.store, &*self.machine, &self.commits, &batch, Pace::AtOnce)
+            && let Some(answers) = self.backoff.attempt(here)
         {
             return Ok(answers);
         }
@@ -240,5 +268,23 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
         let taken = blocking(&self.tasks, move || snapshots.take(&store.db())).await?;
         taken.map_err(|error| failed(&self.stopper, &error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attempts_that_keep_failing_become_rare_and_are_made_again_once_they_succeed() {
+        let (mut backoff, mut wasted) = (Backoff::default(), 0);
+        for _ in 0..1_000 {
+            backoff.attempt::<()>(|| {
+                wasted += 1;
+                None
+            });
+        }
+        assert!(wasted < 25, "{wasted}");
+        assert!((0..1_000).filter_map(|_| backoff.attempt(|| Some(()))).count() > 900);
     }
 }

@@ -286,6 +286,7 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
         max_batch_entries: node.settings.tuning.max_batch_entries,
         max_batch_bytes: node.settings.tuning.max_batch_bytes,
         apply_here_bytes: node.settings.tuning.apply_here_bytes,
+        backoff: Default::default(),
         deferral: Deferral::new(
             node.storage.sending.clone(),
             node.storage.log.appended(),

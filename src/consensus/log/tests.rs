@@ -165,6 +165,7 @@ impl<H: Home> StoreBuilder<TypeConfig, LogStore, StateMachine, (H, tempfile::Tem
             max_batch_entries: 3,
             max_batch_bytes: 1 << 20,
             apply_here_bytes: 0,
+            backoff: Default::default(),
             deferral: Deferral::default(),
             commits: Arc::new(AtomicU64::new(0)),
             stopper: Stopper::new(),
