@@ -26,7 +26,7 @@ const FIRST_DOUBT: Duration = Duration::from_millis(300);
 /// How long the node has for a word, at the least: a frozen leader is left after 800 ms, when the others have elected another
 /// one. For a large body that is under way longer, since to send it again is dear.
 const FOR_A_WORD: Duration = Duration::from_millis(250);
-const FOR_A_WORD_WITH_A_LARGE_BODY: Duration = Duration::from_millis(700);
+const FOR_A_WORD_WITH_A_LARGE_BODY: Duration = Duration::from_millis(600);
 /// So many times as long as another node took it has in any case: it may need a new connection, which is three ways there and
 /// back, where the other one had one.
 const BESIDE_ANOTHER: u32 = 5;
@@ -73,15 +73,15 @@ impl Wire {
         let (path, patience) =
             if large_body { ("/healthz", FOR_A_WORD_WITH_A_LARGE_BODY) } else { ("/readyz", FOR_A_WORD) };
         sleep(FIRST_DOUBT / 2).await;
-        // A small body that went at once is no sign of life, because the kernel of a frozen node takes it too.
-        let (mut silent, mut unready, mut taken) = (0, 0, if large_body { 0 } else { sent() });
+        // What went at once is no sign of life, because the kernel of a frozen node takes it too.
+        let (mut silent, mut unready, mut taken) = (0, 0, sent());
         sleep(FIRST_DOUBT / 2).await;
         loop {
             let asked = Instant::now();
             let now = sent();
             if now > taken {
                 (taken, silent, unready) = (now, 0, 0);
-                sleep(patience).await;
+                sleep(FIRST_DOUBT / 2).await;
                 continue;
             }
             let word = tokio::select! {
@@ -96,7 +96,7 @@ impl Wire {
                 // process.
                 Word::Nothing => (silent + 1, unready),
             };
-            if silent >= MISSES {
+            if silent >= MISSES && sent() == taken {
                 return Elsewhere::Silent;
             }
             if unready >= MISSES && !large_body && self.finds_a_ready_one(url).await {
