@@ -187,6 +187,27 @@ async fn a_scrub_finds_what_nobody_reads() {
     wait_until("it is told by the new process", || !damage_reports(&directory, blob(33)).is_empty()).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scrub_goes_on_within_a_blob_after_a_restart() {
+    const MIB: u64 = 1024 * 1024;
+    let directory = Directory::new();
+    let node = directory.node().await;
+    let dir = TempDir::new().expect("a temporary directory");
+    let slow = Scrubbing { interval: Duration::ZERO, max_rate: MIB };
+    let server = Server::start_scrubbing(dir.path(), vec![node.clone()], slow).await;
+    // Forty seconds' work.
+    put(&client(), &server.address(), BlobId(7), &content(640 * CHUNK)).await.expect("stored");
+    flip(&server.data_file(BlobId(7)), 40 * 1024 * 1024 - 1);
+    client().scrub(&server.address()).await.expect("taken");
+    wait_for_metric(server.server.monitored_at(), "scrubbed_bytes_total", 3 * MIB).await;
+    server.server.shutdown().await.expect("stopped");
+
+    let server = Server::start_scrubbing(dir.path(), vec![node], Scrubbing { max_rate: 1024 * MIB, ..slow }).await;
+    wait_for_metric(server.server.monitored_at(), "scrub_last_completed", 1).await;
+    assert!(metric(server.server.monitored_at(), "scrubbed_bytes_total").await <= 37 * MIB);
+    assert_eq!(metric(server.server.monitored_at(), "scrub_damaged_total").await, 1);
+}
+
 async fn wait_for_metric(at: SocketAddr, name: &str, least: u64) {
     let deadline = Instant::now() + DEADLINE;
     while metric(at, name).await < least {
@@ -197,5 +218,5 @@ async fn wait_for_metric(at: SocketAddr, name: &str, least: u64) {
 
 #[test]
 fn the_same_of_packs() {
-    expect_the_same_of_packs(&["only_a_copy_that_nobody_can_tell"]);
+    expect_the_same_of_packs(&["only_a_copy_that_nobody_can_tell", "a_scrub_goes_on_within"]);
 }

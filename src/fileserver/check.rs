@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::pace::Pace;
-use super::store::{CopyRecord, Store, StoreError};
+use super::store::{CopyRecord, Reader, Store, StoreError};
 use super::transfer::{IntakeError, blocking};
 use crate::domain::{BlobId, CopyId};
 
@@ -20,23 +20,16 @@ pub(super) async fn check(
     wanted: Option<CopyId>,
     mut pace: Option<&mut Pace>,
 ) -> Result<CopyRecord, IntakeError> {
-    let opened = {
-        let store = Arc::clone(store);
-        blocking(move || store.read(blob_id)).await??
-    };
-    let record = opened.record();
+    let mut reader = open(store, blob_id).await?;
+    let record = reader.record();
     if wanted.is_some_and(|wanted| wanted != record.copy_id) {
         return Err(StoreError::Missing.into());
     }
-    let mut reader = opened.past_cache();
     while !reader.is_done() {
-        let (block, next) = blocking(move || (reader.next_block(), reader)).await?;
-        reader = next;
-        if let Some(failure) = block.failure {
-            return Err(failure.into());
-        }
+        let (bytes, rest) = check_block(reader).await?;
+        reader = rest;
         match &mut pace {
-            Some(pace) => pace.spend(block.bytes.len() as u64).await,
+            Some(pace) => pace.spend(bytes).await,
             None => tokio::task::yield_now().await,
         }
     }
@@ -44,4 +37,16 @@ pub(super) async fn check(
     let store = Arc::clone(store);
     let now = blocking(move || store.head(blob_id)).await??;
     if now.copy_id == record.copy_id { Ok(now) } else { Err(StoreError::Missing.into()) }
+}
+
+/// Opens a copy to be read as the disk has it.
+pub(super) async fn open(store: &Arc<Store>, blob_id: BlobId) -> Result<Reader, IntakeError> {
+    let store = Arc::clone(store);
+    Ok(blocking(move || store.read(blob_id).map(Reader::past_cache)).await??)
+}
+
+/// How many bytes the next block has, if it is good, and the rest.
+pub(super) async fn check_block(mut reader: Reader) -> Result<(u64, Reader), IntakeError> {
+    let (block, rest) = blocking(move || (reader.next_block(), reader)).await?;
+    block.failure.map_or(Ok((block.bytes.len() as u64, rest)), |failure| Err(failure.into()))
 }

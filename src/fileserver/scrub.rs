@@ -1,7 +1,7 @@
 //! The scrubber: it reads everything that is held, over and over, so that damage is found in what nobody reads.
 //!
 //! One task goes through the blobs in the order of their ids, and then through the files that small ones share, from front to
-//! back, at such a rate that a *pass* takes as long as the operator set. It remembers where it was in a small file, which is written every minute and harmless to lose. A pass
+//! back, at such a rate that a *pass* takes as long as the operator set. It remembers where it was, also within a blob, in a small file, which is written every minute and harmless to lose. A pass
 //! that was asked for begins at the first blob, goes as fast as is allowed, and counts as the regular one.
 //!
 //! A thread per disk that reads as fast as it can at night is what many systems do; at a steady, low rate there is
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use self::progress::{Pass, Progress, ProgressFile};
-use super::check::check;
+use super::check::{check_block, open};
 use super::metrics::Metrics;
 use super::pace::Pace;
 use super::store::{Store, StoreError, Swept};
@@ -248,9 +248,9 @@ impl Scrubber {
 
     async fn look(&mut self, blob_id: BlobId, pace: &mut Pace) {
         pace.spend(BLOB_COST).await;
-        let (mut bytes, mut damaged) = (0, 0);
-        match check(&self.store, blob_id, None, Some(pace)).await {
-            Ok(record) => bytes = record.size,
+        let mut damaged = 0;
+        match self.read(blob_id, pace).await {
+            Ok(()) => {}
             Err(IntakeError::Store(StoreError::Missing)) => {}
             Err(IntakeError::Store(StoreError::Damaged { what, .. })) => {
                 damaged = 1;
@@ -258,9 +258,27 @@ impl Scrubber {
             }
             Err(error) => tracing::warn!(%blob_id, %error, "the scrub could not read a copy"),
         }
-        self.note(1, bytes, damaged);
-        self.progress.seen(blob_id, bytes, damaged);
+        self.note(1, 0, damaged);
+        self.progress.seen(blob_id, damaged);
         self.tell();
+    }
+
+    /// Reads a copy to its end, from where an earlier process has left off.
+    async fn read(&mut self, blob_id: BlobId, pace: &mut Pace) -> Result<(), IntakeError> {
+        let reader = open(&self.store, blob_id).await?;
+        let copy = reader.record();
+        let mut reader = reader.select(&(self.progress.offset_in(&copy)..copy.size));
+        while !reader.is_done() {
+            let (bytes, rest) = check_block(reader).await?;
+            reader = rest;
+            self.note(0, bytes, 0);
+            self.progress.advance(&copy, bytes);
+            if self.file.is_due() {
+                self.save().await;
+            }
+            pace.spend(bytes).await;
+        }
+        Ok(())
     }
 
     async fn finish(&mut self) {

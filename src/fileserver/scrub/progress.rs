@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use crate::domain::BlobId;
-use crate::fileserver::store::Swept;
+use crate::domain::{BlobId, CopyId};
+use crate::fileserver::store::{CopyRecord, Swept};
 use crate::local;
 
 const FILE: &str = "scrub.json";
@@ -32,6 +32,9 @@ pub(super) struct Pass {
     pub(super) demanded: bool,
     /// The last blob with files of its own that was looked at.
     pub(super) after: Option<BlobId>,
+    /// The copy that was read last, and how many of its bytes were found good.
+    #[serde(default)]
+    pub(super) within: Option<(BlobId, CopyId, u64)>,
     /// Those are done.
     #[serde(default)]
     pub(super) past_files: bool,
@@ -54,6 +57,7 @@ impl Progress {
             begun_wall_ms: now_wall_ms,
             demanded,
             after: None,
+            within: None,
             past_files: false,
             segment: None,
             last_segment: None,
@@ -63,11 +67,27 @@ impl Progress {
         });
     }
 
-    pub(super) fn seen(&mut self, blob_id: BlobId, bytes: u64, damaged: u64) {
+    /// How many bytes of this very copy the pass has found good.
+    pub(super) fn offset_in(&self, copy: &CopyRecord) -> u64 {
+        match self.pass.as_ref().and_then(|pass| pass.within) {
+            Some((blob_id, copy_id, offset)) if (blob_id, copy_id) == (copy.blob_id, copy.copy_id) => offset,
+            _ => 0,
+        }
+    }
+
+    /// So many more are.
+    pub(super) fn advance(&mut self, copy: &CopyRecord, bytes: u64) {
+        let offset = self.offset_in(copy) + bytes;
+        if let Some(pass) = &mut self.pass {
+            pass.within = Some((copy.blob_id, copy.copy_id, offset));
+            pass.bytes += bytes;
+        }
+    }
+
+    pub(super) fn seen(&mut self, blob_id: BlobId, damaged: u64) {
         if let Some(pass) = &mut self.pass {
             pass.after = Some(blob_id);
             pass.blobs += 1;
-            pass.bytes += bytes;
             pass.damaged += damaged;
         }
     }
@@ -128,7 +148,7 @@ mod tests {
         let dir = tempfile::TempDir::new().expect("a temporary directory");
         let mut progress = Progress::default();
         progress.begin(7, true);
-        progress.seen(BlobId(9), 5, 1);
+        progress.seen(BlobId(9), 1);
         let valid = serde_json::to_vec(&progress).expect("it can be written");
         crate::bent::try_bytes(&[valid], |bytes| {
             std::fs::write(dir.path().join(FILE), bytes).expect("written");
