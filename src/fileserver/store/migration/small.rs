@@ -20,18 +20,25 @@ impl Store {
     /// # Errors
     /// `Full`, `Refused`, `Unready` or `Io`. What is left is served from its files.
     pub(super) fn migrate_small(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
+        let mut failure = None;
         for (shard, leaf) in (0..=u8::MAX).flat_map(|shard| (0..LEAVES).map(move |leaf| (shard, leaf))) {
             if stop() || !self.shard(shard).has_small[usize::from(leaf)] {
                 continue;
             }
-            let mut small = self.ids_of((shard, leaf), (true, false), None)?;
+            let listed = self.ids_of((shard, leaf), (true, false), None);
+            let mut small = listed.map_err(|error| failure = Some(error)).unwrap_or_default();
             small.retain(|blob_id| self.is_packed(self.data_bytes(*blob_id)));
-            small
-                .chunks(AT_ONCE)
-                .take_while(|_| !stop())
-                .try_for_each(|some| self.writing_anew(|| self.repack(some)))?;
+            for some in small.chunks(AT_ONCE).take_while(|_| !stop()) {
+                match self.writing_anew(|| self.repack(some)) {
+                    Ok(()) => {}
+                    Err(of_all @ (StoreError::Full | StoreError::Refused(_) | StoreError::Unready)) => {
+                        return Err(of_all);
+                    }
+                    Err(of_one) => failure = Some(of_one),
+                }
+            }
         }
-        Ok(self.repacked.load(Ordering::SeqCst))
+        failure.map_or(Ok(self.repacked.load(Ordering::SeqCst)), Err)
     }
 
     /// Of one shard. Each is seen to its end whatever becomes of the others, because a packed copy hides its files.
@@ -58,7 +65,10 @@ impl Store {
             Ok((record, _)) => _ = self.damage(blob_id, Some(record.copy_id), String::new()),
             // Damage is reported, and the copy stays as it is until a sound one takes its place.
             Err(StoreError::Missing | StoreError::Damaged { .. } | StoreError::Newer(_)) => {}
-            Err(error) => return Err(error),
+            // No failure of this step, which would have the disk taken for one that refuses writes.
+            Err(error) => {
+                tracing::warn!(%blob_id, %error, "a small copy cannot be read: the next start tries to pack it again")
+            }
         }
         Ok(None)
     }
@@ -139,6 +149,17 @@ mod tests {
         });
         expect_all(&store);
         assert_eq!((store.totals(), store.ids_in_files(None, 100).expect("listed").len()), (before, 10));
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_opened_keeps_no_other_one_out_of_the_packs() {
+        let dir = in_files();
+        let store = counted(dir.path());
+        let first = store.layout.data(id(0));
+        std::fs::remove_file(&first).expect("removed");
+        std::os::unix::fs::symlink(&first, &first).expect("it leads to itself");
+        assert_eq!(store.migrate_small(|| false).expect("packed"), 49);
+        assert!(store.refusal().is_none());
     }
 
     #[test]
