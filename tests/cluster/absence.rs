@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 
+use crate::admin::out;
 use crate::detection::{Traffic, signal, sum};
 use crate::large::from_environment;
 use crate::repair::{admin_post, brisk, fill};
@@ -105,9 +106,11 @@ async fn a_server_that_died_is_waited_for_and_then_replaced() {
     // Nobody has to wait who knows better.
     let server_id = cluster.ring_row(2).await["server_id"].clone();
     let copies = sum(&cluster, "ringmaster_repair_copies_total").await;
+    out(&cluster, &["ring", "restart", &server_id.to_string(), "--within", "1h"], 0);
     cluster.servers[2].kill();
     cluster.wait_state(2, "down").await;
-    admin_post(&cluster, "/admin/restart", json!({"server_id": server_id, "within_ms": 0})).await;
+    assert!(cluster.ring_row(2).await["awaited_ms"].as_u64() > Some(3_000_000));
+    out(&cluster, &["ring", "restart", &server_id.to_string(), "--cancel"], 0);
     assert!(cluster.ring_row(2).await["awaited_ms"].is_null());
     cluster.wait_whole(&cluster.admin, 2).await;
     assert!(sum(&cluster, "ringmaster_repair_copies_total").await > copies);
