@@ -56,7 +56,7 @@ fn rehome(change: &mut Change<'_>, new: &NewHome) -> Result<bool, Fault> {
         return Ok(false);
     }
     let Some(replicas) = fill(change, &extent, &new.slots)? else { return Ok(false) };
-    for replica in &replicas {
+    for replica in replicas.iter().filter(|replica| !extent.replicas.contains(replica)) {
         // A server has one place for a blob, and two extents may have one of the same id, though no node makes any such.
         let placement = tables::placement(change.store, replica.server_id, extent.blob_id)?;
         if placement.is_some_and(|placement| placement.at != new.at) {
@@ -94,12 +94,13 @@ fn fill(change: &Change<'_>, extent: &Extent, slots: &[Slot]) -> Result<Option<V
 /// count, each one named may be the last that there is, and stays named. Nor does one leave more on servers that stay
 /// than the policy asks for: it was made before `copies` was lowered, and the walk for that may have passed.
 fn is_safe(change: &Change<'_>, old: &[Replica], new: &[Replica]) -> Result<bool, Fault> {
-    let (before, after) = (change.counted(old)?, change.counted(new)?);
+    let before = change.counted(old)?;
     let drops = old.iter().any(|old| new.iter().all(|new| !same_copy(old, new)));
-    let mut staying = 0;
+    let (mut after, mut staying) = (0, 0);
     for replica in new {
-        let server = tables::server(change.store, replica.server_id)?;
-        staying += usize::from(server.is_some_and(|server| server.state == ServerState::Up && server.counts(replica)));
+        let server = tables::server(change.store, replica.server_id)?.filter(|server| server.counts(replica));
+        after += usize::from(server.is_some());
+        staying += usize::from(server.is_some_and(|server| server.state == ServerState::Up));
     }
     let wanted = change.wanted_copies();
     Ok(after >= before.min(wanted) && staying <= wanted && (after > 0 || !drops))
@@ -107,7 +108,8 @@ fn is_safe(change: &Change<'_>, old: &[Replica], new: &[Replica]) -> Result<bool
 
 fn exchange(change: &mut Change<'_>, at: ExtentAt, extent: &Extent, old: &[Replica]) -> Result<(), Fault> {
     let blob = extent.blob_id;
-    for (position, replica) in old.iter().enumerate() {
+    let changes = |(position, _): &(usize, &Replica)| old.get(*position) != extent.replicas.get(*position);
+    for (position, replica) in old.iter().enumerate().filter(changes) {
         change.count(blob, replica, position, extent.size, false)?;
         let at_server = extent.replicas.iter().find(|new| new.server_id == replica.server_id);
         if at_server.is_none() {
@@ -117,9 +119,10 @@ fn exchange(change: &mut Change<'_>, at: ExtentAt, extent: &Extent, old: &[Repli
             change.list_garbage(replica.server_id, blob, replica.copy_id)?;
         }
     }
-    for (position, replica) in extent.replicas.iter().enumerate() {
-        let placement = Placement { at, copy_id: replica.copy_id };
-        tables::put_placement(change.store, replica.server_id, blob, &placement)?;
+    for (position, replica) in extent.replicas.iter().enumerate().filter(changes) {
+        if !old.contains(replica) {
+            tables::put_placement(change.store, replica.server_id, blob, &Placement { at, copy_id: replica.copy_id })?;
+        }
         change.count(blob, replica, position, extent.size, true)?;
     }
     Ok(())

@@ -55,6 +55,13 @@ pub fn mend(
     extent: &Extent,
     goal: Option<&[ServerId]>,
 ) -> Result<Option<Mend>, Fault> {
+    let Some(mut mend) = needs(scene, at, extent, goal) else { return Ok(None) };
+    mend.list(store)?;
+    Ok(Some(mend))
+}
+
+/// As [`mend`], without the scans for [`Mend::listed_at`]: enough to choose extents by.
+pub(super) fn needs(scene: &Scene, at: ExtentAt, extent: &Extent, goal: Option<&[ServerId]>) -> Option<Mend> {
     let counted = scene.counted(extent);
     let replicas: Vec<_> = extent.replicas.iter().map(|replica| (*replica, scene.state_of(replica, counted))).collect();
     let with = |wanted: ReplicaState| replicas.iter().filter(move |(_, standing)| *standing == wanted);
@@ -80,18 +87,17 @@ pub fn mend(
     // Nothing is dropped in favour of a copy whose server does not answer: it may be about to be declared down.
     let in_doubt = with(ReplicaState::Fit).any(|(replica, _)| !scene.answers(replica.server_id));
     if in_doubt && (goal.is_some() || fit >= scene.copies || with(ReplicaState::Leaving).next().is_some()) {
-        return Ok(None);
+        return None;
     }
     if let Some(goal) = goal {
         // What is in danger is not moved about.
         if fit < scene.copies {
-            return Ok(None);
+            return None;
         }
         mend.targets = mend.places(scene, goal.iter().copied());
         mend.missing = goal.iter().filter(|id| !mend.has(**id, ReplicaState::Fit)).count();
-        mend.list(store)?;
         let possible = mend.targets.len() == mend.missing && (mend.missing == 0 || !mend.sources.is_empty());
-        return Ok(Some(mend).filter(|mend| possible && (mend.missing > 0 || mend.settle(&[]).is_some())));
+        return Some(mend).filter(|mend| possible && (mend.missing > 0 || mend.settle(&[]).is_some()));
     }
     if fit < scene.copies {
         let there = |replica: &Replica| scene.is_up(replica.server_id) && scene.answers(replica.server_id);
@@ -110,10 +116,9 @@ pub fn mend(
         let holders: Vec<ServerId> = staying.chain(mend.verify.iter().map(|(id, _)| *id)).collect();
         mend.targets = scene.apart(&mend.places(scene, scene.after(anchor)), &holders);
         mend.targets.truncate(mend.missing + mend.verify.len() + SPARE_TARGETS);
-        mend.list(store)?;
     }
     let copying = mend.missing > 0 && !mend.targets.is_empty() && !mend.sources.is_empty();
-    Ok(Some(mend).filter(|mend| copying || !mend.verify.is_empty() || mend.settle(&[]).is_some()))
+    Some(mend).filter(|mend| copying || !mend.verify.is_empty() || mend.settle(&[]).is_some())
 }
 
 /// Copies that count come first, and servers that answer before those that do not. A doubtful copy can be a source, since

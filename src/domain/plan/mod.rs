@@ -36,6 +36,7 @@ use super::tables::{self, keys};
 use super::terms::MAX_COPIES_LISTED;
 use super::{BlobId, ClusterTime, Command, CopyAt, ExtentAt, Fault, ReadStore, ServerId, command};
 use garbage::GarbagePosition;
+use mend::needs;
 
 /// How many rows one `Reap` works off: some forty files with two copies. Whoever reads meanwhile waits for it to be applied, and
 /// with a thousand rows one in a hundred took seven times as long as in peace; with half as many as this, the way through the
@@ -296,7 +297,7 @@ impl Planner<'_> {
                 if lone_alone && self.scene.counted(&extent) > 1 {
                     continue;
                 }
-                if let Some(mend) = mend(self.store, &self.scene, at, &extent, None)? {
+                if let Some(mend) = needs(&self.scene, at, &extent, None) {
                     found.push(OwedExtent { at, counted: mend.counted, size: extent.size, goal: None });
                     self.planned.insert(at);
                     self.room -= 1;
@@ -316,7 +317,7 @@ impl Planner<'_> {
 
     fn consider(&mut self, at: ExtentAt) -> Result<(), Fault> {
         let Some(extent) = tables::live_extent(self.store, at)? else { return Ok(()) };
-        if let Some(mend) = mend(self.store, &self.scene, at, &extent, None)? {
+        if let Some(mend) = needs(&self.scene, at, &extent, None) {
             self.plan.tasks.push(Task::Mend(OwedExtent { at, counted: mend.counted, size: extent.size, goal: None }));
             self.planned.insert(at);
             self.room -= 1;
@@ -353,7 +354,7 @@ impl Planner<'_> {
             window.done = done;
             window.through = extents.last().map(|(at, _)| *at).or(window.through);
             for (at, extent) in &extents {
-                self.pass(*at, extent, &mut window, &mut loads)?;
+                self.pass(*at, extent, &mut window, &mut loads);
             }
         }
         if kind == SweepKind::Balance && window.done {
@@ -367,19 +368,13 @@ impl Planner<'_> {
     }
 
     /// What a walk finds at one extent.
-    fn pass(
-        &self,
-        at: ExtentAt,
-        extent: &Extent,
-        window: &mut Window,
-        loads: &mut balance::Loads,
-    ) -> Result<(), Fault> {
+    fn pass(&self, at: ExtentAt, extent: &Extent, window: &mut Window, loads: &mut balance::Loads) {
         let copying = window.kind == SweepKind::Copies;
         let goal = if copying { None } else { loads.goal(&self.scene, extent) };
         if !copying && goal.is_none() {
-            return Ok(());
+            return;
         }
-        match mend(self.store, &self.scene, at, extent, goal.as_deref())? {
+        match needs(&self.scene, at, extent, goal.as_deref()) {
             Some(mend) => {
                 window.short |= copying && mend.falls_short();
                 window.extents.push(OwedExtent { at, counted: mend.counted, size: extent.size, goal });
@@ -395,7 +390,6 @@ impl Planner<'_> {
                 }
             }
         }
-        Ok(())
     }
 
     fn balance_is_due(&self) -> Result<bool, Fault> {

@@ -25,7 +25,11 @@ pub(crate) fn delete_content(store: &mut dyn Store, id: ContentId) -> Result<(),
 
 /// The extent that begins there.
 pub(crate) fn extent(store: &dyn ReadStore, at: ExtentAt) -> Result<Option<Extent>, Fault> {
-    Ok(match content(store, at.content_id)?.map(|content| content.layout) {
+    extent_in(store, content(store, at.content_id)?, at)
+}
+
+fn extent_in(store: &dyn ReadStore, content: Option<Content>, at: ExtentAt) -> Result<Option<Extent>, Fault> {
+    Ok(match content.map(|content| content.layout) {
         Some(Layout::One(extent)) => (at.offset == 0).then_some(extent),
         Some(Layout::Many(_)) => read(store, Table::Extents, &keys::extent(at))?,
         // They are its pieces'.
@@ -35,8 +39,7 @@ pub(crate) fn extent(store: &dyn ReadStore, at: ExtentAt) -> Result<Option<Exten
 
 /// The same where something names its content.
 pub(crate) fn live_extent(store: &dyn ReadStore, at: ExtentAt) -> Result<Option<Extent>, Fault> {
-    let dead = content(store, at.content_id)?.is_none_or(|content| content.is_dead());
-    if dead { Ok(None) } else { extent(store, at) }
+    extent_in(store, content(store, at.content_id)?.filter(|content| !content.is_dead()), at)
 }
 
 /// Changes an extent that is there.
