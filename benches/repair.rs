@@ -3,9 +3,10 @@
 //! `cargo bench --bench repair` starts three directory nodes and five file servers as real processes, writes files, and
 //! reads at random with a few clients: first in peace, then while everything that a killed file server held is being
 //! copied at the default throttle. Both are measured in one run, in turns of the same length. At the end the dead server's disk
-//! is copied to another place with nothing but its own files in mind, for comparison. It fails when the p99 of
+//! is copied to another place as it is, and as many bytes file by file, for comparison. It fails when the p99 of
 //! the reads during the repair is more than twice that in peace. `FILES`, `BYTES` and `TURN_MS` in the environment change the
-//! sizes, `BANDWIDTH` and `STREAMS` the throttle; `CLIENTS=0` has nobody read during the repair.
+//! sizes, `BANDWIDTH` and `STREAMS` the throttle; `CLIENTS=0` has nobody read during the repair, and
+//! nothing in the kernel's memory.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
@@ -19,7 +20,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use support::{Cluster, Setup, noise};
+use rustix::fs::{Advice, fadvise};
+use support::{Cluster, Setup, files_below, noise};
 
 const WRITERS: usize = 8;
 
@@ -50,6 +52,9 @@ async fn run() -> ExitCode {
     measure(&cluster, files, turn / 2).await; // Warms the caches.
     let mut peace = measure(&cluster, files, turn).await;
 
+    if number("CLIENTS", 4) == 0 {
+        cluster.servers.iter().for_each(|server| forget(&server.data));
+    }
     let killed = Instant::now();
     cluster.servers[0].kill();
     let leader = cluster.leader().await;
@@ -87,7 +92,9 @@ async fn run() -> ExitCode {
         copied as f64 / bytes as f64 / seconds,
     );
     let bare = copy_bare(&cluster.servers[0].data, &cluster.dir.path().join("bare"));
-    println!("its whole disk is copied and synced in {:.1} s, by files", bare.as_secs_f64());
+    println!("its whole disk is copied and synced in {:.1} s, as it is", bare.as_secs_f64());
+    let rate = copy_one_by_one(&cluster.dir.path().join("plain"), bytes);
+    println!("plain files of that size are copied and synced at {rate:.0} a second, {WRITERS} at once");
     peace.sort_unstable();
     repair.sort_unstable();
     println!("\n{:>8} {:>8} {:>10} {:>10}", "", "reads", "p50", "p99");
@@ -98,6 +105,32 @@ async fn run() -> ExitCode {
         number("CLIENTS", 4) == 0 || !repair.is_empty() && percentile(&repair, 99) <= 2 * percentile(&peace, 99);
     println!("{} p99 during the repair at most twice that in peace", if holds { "ok    " } else { "BROKEN" });
     if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Has the kernel forget what it holds of the files below a directory.
+fn forget(dir: &Path) {
+    for file in files_below(dir).into_iter().filter_map(|path| File::open(path).ok()) {
+        file.sync_all().expect("synced");
+        fadvise(&file, 0, None, Advice::DontNeed).expect("advised");
+    }
+}
+
+/// How many files of so many bytes the disk copies in a second, where each is a file of its own.
+fn copy_one_by_one(dir: &Path, bytes: usize) -> f64 {
+    let (each, content) = (((32 << 20) / bytes).clamp(1, 1_000), noise(2, bytes));
+    let folders: Vec<_> = (0..WRITERS).map(|number| dir.join(number.to_string())).collect();
+    for folder in &folders {
+        std::fs::create_dir_all(folder).expect("made");
+        (0..each).for_each(|number| std::fs::write(folder.join(number.to_string()), &content).expect("written"));
+    }
+    forget(dir);
+    let begun = Instant::now();
+    std::thread::scope(|scope| {
+        for folder in &folders {
+            scope.spawn(|| copy_bare(folder, &folder.with_extension("copy")));
+        }
+    });
+    (WRITERS * each) as f64 / begun.elapsed().as_secs_f64()
 }
 
 /// Copies all files of a directory, each synced.

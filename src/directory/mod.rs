@@ -8,6 +8,7 @@ pub(crate) mod accounts;
 mod admin;
 mod allocator;
 pub(crate) mod answered;
+mod blob_ids;
 pub(crate) mod caller;
 mod clocks;
 mod damage;
@@ -76,7 +77,7 @@ use logins::passwords::Passwords;
 use logins::signups::Signups;
 use lookout::{Lookout, Prober, ServerWatch};
 use members::MembersPort;
-use node::{App, Counters, Node, ReplicationSettings, Settings};
+use node::{App, Counters, Node, Settings};
 use progress::Progress;
 use reads::Reads;
 pub use reload::Reload;
@@ -186,29 +187,17 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
         let secrets = secrets.clone();
         Arc::new(move || secrets.capabilities())
     };
+    let blobs = HttpBlobs::new(secrets.credentials.clone(), Some(signer), cluster_id, clock.clone());
     let node = Arc::new(Node {
         allocator,
         node_id: config.node.node_id(),
-        blobs: Arc::new(HttpBlobs::new(secrets.credentials.clone(), Some(signer), cluster_id, clock.clone())),
+        repair_blobs: Arc::new(blobs.in_background()),
+        blobs: Arc::new(blobs),
+        blob_ids: blob_ids::BlobIds::default(),
         by_issuer: ByIssuer::new(&config, clock.clone())?,
         secrets,
         clock,
-        settings: Settings {
-            write_routing: config.http.write_routing,
-            max_file_bytes: config.limits.max_file_bytes,
-            heartbeat: config.detection.heartbeat,
-            inventory: config.garbage.inventory,
-            dead_after: config.detection.dead_after,
-            patience: config.detection.patience(),
-            level_by: config.placement.by,
-            high_water: config.placement.high_water,
-            replication: ReplicationSettings {
-                interval: config.replication.interval,
-                streams: config.replication.streams,
-                server_bytes_per_second: config.replication.server_bandwidth,
-                bytes_per_second: config.replication.bandwidth,
-            },
-        },
+        settings: Settings::of(&config),
         servers,
         lookout: lookout.clone(),
         kept_blobs: Arc::new(KeptBlobs::new(config.storage.file_cache, &metrics)),

@@ -9,6 +9,7 @@ use tokio::sync::Semaphore;
 
 use super::allocator::Allocator;
 use super::answered::{Answered, Asked};
+use super::blob_ids::BlobIds;
 use super::clocks::Clocks;
 use super::doubts::Doubts;
 use super::error::ApiResult;
@@ -28,7 +29,7 @@ use super::transfer::kept::KeptBlobs;
 use super::unfinished::Budget;
 use crate::client::blobs::Blobs;
 use crate::clock::SharedClock;
-use crate::config::WriteRouting;
+use crate::config::{DirectoryConfig, WriteRouting};
 use crate::consensus::Handle;
 use crate::domain::placement::LevelBy;
 use crate::domain::plan::Patience;
@@ -53,6 +54,9 @@ pub(crate) struct Node {
     pub(crate) settings: Settings,
     pub(super) servers: Arc<ServerWatch>,
     pub(super) blobs: Arc<dyn Blobs>,
+    /// The same servers, by calls that no user waits in or behind.
+    pub(super) repair_blobs: Arc<dyn Blobs>,
+    pub(super) blob_ids: BlobIds,
     pub(super) kept_blobs: Arc<KeptBlobs>,
     pub(super) lookout: Arc<Lookout>,
     /// Machines that ask to be let in.
@@ -95,6 +99,27 @@ pub(crate) struct Settings {
     /// The percent of its capacity above which a file server is full.
     pub(crate) high_water: u64,
     pub(crate) replication: ReplicationSettings,
+}
+
+impl Settings {
+    pub(super) fn of(config: &DirectoryConfig) -> Self {
+        Self {
+            write_routing: config.http.write_routing,
+            max_file_bytes: config.limits.max_file_bytes,
+            heartbeat: config.detection.heartbeat,
+            inventory: config.garbage.inventory,
+            dead_after: config.detection.dead_after,
+            patience: config.detection.patience(),
+            level_by: config.placement.by,
+            high_water: config.placement.high_water,
+            replication: ReplicationSettings {
+                interval: config.replication.interval,
+                streams: config.replication.streams,
+                server_bytes_per_second: config.replication.server_bandwidth,
+                bytes_per_second: config.replication.bandwidth,
+            },
+        }
+    }
 }
 
 /// What the replication job goes by.

@@ -13,7 +13,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
-use super::store::Usage;
+use super::store::{Store, StoreError};
 use crate::listener::Counts;
 use crate::protocol::registration::ScrubPass;
 
@@ -70,6 +70,9 @@ pub(super) struct Metrics {
     free: Level,
     capacity: Level,
     epoch: Level,
+    index_memory: Level,
+    index_compactions: Level,
+    index_stopped: Level,
 }
 
 impl Metrics {
@@ -82,7 +85,7 @@ impl Metrics {
         self.batches.0.observe(copies as f64);
     }
 
-    pub(super) fn registry(&self, connections: &Counts) -> Registry {
+    pub(super) fn registry(&self, store: &Store, connections: &Counts) -> Registry {
         let mut all = Registry::default();
         let (open, cut, refused) = (Counts::OPEN, Counts::CUT, Counts::REFUSED);
         // The encoder adds the ending of a counter's name by itself, and the full stop of what it says.
@@ -129,6 +132,14 @@ impl Metrics {
         registry.register("free_bytes", "Bytes that can still be stored", self.free.clone());
         registry.register("capacity_bytes", "Bytes that can be held in all", self.capacity.clone());
         registry.register("epoch", "Current epoch, 0 before admission", self.epoch.clone());
+        registry.register("pack_sync_seconds", "Syncs that small copies share", store.sync_seconds());
+        for (name, help, level) in [
+            ("index_memory_bytes", "Changes of the index of copies that are not in its files yet", &self.index_memory),
+            ("index_compaction_bytes", "What its compactions have still to go through", &self.index_compactions),
+            ("index_stopped", "1 while the index takes no changes: it is behind, or made anew", &self.index_stopped),
+        ] {
+            registry.register(name, help, level.clone());
+        }
         all
     }
 
@@ -136,14 +147,20 @@ impl Metrics {
         *self.asked_scrub.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn set(&self, usage: &Usage, damaged: u64, writable: bool, epoch: u64) {
-        self.damaged.set(damaged);
-        self.writable.set(u64::from(writable));
+    /// Sets the levels. Blocks, and fails where the file system cannot be measured.
+    pub(super) fn measure(&self, store: &Store, epoch: u64) -> Result<(), StoreError> {
+        let (usage, index) = (store.usage()?, store.backlog());
+        self.index_memory.set(index.map_or(0, |index| index.memory));
+        self.index_compactions.set(index.map_or(0, |index| index.compactions));
+        self.index_stopped.set(u64::from(index.is_none_or(|index| index.is_stopped)));
+        self.damaged.set(store.damaged());
+        self.writable.set(u64::from(store.refusal().is_none()));
         self.blobs.set(usage.blobs);
         self.used.set(usage.used);
         self.free.set(usage.free);
         self.capacity.set(usage.capacity);
         self.epoch.set(epoch);
+        Ok(())
     }
 }
 

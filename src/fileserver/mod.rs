@@ -170,7 +170,7 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
         checks: Semaphore::new(http::MAX_CHECKS),
         advertise,
         pause: limits.pause,
-        registry: metrics.registry(&connections),
+        registry: metrics.registry(&store, &connections),
         metrics,
     });
     let gate = Gate::new("blobs", limits, connections.clone());

@@ -29,6 +29,9 @@ use crate::domain::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256};
 /// between two. One that is empty is not known.
 pub const REQUEST_IDS: &str = "ringmaster-request-ids";
 
+/// The header of a call that no user waits for, and its value (RFC 9218). A slow disk then has more time for the parts.
+pub const BACKGROUND: (&str, &str) = ("priority", "u=7");
+
 /// The largest copy that comes so, in bytes. Larger ones have calls of their own, in which they are streamed.
 pub const MAX_COPY_BYTES: u64 = 128 * 1024;
 /// The most copies of one call.

@@ -35,19 +35,25 @@ async fn small_copies_that_go_together_share_no_fate() {
     }
     assert_eq!(stored().await - before, 100);
     assert!((1..101).contains(&metric(it.server.server.monitored_at(), "batch_copies_count").await));
+    let syncs = metric(it.server.server.monitored_at(), "pack_sync_seconds_count").await;
+    assert!(syncs < 100 && (syncs > 0) == std::env::var(PACK_BELOW).is_ok(), "{syncs}");
+    assert!(metric(it.server.server.monitored_at(), "index_memory_bytes").await > 0);
+    assert_eq!(metric(it.server.server.monitored_at(), "index_stopped").await, 0);
 
     // Small parts come together as well, of damaged copies and ones that are gone too.
     flip(&it.server.data_file(BlobId(2)), 17);
     it.blobs.delete(&it.at(), BlobId(7), CopyId(2)).await.expect("deleted");
-    let reads = (0..100_u128).filter(|id| id % 5 != 0).map(async |id| {
-        let size = sizes[id as usize % 5];
-        (id, size, get(&it.blobs, &it.at(), BlobId(id), Some(size as u64 / 2..size as u64)).await)
-    });
-    for (id, size, read) in join_all(reads).await {
-        match id {
-            2 => assert!(matches!(read, Err(BlobError::Corrupt { .. })), "{read:?}"),
-            7 => assert!(matches!(read, Err(BlobError::Missing { .. })), "{read:?}"),
-            _ => assert_eq!(read.expect("read"), content(size)[size / 2..]),
+    for blobs in [it.blobs.clone(), it.blobs.in_background()] {
+        let reads = (0..100_u128).filter(|id| id % 5 != 0).map(async |id| {
+            let size = sizes[id as usize % 5];
+            (id, size, get(&blobs, &it.at(), BlobId(id), Some(size as u64 / 2..size as u64)).await)
+        });
+        for (id, size, read) in join_all(reads).await {
+            match id {
+                2 => assert!(matches!(read, Err(BlobError::Corrupt { .. })), "{read:?}"),
+                7 => assert!(matches!(read, Err(BlobError::Missing { .. })), "{read:?}"),
+                _ => assert_eq!(read.expect("read"), content(size)[size / 2..]),
+            }
         }
     }
 }

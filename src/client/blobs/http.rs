@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::{FutureExt, StreamExt};
 use reqwest::{Method as HttpMethod, RequestBuilder, Response, StatusCode, header};
+use tokio::sync::Semaphore;
 
 use self::answer::{Receiver, failure, read_json, unreachable};
 use self::batches::Batches;
@@ -38,6 +39,8 @@ const COPY_LIFETIME_MS: u64 = 60_000;
 const SLOWEST_COPY: u64 = 1024 * 1024;
 /// How slow a server may be at reading a copy from its own disk, beside [`ANSWER_TIMEOUT`].
 const SLOWEST_VERIFY: u64 = 20 * 1024 * 1024;
+/// Parts that a disk did not give in time, and that are asked for again at once. Each takes a thread there, which users need too.
+const ALONE_IN_BACKGROUND: usize = 32;
 
 /// The cluster that this node belongs to, once it knows.
 type ClusterSource = Arc<dyn Fn() -> Option<ClusterId> + Send + Sync>;
@@ -59,6 +62,8 @@ pub struct HttpBlobs {
     puts: Batches<BatchedCopy, StoredCopy>,
     gets: Batches<Part, Option<Bytes>>,
     deletions: Batches<(BlobId, CopyId), ()>,
+    /// Where no user waits: the turns of parts that are asked for by themselves.
+    background: Option<Arc<Semaphore>>,
     /// Of the request on whose behalf a call is made.
     request_id: Option<Arc<str>>,
 }
@@ -73,7 +78,8 @@ impl HttpBlobs {
         cluster_id: impl Fn() -> Option<ClusterId> + Send + Sync + 'static,
         clock: SharedClock,
     ) -> Self {
-        let pool = Pool::new(credentials.clone(), batches::CONNECTIONS);
+        // For users, and in the background.
+        let pool = Pool::new(credentials.clone(), 2 * batches::CONNECTIONS);
         let members = Members::new(credentials, |client| {
             client
                 .tcp_nodelay(true)
@@ -91,8 +97,16 @@ impl HttpBlobs {
             puts: Batches::bringing(),
             gets: Batches::asking(),
             deletions: Batches::asking(),
+            background: None,
             request_id: None,
         }
+    }
+
+    /// The same for work that no user waits for. Its small copies and parts go in calls of their own, because hundreds come at once.
+    #[must_use]
+    pub fn in_background(&self) -> Self {
+        let background = Some(Arc::new(Semaphore::new(ALONE_IN_BACKGROUND)));
+        Self { puts: Batches::bringing(), gets: Batches::asking(), background, ..self.clone() }
     }
 
     /// As [`Blobs::get`], in a call of its own.
@@ -363,7 +377,10 @@ impl Blobs for HttpBlobs {
             let small = async move {
                 match this.clone().do_get_small(from.clone(), Part { blob_id, start, end }).await? {
                     Some(bytes) => Ok(futures_util::stream::iter([Ok(bytes)]).boxed()),
-                    None => this.get_alone(&from, blob_id, Some(start..end)).await,
+                    None => {
+                        let _turn = OptionFuture::from(this.background.as_ref().map(|turns| turns.acquire())).await;
+                        this.get_alone(&from, blob_id, Some(start..end)).await
+                    }
                 }
             };
             return small.boxed();

@@ -1,15 +1,10 @@
-//! Many small results, few log entries.
-
-use std::time::Duration;
+//! Many small results, few log entries: what comes while one is under way makes up the next.
 
 use tokio::sync::{mpsc, oneshot};
 
 use crate::directory::node::App;
 use crate::domain::terms::{MAX_REHOMES, NewHome};
 use crate::domain::{Command, Outcome, Proposal, command};
-
-/// How long a result waits for others to share its entry with.
-const GATHER: Duration = Duration::from_millis(10);
 
 /// Whether a change took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,14 +42,6 @@ impl Committer {
 async fn run(node: App, mut receiver: mpsc::Receiver<Item>) {
     let mut batch = Vec::with_capacity(MAX_REHOMES);
     while receiver.recv_many(&mut batch, MAX_REHOMES).await > 0 {
-        if batch.len() < MAX_REHOMES {
-            tokio::time::sleep(GATHER).await;
-            while batch.len() < MAX_REHOMES
-                && let Ok(item) = receiver.try_recv()
-            {
-                batch.push(item);
-            }
-        }
         let (changes, replies): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
         let proposal = Proposal {
             operation: None,

@@ -20,11 +20,16 @@ use tokio::time::Instant;
 
 use crate::directory::node::ReplicationSettings;
 use crate::domain::ServerId;
+use crate::protocol::batch::{MAX_COPIES, MAX_COPY_BYTES};
 
 /// What is larger takes a lane. It is the size of the smallest extent that a policy may ask for.
 pub(super) const SMALL_BYTES: u64 = 4 * 1024 * 1024;
-/// Small copyings and verifications that one server takes part in at once: so many syncs of a disk are one.
-pub(super) const SMALL_AT_ONCE: u32 = 64;
+/// Small copyings and verifications share so many slots of each server: one call is full with as many copies.
+pub(super) const SLOTS: u64 = MAX_COPIES as u64;
+/// What has a call of its own takes so many of them, because it takes a connection and a thread.
+const SLOTS_OF_A_CALL: u64 = 4;
+/// What goes in a batch takes one for each of so many bytes, which are in this node's memory meanwhile.
+const SLOT_BYTES: u64 = MAX_COPY_BYTES / SLOTS_OF_A_CALL;
 /// So many times the bandwidth of a server is for files of which no more than one copy is left.
 const ENDANGERED: u64 = 4;
 /// For so long ahead a bucket may be in debt. Without it each copy would wait for the one before.
@@ -39,6 +44,11 @@ pub(super) struct Urgency {
 }
 
 impl Urgency {
+    /// The slots that a small copy takes, in a batch where it fits into one.
+    pub(super) fn slots(self) -> u64 {
+        self.size.div_ceil(SLOT_BYTES).clamp(1, SLOTS_OF_A_CALL)
+    }
+
     /// How much more of a server it may take than others.
     const fn weight(self) -> u64 {
         if self.counted <= 1 && !self.is_move { ENDANGERED } else { 1 }
@@ -70,6 +80,7 @@ struct State {
 #[derive(Debug)]
 struct Waiting {
     servers: BTreeSet<ServerId>,
+    slots: u64,
     tell: oneshot::Sender<Place>,
 }
 
@@ -78,7 +89,7 @@ struct Waiting {
 struct Use {
     /// When all that was taken from the bucket is paid for.
     paid: Instant,
-    small: u32,
+    slots: u64,
     lanes: u32,
     /// Bytes per second that the lanes have.
     reserved: u64,
@@ -90,6 +101,7 @@ pub(super) struct Place {
     shared: Arc<Shared>,
     servers: BTreeSet<ServerId>,
     is_lane: bool,
+    slots: u64,
     weight: u64,
     /// How fast.
     pub(super) bytes_per_second: u64,
@@ -106,12 +118,21 @@ impl Limits {
 
     /// Waits for a place at each of the servers: at all of them at once, so that two of these never wait for one another.
     pub(super) async fn place(&self, urgency: Urgency, servers: &[ServerId]) -> Place {
+        self.wait(urgency, servers, SLOTS_OF_A_CALL).await
+    }
+
+    /// The same for a copy that shares its calls with others.
+    pub(super) async fn place_in_batch(&self, urgency: Urgency, servers: &[ServerId]) -> Place {
+        self.wait(urgency, servers, urgency.slots()).await
+    }
+
+    async fn wait(&self, urgency: Urgency, servers: &[ServerId], slots: u64) -> Place {
         let (tell, told) = oneshot::channel();
         {
             let mut state = self.shared.lock();
             state.last += 1;
             let key = (urgency, state.last);
-            state.waiting.insert(key, Waiting { servers: servers.iter().copied().collect(), tell });
+            state.waiting.insert(key, Waiting { servers: servers.iter().copied().collect(), slots, tell });
         }
         self.shared.changed.notify_one();
         match told.await {
@@ -135,6 +156,8 @@ async fn give_out(shared: Arc<Shared>) {
             () = shared.changed.notified() => {}
             () = paid => {}
         }
+        // Workers come and go by the hundred: one look for all of them.
+        tokio::task::yield_now().await;
     }
 }
 
@@ -154,10 +177,10 @@ impl Shared {
             }
             match state.room(&self.settings, key.0, &waiting.servers, now) {
                 Room::Now => {
-                    let bytes_per_second = state.take(&self.settings, key.0, &waiting.servers, now);
+                    let bytes_per_second = state.take(&self.settings, key.0, &waiting, now);
                     let (is_lane, weight) = (key.0.size > SMALL_BYTES, key.0.weight());
-                    let (shared, servers) = (Arc::clone(self), waiting.servers);
-                    let_in.push((waiting.tell, Place { shared, servers, is_lane, weight, bytes_per_second }));
+                    let (shared, Waiting { servers, slots, tell }) = (Arc::clone(self), waiting);
+                    let_in.push((tell, Place { shared, servers, is_lane, slots, weight, bytes_per_second }));
                     continue;
                 }
                 Room::At(at) => next = Some(next.map_or(at, |next| next.min(at))),
@@ -192,7 +215,7 @@ impl State {
             let in_all = self.cluster.reserved + pace <= for_lanes(settings.bytes_per_second);
             return if free && (in_all || self.cluster.lanes == 0) { Room::Now } else { Room::Later };
         }
-        if uses().any(|at| at.small >= SMALL_AT_ONCE) {
+        if uses().any(|at| at.slots >= SLOTS) {
             return Room::Later;
         }
         let paid = uses().map(|at| at.paid).fold(self.cluster.paid, Ord::max);
@@ -202,7 +225,7 @@ impl State {
     /// Takes a place, and says how fast it may be used.
     ///
     /// What a server gives is counted by its weight: then the part that is left for others is the same.
-    fn take(&mut self, settings: &ReplicationSettings, of: Urgency, servers: &BTreeSet<ServerId>, now: Instant) -> u64 {
+    fn take(&mut self, settings: &ReplicationSettings, of: Urgency, waiting: &Waiting, now: Instant) -> u64 {
         let (is_lane, weight) = (of.size > SMALL_BYTES, of.weight());
         let pace = lane(settings, weight);
         let take = |at: &mut Use, bytes_per_second: u64, weight: u64| {
@@ -210,7 +233,7 @@ impl State {
                 at.lanes += 1;
                 at.reserved += pace / weight;
             } else {
-                at.small += 1;
+                at.slots += waiting.slots;
                 let free = bytes_per_second
                     .saturating_sub(at.reserved)
                     .max(bytes_per_second / 4)
@@ -220,7 +243,7 @@ impl State {
             }
         };
         take(&mut self.cluster, settings.bytes_per_second, 1);
-        for id in servers {
+        for id in &waiting.servers {
             take(self.servers.entry(*id).or_insert_with(|| Use::new(now)), settings.server_bytes_per_second, weight);
         }
         if is_lane {
@@ -246,15 +269,15 @@ fn lane(settings: &ReplicationSettings, weight: u64) -> u64 {
 
 impl Use {
     const fn new(now: Instant) -> Self {
-        Self { paid: now, small: 0, lanes: 0, reserved: 0 }
+        Self { paid: now, slots: 0, lanes: 0, reserved: 0 }
     }
 
-    fn give_back(&mut self, is_lane: bool, pace: u64) {
-        if is_lane {
+    fn give_back(&mut self, place: &Place, pace: u64) {
+        if place.is_lane {
             self.lanes = self.lanes.saturating_sub(1);
             self.reserved = self.reserved.saturating_sub(pace);
         } else {
-            self.small = self.small.saturating_sub(1);
+            self.slots = self.slots.saturating_sub(place.slots);
         }
     }
 }
@@ -262,10 +285,10 @@ impl Use {
 impl Drop for Place {
     fn drop(&mut self) {
         let mut state = self.shared.lock();
-        state.cluster.give_back(self.is_lane, self.bytes_per_second);
+        state.cluster.give_back(self, self.bytes_per_second);
         for id in &self.servers {
             if let Some(at) = state.servers.get_mut(id) {
-                at.give_back(self.is_lane, self.bytes_per_second / self.weight);
+                at.give_back(self, self.bytes_per_second / self.weight);
             }
         }
         drop(state);
@@ -383,6 +406,25 @@ mod tests {
         let mut wanted = asked;
         wanted.sort_unstable();
         assert_eq!(*order.lock().expect("no panic"), wanted);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_server_has_a_full_call_of_tiny_copies_in_hand_and_fewer_of_others() {
+        let limits = limits(1000 * MIB, 1000 * MIB);
+        let at_once = async |size, is_batched| {
+            let (urgency, at, mut held) = (repair(1, size), [ServerId(1)], Vec::new());
+            let ask = async || {
+                if is_batched { limits.place_in_batch(urgency, &at).await } else { limits.place(urgency, &at).await }
+            };
+            while let Ok(place) = tokio::time::timeout(SOON, ask()).await {
+                held.push(place);
+            }
+            held.len()
+        };
+        assert_eq!(
+            [at_once(MAX_COPY_BYTES, true).await, at_once(1, false).await, at_once(4096, true).await],
+            [64, 64, 256]
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -13,8 +13,8 @@ use crate::directory::node::App;
 use crate::domain::plan::{Mend, OwedExtent, Scene, mend};
 use crate::domain::query;
 
-/// Extents of one query. Eyeballed: the first one waits a millisecond or two for the last.
-const AT_ONCE: usize = 64;
+/// Extents of one query. Eyeballed: the first one waits a few milliseconds for the last.
+const AT_ONCE: usize = 256;
 
 /// Nothing where nothing can be done for it.
 type Needs = anyhow::Result<Option<(Arc<Scene>, Mend)>>;

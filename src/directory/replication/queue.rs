@@ -5,22 +5,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::limits::{SMALL_AT_ONCE, SMALL_BYTES, Urgency};
+use super::limits::{SLOTS, SMALL_BYTES, Urgency};
 use crate::domain::ExtentAt;
 use crate::domain::plan::OwedExtent;
 
 /// Extents of each size that wait for a worker.
 pub(super) const LENGTH: usize = 512;
-/// Workers for small extents, and for large ones, however few file servers there are.
-const LEAST_WORKERS: [usize; 2] = [128, 8];
-/// The same however many there are. Eyeballed: some thousand copies a second, each with an entry of the log for forty.
-const MOST_WORKERS: [usize; 2] = [512, 128];
+/// How much is in workers' hands, however few file servers there are: slots of small extents, and large extents.
+const LEAST_LOAD: [u64; 2] = [512, 8];
+/// The same however many there are. Eyeballed: the small ones have no more than 64 MiB in this node's memory.
+const MOST_LOAD: [u64; 2] = [2048, 128];
+/// Small ones begin when so many slots are free, so that they share queries, calls and syncs. Begun one by one, as others ended, a
+/// call held a handful.
+const WAVE: u64 = 192;
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     /// Small ones, and large ones.
     waiting: [BTreeMap<(Urgency, ExtentAt), OwedExtent>; 2],
-    working: [BTreeSet<ExtentAt>; 2],
+    /// With what each adds to the load.
+    working: [BTreeMap<ExtentAt, u64>; 2],
+    load: [u64; 2],
     known: BTreeSet<ExtentAt>,
     /// Some did not fit in. They are found again in the next round.
     left_out: bool,
@@ -56,26 +61,34 @@ impl Queue {
         self.known.is_empty()
     }
 
-    /// The next one that there is a worker for, with so many file servers in the ring, each in `streams` large copyings.
-    pub(super) fn next(&mut self, servers: usize, streams: u32) -> Option<OwedExtent> {
-        // Each copying is at two servers.
-        let wanted = [servers * SMALL_AT_ONCE as usize / 2, servers * streams as usize / 2];
-        for lane in [0, 1] {
-            let workers = wanted[lane].clamp(LEAST_WORKERS[lane], MOST_WORKERS[lane]);
-            if self.working[lane].len() < workers
-                && let Some((_, extent)) = self.waiting[lane].pop_first()
+    /// Those that there are workers for now, with so many file servers in the ring, each in `streams` large copyings. Small ones
+    /// wait for a whole wave of workers unless they are `overdue`.
+    pub(super) fn take(&mut self, servers: usize, streams: u32, overdue: bool) -> Vec<OwedExtent> {
+        let mut taken = Vec::new();
+        for (lane, of_a_server) in [SLOTS, u64::from(streams)].into_iter().enumerate() {
+            // Each copying is at two servers.
+            let most = (servers as u64 * of_a_server / 2).clamp(LEAST_LOAD[lane], MOST_LOAD[lane]);
+            if lane == 0 && !overdue && self.load[lane] + WAVE.min(self.waiting[lane].len() as u64) > most {
+                continue;
+            }
+            while self.load[lane] < most
+                && let Some(((urgency, at), extent)) = self.waiting[lane].pop_first()
             {
-                self.working[lane].insert(extent.at);
-                return Some(extent);
+                let load = if lane == 0 { urgency.slots() } else { 1 };
+                self.load[lane] += load;
+                self.working[lane].insert(at, load);
+                taken.push(extent);
             }
         }
-        None
+        taken
     }
 
     /// A worker is done with it.
     pub(super) fn done(&mut self, at: ExtentAt) {
         self.known.remove(&at);
-        self.working.iter_mut().for_each(|working| _ = working.remove(&at));
+        for (working, load) in self.working.iter_mut().zip(&mut self.load) {
+            *load -= working.remove(&at).unwrap_or(0);
+        }
     }
 
     /// How many more small ones are welcome.
@@ -95,7 +108,7 @@ impl Queue {
     }
 
     pub(super) fn working(&self) -> usize {
-        self.working.iter().map(BTreeSet::len).sum()
+        self.working.iter().map(BTreeMap::len).sum()
     }
 }
 
@@ -115,8 +128,27 @@ mod tests {
         for extent in [moved, extent(2, 2, 1), extent(3, 1, 9), extent(4, 1, 2), extent(4, 0, 0)] {
             queue.add(extent, false);
         }
-        let order: Vec<_> = std::iter::from_fn(|| queue.next(4, 2)).map(|extent| extent.at).collect();
+        let order: Vec<_> = queue.take(4, 2, false).into_iter().map(|extent| extent.at).collect();
         assert_eq!(order, [4, 3, 2, 1].map(|id| ContentId(id).start()), "and none twice");
+    }
+
+    #[test]
+    fn small_ones_begin_in_waves_and_none_waits_long_for_one() {
+        let mut queue = Queue::default();
+        (0..2_000).for_each(|id| queue.add(extent(id, 1, 1), true));
+        let mut working = queue.take(4, 2, false).into_iter();
+        let mut after = |done: u64, overdue| {
+            working.by_ref().take(done as usize).for_each(|extent| queue.done(extent.at));
+            queue.take(4, 2, overdue).len() as u64
+        };
+        assert_eq!([after(WAVE - 1, false), after(1, false), after(3, false), after(0, true)], [0, WAVE, 0, 3]);
+    }
+
+    #[test]
+    fn fewer_are_taken_of_those_that_take_longer() {
+        let mut queue = Queue::default();
+        (0..2_000).for_each(|id| queue.add(extent(id, 1, SMALL_BYTES), true));
+        assert_eq!(queue.take(4, 2, false).len(), 128, "what they need is not looked at again while they wait");
     }
 
     #[test]
@@ -125,15 +157,15 @@ mod tests {
         (0..10_000).for_each(|id| queue.add(extent(id, 0, 1 << 30), false));
         assert_eq!((queue.waiting(), queue.room()), (LENGTH, LENGTH));
         assert!(!queue.wants_left_out());
-        while queue.next(4, 2).is_some() {}
+        queue.take(4, 2, false);
         assert_eq!(queue.working(), 8);
         queue.add(extent(20_000, 1, 1), false);
-        let next = queue.next(4, 2).expect("there is a worker for it");
+        let next = queue.take(4, 2, false).pop().expect("there is a worker for it");
         assert_eq!(next.size, 1);
         queue.done(next.at);
         for id in 0..300 {
             queue.done(ContentId(id).start());
-            queue.next(4, 2);
+            queue.take(4, 2, false);
         }
         assert!(queue.wants_left_out() && !queue.wants_left_out());
     }

@@ -169,8 +169,8 @@ impl Shift {
         for command in self.walks.finished() {
             self.propose_all(command).await?;
         }
-        let mut due = self.looked.is_none_or(|at| at.elapsed() >= LOOK);
-        if due {
+        let looks = self.looked.is_none_or(|at| at.elapsed() >= LOOK);
+        if looks {
             self.looked = Some(Instant::now());
             self.look().await?;
         }
@@ -179,14 +179,14 @@ impl Shift {
         }
         // The trash is looked at with each tick, and garbage whenever a server has none left; files only while there is room
         // for them.
-        due |= std::mem::take(&mut self.erased);
+        let mut due = std::mem::take(&mut self.erased) || looks;
         for _ in 0..PLANS_AT_ONCE {
             let hungry = !self.over && self.queue.room() > queue::LENGTH / 2;
             if !(std::mem::take(&mut due) || hungry) || !self.plan_ahead().await? {
                 break;
             }
         }
-        self.assign();
+        self.assign(looks);
         self.node.progress.busy(self.queue.working(), self.queue.waiting());
         Ok(())
     }
@@ -361,9 +361,9 @@ impl Shift {
         }
     }
 
-    fn assign(&mut self) {
+    fn assign(&mut self, overdue: bool) {
         let (servers, streams) = (self.signal.ring.len(), self.node.settings.replication.streams);
-        while let Some(candidate) = self.queue.next(servers, streams) {
+        for candidate in self.queue.take(servers, streams, overdue) {
             let (worker, file) = (self.worker.clone(), candidate.at);
             self.tasks.spawn(async move { Ended::Extent(file, worker.run(candidate).await) });
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use futures_util::StreamExt;
+use futures_util::TryStreamExt;
 use tokio::time::{Instant, timeout};
 
 use super::commit::{Committed, Committer};
@@ -172,7 +172,15 @@ impl Worker {
     }
 
     async fn copy_one(&self, mend: &Mend, to: &ServerAddress, source: ServerAddress) -> Result<StoredCopy, BlobError> {
-        let place = self.limits.place(urgency(mend), &[to.server_id, source.server_id]).await;
+        // A bad copy, or one that is to be deleted, gives way to an order alone.
+        let is_free = mend.listed_at(to.server_id).is_empty() && mend.copy_at(to.server_id).is_none();
+        let is_batched = is_free && (1..=MAX_COPY_BYTES).contains(&mend.size);
+        let servers = [to.server_id, source.server_id];
+        let place = if is_batched {
+            self.limits.place_in_batch(urgency(mend), &servers).await
+        } else {
+            self.limits.place(urgency(mend), &servers).await
+        };
         let mut order = CopyOrder {
             blob_id: mend.blob_id,
             copy_id: CopyId(self.node.clock.random_u128()),
@@ -182,10 +190,8 @@ impl Worker {
             bytes_per_second: Some(place.bytes_per_second),
             replaces: mend.listed_at(to.server_id).to_vec(),
         };
-        // A bad copy, or one that is to be deleted, gives way to an order alone.
-        let is_free = order.replaces.is_empty() && mend.copy_at(to.server_id).is_none();
-        let mut copied = if is_free && (1..=MAX_COPY_BYTES).contains(&mend.size) {
-            in_time(to.server_id, mend.size, &place, self.carry(to, &order)).await
+        let mut copied = if is_batched {
+            self.carry(to, &order, &place).await
         } else {
             in_time(to.server_id, mend.size, &place, self.node.blobs.copy(to, order.clone())).await
         };
@@ -206,17 +212,15 @@ impl Worker {
 
     /// Small copies go through this node, where those for one server go together: an order for each would cost several times as
     /// much as its bytes.
-    async fn carry(&self, to: &ServerAddress, order: &CopyOrder) -> Result<StoredCopy, BlobError> {
+    async fn carry(&self, to: &ServerAddress, order: &CopyOrder, place: &Place) -> Result<StoredCopy, BlobError> {
         let CopyOrder { blob_id, copy_id, ref source, size, sha256, .. } = *order;
-        let mut body = self.node.blobs.get(source, blob_id, Some(0..size)).await?;
-        let mut bytes = BytesMut::new();
-        while let Some(piece) = body.next().await {
-            bytes.extend_from_slice(&piece?);
-        }
+        let read = async { self.node.repair_blobs.get(source, blob_id, Some(0..size)).await?.try_collect().await };
+        let bytes: BytesMut = in_time(source.server_id, size, place, read).await?;
         if crate::hashing::sha256(&bytes) != sha256 {
             return Err(BlobError::Corrupt { server_id: source.server_id });
         }
-        let copy = self.node.blobs.put_small(to, BatchedCopy { blob_id, copy_id, bytes: bytes.freeze() }).await?;
+        let put = self.node.repair_blobs.put_small(to, BatchedCopy { blob_id, copy_id, bytes: bytes.freeze() });
+        let copy = in_time(to.server_id, size, place, put).await?;
         // Of what reached its disk. It is nobody's copy, and goes with the next inventory.
         if copy.sha256 == sha256 { Ok(copy) } else { Err(BlobError::Corrupt { server_id: to.server_id }) }
     }

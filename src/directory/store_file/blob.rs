@@ -79,7 +79,7 @@ impl BlobWriter<'_> {
         let mut body = Replay::new(body);
         let mut failed: Vec<ServerId> = Vec::new();
         let (placed, targets, uploaded) = loop {
-            let blob_id = BlobId(self.node.clock.random_u128());
+            let blob_id = self.node.blob_ids.next(order.at_most, self.node.clock.random_u128());
             let placed = self.node.place(blob_id, order.at_most.unwrap_or(0), failed.clone()).await?;
             let targets = self.node.fresh_copies(&placed.targets);
             let attempt = Upload {

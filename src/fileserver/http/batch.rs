@@ -1,14 +1,15 @@
 //! Small copies that come in one call, small parts that go in one, and copies that are deleted by one.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::body::{Body, BodyDataStream};
 use axum::extract::State;
 use bytes::Bytes;
-use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
+use tokio::time::{sleep, timeout};
 
 use super::answer::Failure;
 use super::authorize::{Caller, authorize};
@@ -24,6 +25,8 @@ use crate::protocol::problem::Code;
 /// What the disk does not give in so long is left out of an answer, as the others of its call wait for it: a disk that turns
 /// needs a tenth of that. Whoever wants it asks for it by itself, with all the patience there is.
 const SLOWEST: Duration = Duration::from_millis(200);
+/// Copies of one call that get files of their own together. Each takes a thread, of a pool that reads need too.
+const STORED_AT_ONCE: usize = 32;
 /// Large copies of one call that are deleted together. Each needs syncs of its own.
 const DELETED_AT_ONCE: usize = 16;
 /// No other one of a call is begun after so long: whoever asked waits for ten seconds.
@@ -50,7 +53,8 @@ async fn store_all(context: &Context, caller: &Caller, body: &mut BodyDataStream
         Some(outcome) => outcome.map_err(Failure::from),
         None => store_alone(context, copy).await,
     });
-    let outcomes = join_all(outcomes).await.into_iter().zip(caller.request_ids());
+    let outcomes: Vec<_> = stream::iter(outcomes).buffered(STORED_AT_ONCE).collect().await;
+    let outcomes = outcomes.into_iter().zip(caller.request_ids());
     let copies = outcomes.map(|(outcome, request_id)| {
         let Stored { record, existed } = outcome.map_err(|failure| failure.of_one(request_id))?;
         if !existed {
@@ -77,8 +81,13 @@ pub(super) async fn read(State(context): State<Arc<Context>>, caller: Caller, bo
 async fn find_all(context: &Context, caller: &Caller, body: &mut BodyDataStream) -> Result<Bytes, Failure> {
     let granted = authorize(context, caller, Method::GetBatch, None).await?;
     let parts = batch::read_parts(&read_whole(body, MAX_BYTES, context.pause).await?).ok_or_else(no_batch)?;
-    let (store, late) = (Arc::clone(&context.store), tokio::time::sleep(SLOWEST));
-    let outcomes = read_all(parts.len(), late, move |at| read_part(&store, parts[at])).await;
+    let is_background = caller.headers.get(batch::BACKGROUND.0).is_some_and(|value| value == batch::BACKGROUND.1);
+    let store = Arc::clone(&context.store);
+    let (near, patience) =
+        if is_background { (read_neighbours(&store, &parts).await, IN_TIME) } else { (BTreeMap::new(), SLOWEST) };
+    let count = parts.len();
+    let read = move |at| near.get(&at).cloned().map_or_else(|| read_part(&store, parts[at]), Ok);
+    let outcomes = read_all(count, sleep(patience), read).await;
     let mut found = Vec::with_capacity(outcomes.len());
     let parts = outcomes.into_iter().zip(caller.request_ids()).map(|(outcome, request_id)| {
         let Some(bytes) = outcome.transpose().map_err(|failure| failure.of_one(request_id))? else { return Ok(None) };
@@ -130,6 +139,14 @@ async fn delete_all(context: &Context, caller: &Caller, body: &mut BodyDataStrea
 fn refuse(failure: Failure, body: BodyDataStream) -> Failure {
     tokio::spawn(discard(body));
     failure.closing()
+}
+
+/// By their positions, as many as the disk gives in time. Not for users: a sector that hangs holds up all that come after it.
+async fn read_neighbours(store: &Arc<Store>, parts: &[Part]) -> BTreeMap<usize, Bytes> {
+    let (store, parts, (give, given)) = (Arc::clone(store), parts.to_vec(), mpsc::sync_channel(parts.len()));
+    let reading = blocking(move || store.read_neighbours(&parts, |at, bytes| give.send((at, bytes)).is_ok()));
+    drop(timeout(IN_TIME / 2, reading).await);
+    given.try_iter().collect()
 }
 
 /// All bytes of a part, checked.

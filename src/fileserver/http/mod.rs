@@ -108,11 +108,10 @@ async fn healthz(State(context): State<Arc<Context>>) -> Response {
 
 /// What is told to those who watch this server.
 pub(super) async fn metrics_page(context: &Context) -> Result<Bytes, String> {
-    let store = Arc::clone(&context.store);
-    let usage = blocking(move || store.usage()).await.map_err(|error| error.to_string())?;
-    let usage = usage.map_err(|error| error.to_string())?;
+    let (store, metrics) = (Arc::clone(&context.store), Arc::clone(&context.metrics));
     let epoch = context.view.borrow().epoch.map_or(0, |epoch| epoch.0);
-    context.metrics.set(&usage, context.store.damaged(), context.store.refusal().is_none(), epoch);
+    let measured = blocking(move || metrics.measure(&store, epoch)).await.map_err(|error| error.to_string())?;
+    measured.map_err(|error| error.to_string())?;
     let text = render(&context.registry).map_err(|error| error.to_string())?;
     Ok(text.into())
 }

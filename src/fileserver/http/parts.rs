@@ -12,8 +12,9 @@ use tokio::time::timeout;
 
 use crate::fileserver::transfer::blocking;
 
-/// For so long one thread reads alone. Eyeballed: a full call from memory, or a part of one seek.
+/// One thread reads alone while it gets through [`QUICK`] parts in each such time. Eyeballed: a part of one seek.
 const ALONE: Duration = Duration::from_millis(2);
+const QUICK: usize = 16;
 /// So many join it then, at the most: writes need threads of the same pool.
 const HELPERS: usize = 16;
 
@@ -53,10 +54,17 @@ pub(super) async fn read_all<T: Send + 'static>(
     };
     let all = async {
         let mut first = pin!(reader());
-        if count == 1 || timeout(ALONE, &mut first).await.is_err() {
-            let left = lock(&shared.0).next.max(1)..count;
-            drop(join(first, join_all(left.take(HELPERS).map(|_| reader()))).await);
+        let mut next = 0;
+        while next + 1 < count {
+            if timeout(ALONE, &mut first).await.is_ok() {
+                return;
+            }
+            let before = std::mem::replace(&mut next, lock(&shared.0).next);
+            if next - before < QUICK {
+                break;
+            }
         }
+        drop(join(first, join_all((next.max(1)..count).take(HELPERS).map(|_| reader()))).await);
     };
     tokio::select! {
         biased;

@@ -1,13 +1,15 @@
-//! Small copies that came in one call.
+//! Small copies that came in one call, and parts that go in one.
 
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use super::commit::Small;
 use super::disk::{self, Space};
 use super::writer::Reserved;
 use super::{CopyRecord, NewCopy, Store, StoreError, Stored};
 use crate::hashing::sha256;
-use crate::protocol::batch::BatchedCopy;
+use crate::protocol::batch::{BatchedCopy, Part};
 
 impl Store {
     /// Stores copies of different blobs that share their syncs, and answers for each in their order. Nothing for one that is
@@ -48,6 +50,16 @@ impl Store {
             stored_at_wall_ms: self.clock.agreed_ms(),
         };
         Ok(Small { record, replaces: None, bytes: &copy.bytes })
+    }
+
+    /// Reads those of the parts that lie near one another in packs and are sound, and gives `take` each with its position, for as
+    /// long as it answers true. The others are [`Self::read`]'s.
+    pub(crate) fn read_neighbours(&self, parts: &[Part], mut take: impl FnMut(usize, Bytes) -> bool) {
+        let blobs: Vec<_> = parts.iter().map(|part| part.blob_id).collect();
+        self.packs.read_neighbours(&blobs, |at, bytes| {
+            let part = bytes.get(parts[at].start as usize..parts[at].end as usize);
+            part.is_none_or(|part| take(at, Bytes::copy_from_slice(part)))
+        });
     }
 
     /// Stores a copy that is in memory as a whole.

@@ -51,12 +51,14 @@ impl Store {
         let names = disk::Names::of(&leaf)?;
         self.clear_old(blob_id, &names)?;
         file.rename(&self.layout.data(blob_id))?;
-        names.sync()?;
         self.packs.know_files(&[(blob_id, file_row(&file.data, record))]);
         if shard.counted[usize::from(leaf_number)] {
             self.used.fetch_add(record.size, Ordering::Relaxed);
             self.blobs.fetch_add(1, Ordering::Relaxed);
         }
+        // Blobs with neighbouring ids come together. Whoever finds this one meanwhile syncs its name himself, see `make_way`.
+        drop(shard);
+        names.sync()?;
         Ok(Stored { record: *record, existed: false })
     }
 

@@ -40,6 +40,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use prometheus_client::metrics::histogram::Histogram;
+
 use self::damage::DamageQueue;
 use self::layout::{LEAVES, Layout, position};
 use self::migration::OldLeaves;
@@ -49,6 +51,7 @@ use self::refusal::Refusals;
 use self::trailer::{Trailer, TrailerError};
 use crate::clock::SharedClock;
 use crate::domain::{BlobId, CopyId};
+use crate::rocks::Backlog;
 
 pub(super) use self::commit::Stored;
 pub(super) use self::damage::Damage;
@@ -129,8 +132,8 @@ pub(super) struct Store {
     packs: Packs,
     /// Copies up to this size are packed; none where it is 0.
     pack_below: u64,
-    /// A commit or a deletion holds its shard's lock while it syncs the directory: 256 of them, so that writers seldom
-    /// meet. Reads take none.
+    /// Whoever changes what is here of a blob holds its shard's lock, and a deletion while it syncs the directory too.
+    /// Reads take none.
     shards: Vec<Mutex<Shard>>,
     clock: SharedClock,
     /// The operator's limit on the bytes of all blobs.
@@ -252,6 +255,16 @@ impl Store {
     pub(super) fn totals(&self) -> (u64, u64) {
         let (used, blobs) = self.packs.totals();
         (used + self.used.load(Ordering::Relaxed), blobs + self.blobs.load(Ordering::Relaxed))
+    }
+
+    /// What the index of copies has in hand; nothing while it is opened or made anew.
+    pub(super) fn backlog(&self) -> Option<Backlog> {
+        self.packs.backlog()
+    }
+
+    /// How long each sync of small copies took.
+    pub(super) fn sync_seconds(&self) -> Histogram {
+        self.packs.sync_seconds.clone()
     }
 
     /// Gives the disk back what deleted small copies took. Whether there may be more of it.

@@ -315,6 +315,9 @@ impl HttpBlobs {
         if let Some(first) = request_ids.split(',').find(|id| !id.is_empty()) {
             headers.insert(REQUEST_ID, value(first)?);
         }
+        if self.background.is_some() {
+            headers.insert(batch::BACKGROUND.0, HeaderValue::from_static(batch::BACKGROUND.1));
+        }
         let (to, address) = (Identity::FileServer(at.uuid), &at.url);
         let post = Post { to, address, path, headers, body, max_answer: batch::MAX_BYTES, timeout: ANSWER_TIMEOUT };
         let response = self.pool.post(post).await.map_err(|error| unreachable(error.to_string()))?;

@@ -148,6 +148,12 @@ impl Index {
         self.levels().totals
     }
 
+    /// Nothing while it is not open.
+    pub(super) fn backlog(&self) -> Option<rocks::Backlog> {
+        let open = self.open.try_read().ok()?;
+        Some(rocks::backlog(open.db.as_ref()?, [DEFAULT_COLUMN_FAMILY_NAME].into_iter()))
+    }
+
     /// Makes durable what is known, so that no row of it names a segment that is removed next.
     pub(super) fn sync(&self, segments: &Segments) -> Result<(), StoreError> {
         self.ask(segments, |db| db.flush_wal(true))

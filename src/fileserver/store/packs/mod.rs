@@ -17,6 +17,7 @@
 
 mod clearing;
 mod index;
+mod neighbours;
 mod queue;
 mod record;
 mod reserve;
@@ -34,6 +35,7 @@ use std::path::Path;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub(in crate::fileserver) use self::clearing::Swept;
 pub(super) use self::index::FileRow;
@@ -45,6 +47,7 @@ use self::reserve::Reserve;
 use self::segments::Segments;
 use super::{CopyRecord, StoreError, disk};
 use crate::domain::{BlobId, CopyId};
+use crate::rocks::Backlog;
 
 /// How old what was written is at least, in a power cut, that no disk has still to write, whatever it said.
 const UNSURE_SECONDS: u64 = 10 * 60;
@@ -56,6 +59,8 @@ pub(super) struct Packs {
     queue: Mutex<Queue>,
     /// Told of whenever a sync has come to its end.
     settled: Condvar,
+    /// How long each of them took.
+    pub(super) sync_seconds: Histogram,
     reserve: Reserve,
     /// The first segment that a power cut may have taken something of, if there was one before this process.
     changed_lately: u32,
@@ -85,6 +90,7 @@ impl Packs {
             index,
             queue: Mutex::new(Queue::behind(newest)),
             settled: Condvar::new(),
+            sync_seconds: Histogram::new(exponential_buckets(0.000_25, 4.0, 9)),
             reserve: Reserve::of(dir),
             changed_lately,
             stuck: Mutex::default(),
@@ -206,6 +212,11 @@ impl Packs {
         self.index.totals()
     }
 
+    /// That of the index; nothing while it is not open.
+    pub(super) fn backlog(&self) -> Option<Backlog> {
+        self.index.backlog()
+    }
+
     fn stuck(&self) -> MutexGuard<'_, BTreeMap<u32, Live>> {
         self.stuck.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -227,12 +238,13 @@ impl Packed {
             ErrorKind::UnexpectedEof => "its data is cut short".to_owned(),
             _ => format!("its data cannot be read: {error}"),
         })?;
-        if record[..HEAD] != head.sealed(&self.salt, place) {
-            return Err("its record is not what was written".to_owned());
-        }
-        if crc32c::crc32c(&record[HEAD..]) != head.crc {
-            return Err("its data fails its checksum".to_owned());
-        }
+        check(&self.salt, &self.row, &record)?;
         Ok(Bytes::from(record).slice(HEAD..))
     }
+}
+
+/// The bytes of the copy in a record, or what is wrong with it.
+fn check<'a>(salt: &Salt, Row { place, head }: &Row, record: &'a [u8]) -> Result<&'a [u8], &'static str> {
+    let bytes = record.strip_prefix(&head.sealed(salt, *place)).ok_or("its record is not what was written")?;
+    if crc32c::crc32c(bytes) == head.crc { Ok(bytes) } else { Err("its data fails its checksum") }
 }

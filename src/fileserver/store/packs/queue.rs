@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
 use std::{io, mem};
 
 use super::super::StoreError;
@@ -110,7 +111,9 @@ impl Packs {
     fn make_durable(&self, Waiting { records, files, .. }: &Waiting) -> (bool, Result<(), StoreError>) {
         let mut synced = false;
         let made = catch_unwind(AssertUnwindSafe(|| {
+            let begun = Instant::now();
             files.iter().try_for_each(|(segment, file)| self.segments.sync(file, *segment))?;
+            self.sync_seconds.observe(begun.elapsed().as_secs_f64());
             synced = true;
             self.index.take_in(&self.segments, records)
         }));

@@ -1,0 +1,82 @@
+//! Copies that lie near one another are read in one go, with what lies between them. A disk that turns reads a megabyte in the time
+//! of one seek.
+
+use std::os::unix::fs::FileExt;
+
+use super::{Packs, Row, check};
+use crate::domain::BlobId;
+
+/// The most bytes that are read for nothing between two copies. Eyeballed: an SSD reads them in the time of one more access.
+const GAP: u64 = 256 * 1024;
+/// The copies of one read begin within so many bytes.
+const SPAN: u64 = 2 * 1024 * 1024;
+
+/// A copy, and which of those that were asked for it is.
+type Wanted = (usize, Row);
+
+impl Packs {
+    /// Gives `take` the position in `blobs` and the checked bytes of each copy that has a neighbour among them, for as long as it
+    /// answers true. Whatever fails is passed by: who reads that by itself hears why.
+    pub(in super::super) fn read_neighbours(&self, blobs: &[BlobId], mut take: impl FnMut(usize, &[u8]) -> bool) {
+        let find = |(at, blob_id): (usize, &BlobId)| Some((at, self.index.get(&self.segments, *blob_id).ok()??));
+        let mut wanted: Vec<Wanted> = blobs.iter().enumerate().filter_map(find).collect();
+        wanted.sort_unstable_by_key(|(_, row)| row.place);
+        let mut bytes = Vec::new();
+        for span in wanted.chunk_by(are_neighbours) {
+            let [(_, first), .., (_, last)] = span else { continue };
+            let Ok(Some(file)) = self.segments.open_one(first.place.segment) else { continue };
+            bytes.resize((end(last) - start(first)) as usize, 0);
+            if file.read_exact_at(&mut bytes, start(first)).is_err() {
+                continue;
+            }
+            for (at, row) in span {
+                if let Some(record) =
+                    bytes.get((start(row) - start(first)) as usize..(end(row) - start(first)) as usize)
+                    && let Ok(sound) = check(&self.segments.salt, row, record)
+                    && !take(*at, sound)
+                {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+fn are_neighbours((_, one): &Wanted, (_, next): &Wanted) -> bool {
+    one.place.segment == next.place.segment && start(one) / SPAN == start(next) / SPAN && start(next) <= end(one) + GAP
+}
+
+fn start(row: &Row) -> u64 {
+    u64::from(row.place.offset)
+}
+
+fn end(row: &Row) -> u64 {
+    start(row) + row.head.length()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::CopyId;
+    use crate::fileserver::store::recovery::files_of;
+    use crate::fileserver::store::tests::{content, flip, packing, put};
+
+    #[test]
+    fn what_is_damaged_missing_or_far_from_the_others_is_passed_by() {
+        let (_dir, store) = packing(128 * 1024);
+        let bytes = |id: u128| content(100_000 + id as usize);
+        for id in 0..12 {
+            put(&store, BlobId(id), CopyId(1), &bytes(id)).expect("stored");
+        }
+        let dirs = files_of(&store.layout.packs).expect("listed");
+        let segment = dirs.iter().map(|dir| dir.path().join("00000001")).find(|path| path.exists());
+        flip(&segment.expect("there is one"), 150_000, 0);
+        let (asked, mut given) = ([4, 11, 1, 99, 0, 2, 4].map(BlobId), Vec::new());
+        store.packs.read_neighbours(&asked, |at, found| {
+            assert_eq!(found, bytes(asked[at].0));
+            given.push(asked[at].0);
+            true
+        });
+        assert_eq!(given, [0, 2, 4, 4]);
+    }
+}
