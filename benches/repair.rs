@@ -3,7 +3,7 @@
 //! `cargo bench --bench repair` starts three directory nodes and five file servers as real processes, writes files, and
 //! reads at random with a few clients: first in peace, then while everything that a killed file server held is being
 //! copied at the default throttle. Both are measured in one run, in turns of the same length. At the end the dead server's disk
-//! is copied to another place as it is, and as many bytes file by file, for comparison. It fails when the p99 of
+//! is copied to another place as it is, and a sample of plain files too, for comparison. It fails when the p99 of
 //! the reads during the repair is more than twice that in peace. `FILES`, `BYTES` and `TURN_MS` in the environment change the
 //! sizes, `BANDWIDTH` and `STREAMS` the throttle; `CLIENTS=0` has nobody read during the repair, and
 //! nothing in the kernel's memory.

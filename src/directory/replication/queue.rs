@@ -15,8 +15,7 @@ pub(super) const LENGTH: usize = 512;
 const LEAST_LOAD: [u64; 2] = [512, 8];
 /// The same however many there are. Eyeballed: the small ones have no more than 64 MiB in this node's memory.
 const MOST_LOAD: [u64; 2] = [2048, 128];
-/// Small ones begin when so many slots are free, so that they share queries, calls and syncs. Begun one by one, as others ended, a
-/// call held a handful.
+/// Small ones begin when so many slots are free, so that they share queries, calls and syncs. Eyeballed.
 const WAVE: u64 = 192;
 
 #[derive(Debug, Default)]
