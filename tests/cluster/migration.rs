@@ -1,17 +1,32 @@
 //! A file server comes back with the data directory of an earlier release.
 
+use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::absence::expect_nothing_moved;
 use crate::repair::{brisk, expect_files, fill};
 use crate::support::{Cluster, files_below, noise, trailer, until};
 
 const SMALL: usize = 60;
+const LARGE_BYTES: usize = 300_000;
+
+/// The files of all copies, in order. That with which the server tries its disk now and then is none.
+fn copies(blobs: &Path) -> Vec<PathBuf> {
+    let mut files = files_below(blobs);
+    files.retain(|file| !file.ends_with("probe"));
+    files.sort();
+    files
+}
+
+/// The directories `blobs/ab/` that have copies.
+fn shards(blobs: &Path) -> BTreeSet<PathBuf> {
+    copies(blobs).iter().filter_map(|file| Some(file.parent()?.parent()?.to_owned())).collect()
+}
 
 /// As format 1 had them: `blobs/ab/cd/`, sidecars, and no packs.
 fn make_old(data: &Path) {
-    for file in files_below(&data.join("blobs")) {
+    for file in copies(&data.join("blobs")) {
         let name = file.file_name().and_then(|name| name.to_str()).expect("an id");
         let leaf = data.join("old").join(&name[..2]).join(&name[2..4]);
         fs::create_dir_all(&leaf).expect("made");
@@ -29,33 +44,37 @@ fn make_old(data: &Path) {
 async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
     let mut cluster = Cluster::set_up(brisk(1, 1).without_packs()).await;
     fill(&cluster, "f", SMALL).await;
-    assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/large", noise(1, 300_000), &[]).await.0, 201);
+    // Small blobs that are written together share a shard. Large ones fall anywhere.
+    let (blobs, mut large) = (cluster.servers[0].data.join("blobs"), 0);
+    while large == 0 || shards(&blobs).len() < 2 {
+        let call = format!("/write?path=/large{large}");
+        assert_eq!(cluster.put(&cluster.admin, 0, &call, noise(1, LARGE_BYTES), &[]).await.0, 201);
+        large += 1;
+    }
     let server = &mut cluster.servers[0];
     server.kill();
     make_old(&server.data);
     server.change_identity("format", 1);
     server.set_environment("RINGMASTER__STORE__PACK_BELOW", "128KiB".to_owned());
 
-    // Halfway a file stands where a directory is to be made.
-    let blobs = server.data.join("blobs");
-    let mut files = files_below(&blobs);
-    files.sort();
-    let obstacle = files[SMALL].parent().expect("its directory").with_file_name("7");
+    // In the last shard a file stands where a directory is to be made.
+    let files = copies(&blobs);
+    let obstacle = shards(&blobs).last().expect("there are two").join("7");
     fs::write(&obstacle, "").expect("written");
     server.start();
     assert_ne!(server.wait_exit().await, Some(0));
     assert!(server.log_text().contains("is half migrated, and nothing is lost"), "{}", server.log_tail());
-    assert!(!files[0].exists() && files[SMALL].exists());
+    assert!(!files[0].exists() && files[files.len() - 1].exists());
     fs::remove_file(obstacle).expect("removed");
 
     for left in [files.len() - 2, SMALL] {
         server.start();
-        until("more is packed", async || files_below(&blobs).len() <= left).await;
+        until("more is packed", async || copies(&blobs).len() <= left).await;
         server.kill();
     }
     server.start();
-    until("only the large copy has a file", async || files_below(&blobs).len() == 1).await;
-    until("it serves", async || cluster.read(&cluster.admin, 0, "/large").await == Ok(noise(1, 300_000))).await;
+    until("only large copies have files", async || copies(&blobs).len() == large).await;
+    until("it serves", async || cluster.read(&cluster.admin, 0, "/large0").await == Ok(noise(1, LARGE_BYTES))).await;
     expect_files(&cluster, "f", SMALL).await;
     cluster.wait_whole(&cluster.admin, 1).await;
     expect_nothing_moved(&cluster).await;
