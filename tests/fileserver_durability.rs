@@ -199,7 +199,7 @@ async fn a_gibibyte_goes_through_in_constant_memory() {
     let after_put = process.peak_memory();
 
     let started = std::time::Instant::now();
-    let mut body = blobs.get(&process.address, BlobId(1), None).await.expect("there");
+    let mut body = blobs.get(&process.address, BlobId(1), None).await.expect("there").body;
     let mut digest = sha2::Sha256::new();
     let mut received = 0;
     while let Some(bytes) = body.next().await {

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use futures_util::StreamExt;
 
-use ringmaster::directory::transfer::download::download;
+use ringmaster::directory::transfer::download::{Blob, download};
 use ringmaster::directory::transfer::repeat::{Summary, hash_only};
 use ringmaster::directory::transfer::upload::{Upload, upload};
 
@@ -57,7 +57,8 @@ async fn a_large_body_takes_little_memory() {
     assert_eq!((uploaded.copies.len(), uploaded.size), (3, SIZE));
 
     let start = Instant::now();
-    let body = download(servers.blobs.clone(), uploaded.blob_id, uploaded.servers.clone(), 0..SIZE, |_| {}).await;
+    let blob = Blob { id: uploaded.blob_id, sha256: None };
+    let body = download(servers.blobs.clone(), blob, uploaded.servers.clone(), 0..SIZE, |_| {}).await;
     let body = body.expect("all servers are well");
     let summary =
         hash_only(body.inspect(|chunk| assert!(chunk.as_ref().is_ok_and(|it| it.len() <= 4 << 20))), SIZE).await;

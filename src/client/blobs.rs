@@ -39,6 +39,13 @@ pub struct StoredCopy {
 /// The bytes of a blob on their way. An error ends the stream.
 pub type Body = BoxStream<'static, Result<Bytes, BlobError>>;
 
+/// A copy that is being read.
+pub struct OpenCopy {
+    /// Of the whole copy, by the server's record of it. Nothing for an empty range, and for small parts from an earlier release.
+    pub sha256: Option<Sha256>,
+    pub body: Body,
+}
+
 /// Why a file server did not do what it was asked.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BlobError {
@@ -48,7 +55,7 @@ pub enum BlobError {
     /// It does not hold the blob, or holds another copy of it than the one named.
     #[error("file server {server_id} does not hold the copy")]
     Missing { server_id: ServerId },
-    /// Its copy fails its checksums.
+    /// Its copy fails its checksums, or has another digest than the blob.
     #[error("the copy on file server {server_id} is damaged")]
     Corrupt { server_id: ServerId },
     /// Its disk is full, or the blob is larger than allowed.
@@ -106,7 +113,7 @@ pub trait Blobs: Send + Sync + 'static {
         from: &ServerAddress,
         blob_id: BlobId,
         range: Option<Range<u64>>,
-    ) -> BoxFuture<'static, Result<Body, BlobError>>;
+    ) -> BoxFuture<'static, Result<OpenCopy, BlobError>>;
 
     /// Asks whether the server holds the blob, without its bytes.
     fn head(&self, at: &ServerAddress, blob_id: BlobId) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;

@@ -7,7 +7,7 @@ use super::error::ApiResult;
 use super::node::{App, Node};
 use crate::client::blobs::{BlobError, ServerAddress};
 use crate::domain::terms::MAX_COPIES_LISTED;
-use crate::domain::{Command, CopyAt, Outcome, Proposal, command};
+use crate::domain::{Command, CopyAt, Outcome, Proposal, Sha256, command};
 
 /// How a copy showed that something is wrong with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +18,15 @@ enum Sign {
 
 impl Node {
     /// A read met `error` at a copy that counts: has it looked at in the background, and reported if it is as bad as that.
-    pub(crate) fn doubt(self: &Arc<Self>, at: ServerAddress, copy: CopyAt, size: u64, error: &BlobError) {
+    /// `size` and `sha256` are those of its blob, by the index.
+    pub(crate) fn doubt(
+        self: &Arc<Self>,
+        at: ServerAddress,
+        copy: CopyAt,
+        size: u64,
+        sha256: Option<Sha256>,
+        error: &BlobError,
+    ) {
         let sign = match error {
             BlobError::Corrupt { .. } => Sign::Corrupt,
             BlobError::Missing { .. } => Sign::Missing,
@@ -30,7 +38,7 @@ impl Node {
             let _turn = turn;
             let mut stopped = node.handle().stopped();
             let look = async {
-                if node.confirms(sign, &at, copy, size).await
+                if node.confirms(sign, &at, copy, size, sha256).await
                     && let Err(error) = node.report_copies(&[copy]).await
                 {
                     let cause = error.detail;
@@ -45,13 +53,13 @@ impl Node {
         });
     }
 
-    async fn confirms(&self, sign: Sign, at: &ServerAddress, copy: CopyAt, size: u64) -> bool {
+    async fn confirms(&self, sign: Sign, at: &ServerAddress, copy: CopyAt, size: u64, sha256: Option<Sha256>) -> bool {
         match sign {
             Sign::Missing => self.lacks(at, copy).await == Some(true),
-            Sign::Corrupt => {
-                let verified = self.blobs.verify(at, copy.blob_id, copy.copy_id, size, None).await;
-                matches!(verified, Err(BlobError::Corrupt { .. } | BlobError::Missing { .. }))
-            }
+            Sign::Corrupt => match self.blobs.verify(at, copy.blob_id, copy.copy_id, size, None).await {
+                Ok(sound) => sha256.is_some_and(|wanted| wanted != sound.sha256),
+                Err(error) => matches!(error, BlobError::Corrupt { .. } | BlobError::Missing { .. }),
+            },
         }
     }
 

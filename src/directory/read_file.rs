@@ -15,13 +15,13 @@ use futures_util::{StreamExt, stream};
 
 use super::lookout::address;
 use super::node::App;
-use super::transfer::download::{Download, DownloadError, SourceFailed, download, download_from_the_dead};
+use super::transfer::download::{Blob, Download, DownloadError, SourceFailed, download, download_from_the_dead};
 use super::transfer::kept::KeptBlobs;
 use crate::client::blobs::ServerAddress;
-use crate::domain::answer::ReplicaStat;
+use crate::domain::answer::{ContentStat, ReplicaStat};
 use crate::domain::query::{self, ExtentStat};
 use crate::domain::rows::{Server, ServerState};
-use crate::domain::{BlobId, ContentId, CopyAt, CopyId, Fault, Proposal, ReadStore, ServerId, UserId, command};
+use crate::domain::{ContentId, CopyAt, CopyId, Fault, Proposal, ReadStore, ServerId, UserId, command};
 
 /// Extents that are looked up at once.
 const AHEAD: usize = 8;
@@ -39,26 +39,30 @@ pub(crate) struct Places {
     /// In its content.
     offset: u64,
     size: u64,
-    blob_id: BlobId,
+    blob: Blob,
     replicas: Vec<ReplicaStat>,
     servers: BTreeMap<ServerId, Server>,
 }
 
 impl Places {
+    /// Those of a content's first extent. They are read from only where it has no other one.
+    pub(crate) fn first(store: &dyn ReadStore, content: &ContentStat) -> Result<Self, Fault> {
+        let sha256 = match content.sha256 {
+            Some(whole) if content.extents <= 1 => Some(whole),
+            _ => query::extents(store, content.content_id, 0, 1)?.first().map(|first| first.extent.sha256),
+        };
+        Self::find(store, Blob { id: content.blob_id, sha256 }, 0..content.size, content.replicas.clone())
+    }
+
     /// The servers of `replicas` are looked up.
-    pub(crate) fn find(
-        store: &dyn ReadStore,
-        blob_id: BlobId,
-        bytes: Range<u64>,
-        replicas: Vec<ReplicaStat>,
-    ) -> Result<Self, Fault> {
+    fn find(store: &dyn ReadStore, blob: Blob, bytes: Range<u64>, replicas: Vec<ReplicaStat>) -> Result<Self, Fault> {
         let mut servers = BTreeMap::new();
         for replica in &replicas {
             if let Some(server) = query::server(store, replica.server_id)? {
                 servers.insert(replica.server_id, server);
             }
         }
-        Ok(Self { offset: bytes.start, size: bytes.end - bytes.start, blob_id, replicas, servers })
+        Ok(Self { offset: bytes.start, size: bytes.end - bytes.start, blob, replicas, servers })
     }
 
     fn of(store: &dyn ReadStore, found: ExtentStat) -> Result<Self, Fault> {
@@ -69,7 +73,8 @@ impl Places {
             copy_id: replica.copy_id,
             counts: counted.contains(&replica.server_id),
         });
-        Self::find(store, extent.blob_id, offset..offset.saturating_add(extent.size), replicas.collect())
+        let blob = Blob { id: extent.blob_id, sha256: Some(extent.sha256) };
+        Self::find(store, blob, offset..offset.saturating_add(extent.size), replicas.collect())
     }
 
     /// The directory knows that every file server with a copy is down.
@@ -80,7 +85,7 @@ impl Places {
     }
 
     /// Copies that count come before those that do not, and servers that this node has no doubt about before those that it
-    /// has. A copy that does not count (its server was away) holds the right bytes all the same, and is the last resort.
+    /// has. A copy that does not count (its server was away) is the last resort, and has to show its digest as each one has.
     fn sources(&self, node: &App) -> Vec<ServerAddress> {
         let mut ranked: Vec<(u8, ServerAddress)> = Vec::new();
         for replica in &self.replicas {
@@ -107,18 +112,18 @@ impl Places {
     async fn open(&self, node: &App, range: &Range<u64>) -> Result<Download, DownloadError> {
         let first = range.start.saturating_sub(self.offset);
         let last = range.end.saturating_sub(self.offset).min(self.size);
-        if let Some(bytes) = node.kept_blobs.get(self.blob_id).filter(|bytes| bytes.len() as u64 == self.size) {
+        if let Some(bytes) = node.kept_blobs.get(self.blob.id).filter(|bytes| bytes.len() as u64 == self.size) {
             let part = bytes.slice(first as usize..last as usize);
             node.counters.sent.inc_by(part.len() as u64);
             return Ok(stream::once(ready(Ok(part))).boxed());
         }
         let reporter = node.clone();
-        let (blob_id, size) = (self.blob_id, self.size);
+        let (blob, size) = (self.blob, self.size);
         let counted = self.counted_copies();
         let report = move |failed: SourceFailed| {
             if let Some((at, copy_id)) = counted.iter().find(|(at, _)| at.server_id == failed.server_id) {
-                let copy = CopyAt { server_id: at.server_id, blob_id, copy_id: *copy_id };
-                reporter.doubt(at.clone(), copy, size, &failed.error);
+                let copy = CopyAt { server_id: at.server_id, blob_id: blob.id, copy_id: *copy_id };
+                reporter.doubt(at.clone(), copy, size, blob.sha256, &failed.error);
             }
             reporter.note_blob_error(&failed.error);
             reporter.counters.fallovers.inc();
@@ -126,9 +131,9 @@ impl Places {
         };
         let (blobs, sources) = (node.blobs.clone(), self.sources(node));
         if self.is_lost_for_now() {
-            return download_from_the_dead(blobs, blob_id, sources, first..last, report).await;
+            return download_from_the_dead(blobs, blob, sources, first..last, report).await;
         }
-        let opened = download(blobs, blob_id, sources, first..last, report).await?;
+        let opened = download(blobs, blob, sources, first..last, report).await?;
         node.counters.sent.inc_by(last - first);
         if first > 0 || last < size || !KeptBlobs::takes(size) {
             return Ok(opened);
@@ -139,7 +144,7 @@ impl Places {
                 if let Ok(bytes) = piece
                     && bytes.len() as u64 == size
                 {
-                    kept.keep(blob_id, bytes);
+                    kept.keep(blob.id, bytes);
                 }
             })
             .boxed())

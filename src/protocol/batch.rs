@@ -98,6 +98,9 @@ pub struct BatchRead {
     /// How many bytes; nothing where the disk is slow to give them, so that the others need not wait: they are asked for by
     /// themselves.
     pub parts: Vec<Result<Option<u64>, BatchFailure>>,
+    /// For each part whose bytes follow, the digest of its whole copy. An earlier release sends none.
+    #[serde(default)]
+    pub digests: Vec<Sha256>,
 }
 
 /// What became of the copies of one call that were to be deleted, in their order. One that was not there is no failure.
@@ -266,6 +269,7 @@ mod tests {
             cluster_id: ClusterId(1),
             server_id: ServerId(2),
             parts: vec![Ok(Some(3)), Ok(None), Err(failure)],
+            digests: vec![Sha256([7; 32])],
         };
         let answer = write_answer(&head, &[Bytes::from_static(b"abc")]).expect("it can be written");
         assert_eq!(read_answer(answer.clone()), Some((head, Bytes::from_static(b"abc"))));

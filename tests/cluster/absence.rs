@@ -21,14 +21,14 @@ pub(crate) async fn expect_nothing_moved(cluster: &Cluster) {
 }
 
 /// A number that a file server tells Prometheus.
-async fn told(cluster: &Cluster, at: usize, name: &str) -> Option<u64> {
+pub(crate) async fn told(cluster: &Cluster, at: usize, name: &str) -> Option<u64> {
     let text = cluster.try_metrics(&cluster.servers[at]).await?;
     let line = text.lines().find(|line| line.split(' ').next() == Some(name))?;
     line.split(' ').nth(1)?.parse().ok()
 }
 
 /// As [`fill`], many at once.
-async fn fill_quickly(cluster: &Cluster, files: u64) {
+pub(crate) async fn fill_quickly(cluster: &Cluster, files: u64) {
     let writes = (0..files).map(async |number| {
         let call = format!("/write?path=/f{number}");
         let (status, answer) = cluster.put(&cluster.admin, 0, &call, noise(number, 4_000), &[]).await;

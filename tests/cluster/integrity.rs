@@ -3,10 +3,18 @@
 use std::fs;
 use std::path::PathBuf;
 
-use serde_json::json;
+use futures_util::{StreamExt, stream};
+use ringmaster::client::blobs::http::HttpBlobs;
+use ringmaster::client::blobs::{Blobs, PutCopy, ServerAddress};
+use ringmaster::clock::SharedClock;
+use ringmaster::domain::{BlobId, Epoch, NodeId};
+use ringmaster::trust::{Credentials, Identity};
+use serde_json::{from_value, json};
 
+use crate::absence::told;
+use crate::extents::{EXTENT, small_extents};
 use crate::repair::{admin_post, brisk, fill};
-use crate::support::{Cluster, files_below, noise, packed_below, sha256, trailer, until};
+use crate::support::{Cluster, Setup, files_below, noise, packed_below, sha256, trailer, until};
 
 /// The file of a file's copy on the server at a position.
 async fn copy_on_disk(cluster: &Cluster, path: &str, copy: usize) -> PathBuf {
@@ -59,11 +67,22 @@ async fn a_flipped_bit_a_truncated_and_a_missing_blob_are_served_right_and_repai
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_both_copies_bad_there_is_an_error_and_never_wrong_bytes() {
-    let cluster = Cluster::set_up(brisk(3, 4).without_packs()).await;
+    for packs in [false, true] {
+        both_copies_rot(packs).await;
+    }
+}
+
+async fn both_copies_rot(packs: bool) {
+    let cluster = Cluster::set_up(Setup { packs, ..brisk(3, 4) }).await;
     cluster.keep_nothing().await;
     fill(&cluster, "f", 2).await;
     for copy in [0, 1] {
-        flip_a_bit(&copy_on_disk(&cluster, "/f0", copy).await);
+        if packs {
+            let (_, file, start) = packed(&cluster, "/f0", copy).await;
+            flip_at(&file, start + 10_000);
+        } else {
+            flip_a_bit(&copy_on_disk(&cluster, "/f0", copy).await);
+        }
     }
     for _ in 0..3 {
         let read = cluster.read(&cluster.admin, 0, "/f0").await;
@@ -84,6 +103,60 @@ async fn with_both_copies_bad_there_is_an_error_and_never_wrong_bytes() {
     assert_eq!(status, 200, "{answer}");
     cluster.wait_whole(&cluster.admin, 2).await;
     cluster.wait_no_orphans(&cluster.admin).await;
+}
+
+/// Has the server at a position store other bytes under the ids of its copy of `bytes`, with checksums that fit them.
+async fn swap(cluster: &Cluster, at: usize, bytes: &[u8]) {
+    let (clock, identity) = (SharedClock::system(), cluster.servers[at].identity());
+    let server = ServerAddress {
+        server_id: from_value(identity["server_id"].clone()).expect("an id"),
+        uuid: from_value(identity["uuid"].clone()).expect("a UUID"),
+        epoch: Epoch(1),
+        url: cluster.servers[at].url.clone(),
+    };
+    let credentials = Credentials::issued(&cluster.authority(), Identity::Directory(NodeId(1)), &clock);
+    let cluster_id = from_value(identity["cluster_id"].clone()).ok();
+    let blobs = HttpBlobs::new(credentials.expect("a certificate"), None, move || cluster_id, clock);
+    let digest = sha256(bytes);
+    let found = cluster.blobs_on_disks().into_iter().find(|copy| copy.2 == digest).expect("it is stored");
+    let blob_id = BlobId::parse(&found.1).expect("an id");
+    let copy = blobs.head(&server, blob_id).await.expect("it is there");
+    blobs.delete(&server, blob_id, copy.copy_id).await.expect("deleted");
+    let put = PutCopy { blob_id, copy_id: copy.copy_id, length: Some(copy.size), max_bytes: copy.size };
+    blobs.put(&server, put, stream::iter([Ok(vec![0; bytes.len()].into())]).boxed()).await.expect("stored");
+}
+
+/// Only the index can tell. With two servers each copy is repaired where it is.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_with_other_bytes_that_passes_its_own_checksums_is_never_served_and_is_replaced() {
+    let cluster = Cluster::start(1, 2).await;
+    small_extents(&cluster).await;
+    for at in 0..2 {
+        let compared = async || told(&cluster, at, "ringmaster_fileserver_inventories_total").await >= Some(1);
+        until("no inventory is under way, which would miss a copy while it is swapped", compared).await;
+    }
+    // Packed, in a file, and the first of two extents; whole, and a part.
+    let sizes = [4_000, 300_000, EXTENT + 1_000].into_iter();
+    for (seed, (size, part)) in (1..).zip(sizes.flat_map(|size| [(size, 0..size), (size, 7..99)])) {
+        let bytes = noise(seed, size);
+        let (status, stat) = cluster.put(&cluster.admin, 0, &format!("/write?path=/{seed}"), bytes.clone(), &[]).await;
+        assert_eq!(status, 201, "{stat}");
+        let primary = cluster.positions().await[&stat["replicas"][0]["server_id"].as_u64().expect("an id")];
+        let first = &bytes[..size.min(EXTENT)];
+        swap(&cluster, primary, first).await;
+        let digest = sha256(first);
+        // Again and again, since a node that has a doubt about the primary reads the backup.
+        until("both copies are right again", async || {
+            let read = cluster.http.get(format!("{}/read?path=/{seed}", cluster.url(0)));
+            let read = read
+                .bearer_auth(&cluster.admin.token)
+                .header("Range", format!("bytes={}-{}", part.start, part.end - 1));
+            let read = read.send().await.expect("an answer").bytes().await.expect("all of it");
+            assert!(read == bytes[part.clone()], "other bytes in {part:?} of {size}");
+            cluster.blobs_on_disks().iter().filter(|copy| copy.2 == digest).count() == 2
+        })
+        .await;
+    }
 }
 
 /// The file with a small copy, and where in it: on the server at a position.

@@ -203,7 +203,7 @@ impl Cluster {
         self.nodes[node].ports[1].member_url()
     }
 
-    fn authority(&self) -> Authority {
+    pub(crate) fn authority(&self) -> Authority {
         Authority::new(&ClusterSecret::parse(&self.secret).expect("it is one")).expect("an authority")
     }
 

@@ -191,7 +191,7 @@ async fn damage_is_never_served() {
     assert!(get(&it.blobs, &it.at(), damaged(1), Some(good_part)).await.expect("good") == bytes[CHUNK..]);
 
     flip(&it.server.data_file(damaged(2)), 25 * CHUNK);
-    let (served, error) = drain(it.blobs.get(&it.at(), damaged(2), None).await.expect("begins well")).await;
+    let (served, error) = drain(it.blobs.get(&it.at(), damaged(2), None).await.expect("begins well").body).await;
     assert!(matches!(error, Some(BlobError::Unreachable { .. })), "an error, never a clean end: {error:?}");
     assert!(served.len() <= 25 * CHUNK && served == bytes[..served.len()]);
     let at_damage = get(&it.blobs, &it.at(), damaged(2), Some(25 * CHUNK as u64..size as u64)).await;

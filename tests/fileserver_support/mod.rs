@@ -270,7 +270,7 @@ pub async fn get(
     blob_id: BlobId,
     range: Option<std::ops::Range<u64>>,
 ) -> Result<Vec<u8>, BlobError> {
-    let (bytes, error) = drain(blobs.get(from, blob_id, range).await?).await;
+    let (bytes, error) = drain(blobs.get(from, blob_id, range).await?.body).await;
     error.map_or(Ok(bytes), Err)
 }
 

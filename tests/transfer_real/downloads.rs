@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 
 use ringmaster::client::blobs::{BlobError, ServerAddress};
-use ringmaster::directory::transfer::download::{Download, DownloadError, SourceFailed, download};
+use ringmaster::directory::transfer::download::{Blob, Download, DownloadError, SourceFailed, download};
 use ringmaster::directory::transfer::upload::{Upload, Uploaded, upload};
 use ringmaster::domain::{BlobId, ServerId};
 
@@ -50,7 +50,8 @@ async fn open(
     range: std::ops::Range<u64>,
 ) -> (Result<Download, DownloadError>, Failures) {
     let failures = Failures::default();
-    let opened = download(servers.blobs.clone(), blob_id, sources.to_vec(), range, failures.report()).await;
+    let blob = Blob { id: blob_id, sha256: None };
+    let opened = download(servers.blobs.clone(), blob, sources.to_vec(), range, failures.report()).await;
     (opened, failures)
 }
 

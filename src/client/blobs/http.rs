@@ -3,20 +3,20 @@
 mod answer;
 mod batches;
 mod streams;
+mod turns;
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::{FutureExt, StreamExt};
 use reqwest::{Method as HttpMethod, RequestBuilder, Response, StatusCode, header};
-use tokio::sync::Semaphore;
 
 use self::answer::{Receiver, failure, read_json, unreachable};
 use self::batches::Batches;
-use super::{BlobError, Blobs, Body, CopyOrder, PutCopy, ServerAddress, StoredCopy};
+use self::turns::Turns;
+use super::{BlobError, Blobs, Body, CopyOrder, OpenCopy, PutCopy, ServerAddress, StoredCopy};
 use crate::client::request_id;
 use crate::clock::SharedClock;
 use crate::domain::{BlobId, ClusterId, CopyId, ServerId};
@@ -39,8 +39,6 @@ const COPY_LIFETIME_MS: u64 = 60_000;
 const SLOWEST_COPY: u64 = 1024 * 1024;
 /// How slow a server may be at reading a copy from its own disk, beside [`ANSWER_TIMEOUT`].
 const SLOWEST_VERIFY: u64 = 20 * 1024 * 1024;
-/// Parts that a disk did not give in time, and that are asked for again at once. Each takes a thread there, which users need too.
-const ALONE_IN_BACKGROUND: usize = 32;
 
 /// The cluster that this node belongs to, once it knows.
 type ClusterSource = Arc<dyn Fn() -> Option<ClusterId> + Send + Sync>;
@@ -60,10 +58,10 @@ pub struct HttpBlobs {
     clock: SharedClock,
     /// Small copies, small parts to be read, and copies to be deleted that wait for a call.
     puts: Batches<BatchedCopy, StoredCopy>,
-    gets: Batches<Part, Option<Bytes>>,
+    gets: Batches<Part, Option<OpenCopy>>,
     deletions: Batches<(BlobId, CopyId), ()>,
     /// Where no user waits: the turns of parts that are asked for by themselves.
-    background: Option<Arc<Semaphore>>,
+    background: Option<Arc<Turns>>,
     /// Of the request on whose behalf a call is made.
     request_id: Option<Arc<str>>,
 }
@@ -105,7 +103,7 @@ impl HttpBlobs {
     /// The same for work that no user waits for. Its small copies and parts go in calls of their own, because hundreds come at once.
     #[must_use]
     pub fn in_background(&self) -> Self {
-        let background = Some(Arc::new(Semaphore::new(ALONE_IN_BACKGROUND)));
+        let background = Some(Arc::default());
         Self { puts: Batches::bringing(), gets: Batches::asking(), background, ..self.clone() }
     }
 
@@ -115,7 +113,7 @@ impl HttpBlobs {
         from: &ServerAddress,
         blob_id: BlobId,
         range: Option<Range<u64>>,
-    ) -> BoxFuture<'static, Result<Body, BlobError>> {
+    ) -> BoxFuture<'static, Result<OpenCopy, BlobError>> {
         match self.mint(from, Method::Get, Some(blob_id), 0) {
             Ok(capability) => self.get_with(from, blob_id, range, &capability),
             Err(error) => std::future::ready(Err(error)).boxed(),
@@ -132,14 +130,14 @@ impl HttpBlobs {
         blob_id: BlobId,
         range: Option<Range<u64>>,
         capability: &str,
-    ) -> BoxFuture<'static, Result<Body, BlobError>> {
+    ) -> BoxFuture<'static, Result<OpenCopy, BlobError>> {
         let this = self.on_behalf();
         let from = from.clone();
         let capability = capability.to_owned();
         async move {
             let cluster_id = this.cluster(&from)?;
             if range.as_ref().is_some_and(Range::is_empty) {
-                return Ok(futures_util::stream::empty().boxed());
+                return Ok(OpenCopy { sha256: None, body: futures_util::stream::empty().boxed() });
             }
             let mut request = this.request(&from, HttpMethod::GET, &blob_url(&from, blob_id), &capability)?;
             if let Some(range) = &range {
@@ -153,7 +151,8 @@ impl HttpBlobs {
                 _ => return Err(failure(from.server_id, from.server_id, response).await),
             };
             receiver.verify_headers(&response)?;
-            Ok(streams::complete(from.server_id, length, ANSWER_TIMEOUT, response))
+            let sha256 = Some(receiver.digest(&response)?);
+            Ok(OpenCopy { sha256, body: streams::complete(from.server_id, length, ANSWER_TIMEOUT, response) })
         }
         .boxed()
     }
@@ -369,16 +368,17 @@ impl Blobs for HttpBlobs {
         from: &ServerAddress,
         blob_id: BlobId,
         range: Option<Range<u64>>,
-    ) -> BoxFuture<'static, Result<Body, BlobError>> {
+    ) -> BoxFuture<'static, Result<OpenCopy, BlobError>> {
         if let Some(Range { start, end }) = range
             && (1..=MAX_COPY_BYTES).contains(&end.saturating_sub(start))
         {
             let (this, from) = (self.on_behalf(), from.clone());
             let small = async move {
                 match this.clone().do_get_small(from.clone(), Part { blob_id, start, end }).await? {
-                    Some(bytes) => Ok(futures_util::stream::iter([Ok(bytes)]).boxed()),
+                    Some(copy) => Ok(copy),
                     None => {
-                        let _turn = OptionFuture::from(this.background.as_ref().map(|turns| turns.acquire())).await;
+                        let _turn =
+                            OptionFuture::from(this.background.as_ref().map(|turns| turns.wait(from.server_id))).await;
                         this.get_alone(&from, blob_id, Some(start..end)).await
                     }
                 }

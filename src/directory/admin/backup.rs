@@ -14,7 +14,7 @@ use crate::client::blobs::ServerAddress;
 use crate::directory::caller::Caller;
 use crate::directory::error::{ApiError, ApiResult};
 use crate::directory::lookout::address;
-use crate::directory::transfer::download::{Download, DownloadError, SourceFailed, download};
+use crate::directory::transfer::download::{Blob, Download, DownloadError, SourceFailed, download};
 use crate::domain::{BlobId, Fault, HoldId, ReadStore, command, query};
 use crate::protocol::problem::Code;
 
@@ -120,7 +120,7 @@ impl Caller {
             reporter.note_blob_error(&failed.error);
             tracing::warn!(server_id = %failed.server_id, error = %failed.error, "a copy could not be read for a backup");
         };
-        let opened = download(node.blobs.clone(), blob_id, sources, range, report).await;
+        let opened = download(node.blobs.clone(), Blob { id: blob_id, sha256: None }, sources, range, report).await;
         opened.map(Some).map_err(unavailable)
     }
 }

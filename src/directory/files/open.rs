@@ -167,7 +167,7 @@ fn find(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Option<Ver
         Err(rejection) => return Ok(Err(rejection)),
     };
     let Some(content) = stat.content.clone() else { return Ok(Ok(None)) };
-    let places = Places::find(store, content.blob_id, 0..content.size, content.replicas.clone())?;
+    let places = Places::first(store, &content)?;
     let seen_at = query::cluster_time(store)?;
     Ok(Ok(Some(Found { stat, content, places, user, seen_at })))
 }

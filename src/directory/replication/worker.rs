@@ -54,6 +54,8 @@ struct Found {
     made: Vec<CopyAt>,
     /// Servers where the named copy turned out to be bad or gone: a copy can be made in its place.
     bad: Vec<ServerId>,
+    /// Copies that pass their checksums and are not the blob. Their servers do not know that they are to give way.
+    wrong: Vec<CopyId>,
     /// A server that has just come back could not say yet what it holds.
     unsettled: bool,
 }
@@ -120,7 +122,10 @@ impl Worker {
                     self.node.progress.verified.inc();
                     found.receipts.push(self.receipt(&copy));
                 }
-                Ok(_) => found.bad.push(*server_id),
+                Ok(copy) => {
+                    found.bad.push(*server_id);
+                    found.wrong.push(copy.copy_id);
+                }
                 Err(error @ (BlobError::Missing { .. } | BlobError::Corrupt { .. })) => {
                     tracing::info!(extent = %mend.at, blob_id = %mend.blob_id, %error, "a copy that was to be taken back is not good");
                     found.bad.push(*server_id);
@@ -148,7 +153,7 @@ impl Worker {
             let Some(to) = scene.servers.get(&target).map(address) else { continue };
             while let Some(source) = sources.iter().copied().find(|id| *id != target) {
                 let Some(from) = scene.servers.get(&source).map(address) else { break };
-                match self.copy_one(mend, &to, from).await {
+                match self.copy_one(mend, &to, from, &found.wrong).await {
                     Ok(copy) => {
                         found.receipts.push(self.receipt(&copy));
                         let (server_id, copy_id) = (copy.server_id, copy.copy_id);
@@ -171,7 +176,13 @@ impl Worker {
         Ok(true)
     }
 
-    async fn copy_one(&self, mend: &Mend, to: &ServerAddress, source: ServerAddress) -> Result<StoredCopy, BlobError> {
+    async fn copy_one(
+        &self,
+        mend: &Mend,
+        to: &ServerAddress,
+        source: ServerAddress,
+        wrong: &[CopyId],
+    ) -> Result<StoredCopy, BlobError> {
         // A bad copy, or one that is to be deleted, gives way to an order alone.
         let is_free = mend.listed_at(to.server_id).is_empty() && mend.copy_at(to.server_id).is_none();
         let is_batched = is_free && (1..=MAX_COPY_BYTES).contains(&mend.size);
@@ -188,7 +199,7 @@ impl Worker {
             size: mend.size,
             sha256: mend.sha256,
             bytes_per_second: Some(place.bytes_per_second),
-            replaces: mend.listed_at(to.server_id).to_vec(),
+            replaces: [mend.listed_at(to.server_id), wrong].concat(),
         };
         let mut copied = if is_batched {
             self.carry(to, &order, &place).await
@@ -214,7 +225,7 @@ impl Worker {
     /// much as its bytes.
     async fn carry(&self, to: &ServerAddress, order: &CopyOrder, place: &Place) -> Result<StoredCopy, BlobError> {
         let CopyOrder { blob_id, copy_id, ref source, size, sha256, .. } = *order;
-        let read = async { self.node.repair_blobs.get(source, blob_id, Some(0..size)).await?.try_collect().await };
+        let read = async { self.node.repair_blobs.get(source, blob_id, Some(0..size)).await?.body.try_collect().await };
         let bytes: BytesMut = in_time(source.server_id, size, place, read).await?;
         if crate::hashing::sha256(&bytes) != sha256 {
             return Err(BlobError::Corrupt { server_id: source.server_id });

@@ -19,8 +19,8 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::blobs::{BlobError, Blobs, Body, ServerAddress};
-use crate::domain::{BlobId, ServerId};
+use crate::client::blobs::{BlobError, Blobs, Body, OpenCopy, ServerAddress};
+use crate::domain::{BlobId, ServerId, Sha256};
 
 /// A source that gives nothing for so long, while the consumer waits, has failed.
 const STALL: Duration = Duration::from_secs(3);
@@ -36,6 +36,15 @@ const SECOND_TRY: Duration = Duration::from_millis(250);
 /// A source that gave so many bytes shows that the trouble before is over: sources that could not be reached then may be
 /// tried again. Otherwise a download of hours could not live through two restarts of each server.
 const PROGRESS: u64 = 64 * 1024 * 1024;
+
+/// What is to be read.
+#[derive(Clone, Copy, Debug)]
+pub struct Blob {
+    pub id: BlobId,
+    /// By the index; nothing where the caller checks the bytes itself. A copy with another digest is a damaged one. Its copy id
+    /// does not matter: a repair may just have put the same bytes in its place.
+    pub sha256: Option<Sha256>,
+}
 
 /// A source failed, and the download went on without it. Sent once for each failure.
 #[derive(Debug)]
@@ -64,14 +73,14 @@ pub type Download = BoxStream<'static, Result<Bytes, DownloadError>>;
 /// When no source does.
 pub async fn download(
     blobs: Arc<dyn Blobs>,
-    blob_id: BlobId,
+    blob: Blob,
     sources: Vec<ServerAddress>,
     range: Range<u64>,
     report: impl Fn(SourceFailed) + Send + Sync + 'static,
 ) -> Result<Download, DownloadError> {
     let sources = sources.into_iter().map(|at| Source { at, standing: SourceState::Fresh }).collect();
     let report = Box::new(report);
-    let reader = Reader { blobs, blob_id, sources, left: range, open: None, second_try: SECOND_TRY, report };
+    let reader = Reader { blobs, blob, sources, left: range, open: None, second_try: SECOND_TRY, report };
     stream_of(reader, FIRST_BYTES).await
 }
 
@@ -82,14 +91,14 @@ pub async fn download(
 /// As [`download`].
 pub async fn download_from_the_dead(
     blobs: Arc<dyn Blobs>,
-    blob_id: BlobId,
+    blob: Blob,
     sources: Vec<ServerAddress>,
     range: Range<u64>,
     report: impl Fn(SourceFailed) + Send + Sync + 'static,
 ) -> Result<Download, DownloadError> {
     let sources = sources.into_iter().map(|at| Source { at, standing: SourceState::Doubtful }).collect();
     let report = Box::new(report);
-    let reader = Reader { blobs, blob_id, sources, left: range, open: None, second_try: Duration::ZERO, report };
+    let reader = Reader { blobs, blob, sources, left: range, open: None, second_try: Duration::ZERO, report };
     stream_of(reader, LAST_RESORT).await
 }
 
@@ -155,7 +164,7 @@ struct Open {
 
 struct Reader {
     blobs: Arc<dyn Blobs>,
-    blob_id: BlobId,
+    blob: Blob,
     sources: Vec<Source>,
     /// What the consumer does not have yet.
     left: Range<u64>,
@@ -211,9 +220,12 @@ impl Reader {
             (None, None) => return Err(self.verdict()),
         };
         let at = &self.sources[source].at;
-        let opened = timeout(STALL, self.blobs.get(at, self.blob_id, Some(self.left.clone()))).await;
+        let opened = timeout(STALL, self.blobs.get(at, self.blob.id, Some(self.left.clone()))).await;
         match opened.unwrap_or_else(|_| Err(stalled(at.server_id))) {
-            Ok(body) => self.open = Some(Open { source, body, given: 0, asked: Instant::now() }),
+            Ok(OpenCopy { sha256: Some(found), .. }) if self.blob.sha256.is_some_and(|wanted| wanted != found) => {
+                self.fail(source, BlobError::Corrupt { server_id: at.server_id });
+            }
+            Ok(OpenCopy { body, .. }) => self.open = Some(Open { source, body, given: 0, asked: Instant::now() }),
             Err(error) => self.fail(source, error),
         }
         Ok(())

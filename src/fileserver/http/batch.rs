@@ -16,7 +16,8 @@ use super::authorize::{Caller, authorize};
 use super::blobs::discard;
 use super::parts::read_all;
 use super::{Context, read_whole};
-use crate::fileserver::store::{Store, Stored};
+use crate::domain::Sha256;
+use crate::fileserver::store::{CopyRecord, Store, Stored};
 use crate::fileserver::transfer::blocking;
 use crate::protocol::batch::{self, BatchAnswer, BatchDeleted, BatchRead, BatchedCopy, MAX_BYTES, Part};
 use crate::protocol::capability::Method;
@@ -88,15 +89,19 @@ async fn find_all(context: &Context, caller: &Caller, body: &mut BodyDataStream)
     let count = parts.len();
     let read = move |at| near.get(&at).cloned().map_or_else(|| read_part(&store, parts[at]), Ok);
     let outcomes = read_all(count, sleep(patience), read).await;
-    let mut found = Vec::with_capacity(outcomes.len());
+    let (mut found, mut digests) = (Vec::with_capacity(count), Vec::with_capacity(count));
     let parts = outcomes.into_iter().zip(caller.request_ids()).map(|(outcome, request_id)| {
-        let Some(bytes) = outcome.transpose().map_err(|failure| failure.of_one(request_id))? else { return Ok(None) };
+        let Some((sha256, bytes)) = outcome.transpose().map_err(|failure| failure.of_one(request_id))? else {
+            return Ok(None);
+        };
         let length = bytes.len() as u64;
         context.metrics.served_bytes.inc_by(length);
         found.push(bytes);
+        digests.push(sha256);
         Ok(Some(length))
     });
-    let head = BatchRead { cluster_id: granted.cluster_id, server_id: granted.server_id, parts: parts.collect() };
+    let head =
+        BatchRead { cluster_id: granted.cluster_id, server_id: granted.server_id, parts: parts.collect(), digests };
     batch::write_answer(&head, &found).map_err(|error| Failure::new(Code::Internal, error.to_string()))
 }
 
@@ -142,21 +147,22 @@ fn refuse(failure: Failure, body: BodyDataStream) -> Failure {
 }
 
 /// By their positions, as many as the disk gives in time. Not for users: a sector that hangs holds up all that come after it.
-async fn read_neighbours(store: &Arc<Store>, parts: &[Part]) -> BTreeMap<usize, Bytes> {
+async fn read_neighbours(store: &Arc<Store>, parts: &[Part]) -> BTreeMap<usize, (Sha256, Bytes)> {
     let (store, parts, (give, given)) = (Arc::clone(store), parts.to_vec(), mpsc::sync_channel(parts.len()));
-    let reading = blocking(move || store.read_neighbours(&parts, |at, bytes| give.send((at, bytes)).is_ok()));
+    let reading =
+        blocking(move || store.read_neighbours(&parts, |at, sha256, bytes| give.send((at, (sha256, bytes))).is_ok()));
     drop(timeout(IN_TIME / 2, reading).await);
     given.try_iter().collect()
 }
 
-/// All bytes of a part, checked.
-fn read_part(store: &Arc<Store>, part: Part) -> Result<Bytes, Failure> {
+/// The digest of its copy, and all bytes of a part, checked.
+fn read_part(store: &Arc<Store>, part: Part) -> Result<(Sha256, Bytes), Failure> {
     let reader = store.read(part.blob_id)?;
-    let size = reader.record().size;
+    let CopyRecord { size, sha256, .. } = reader.record();
     if part.end > size {
         return Err(Failure::new(Code::RangeNotSatisfiable, format!("The blob has {size} bytes.")));
     }
-    Ok(reader.select(&(part.start..part.end)).all()?)
+    Ok((sha256, reader.select(&(part.start..part.end)).all()?))
 }
 
 fn no_batch() -> Failure {

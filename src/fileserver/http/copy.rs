@@ -180,6 +180,6 @@ impl Source {
     async fn open(&self, offset: u64) -> Result<BlobBody, BlobError> {
         // The first request takes the blob whatever its size, so that another size is noticed.
         let range = (offset > 0).then_some(offset..self.request.size);
-        self.peers.get_with(&self.address, self.blob_id, range, &self.request.source_capability).await
+        Ok(self.peers.get_with(&self.address, self.blob_id, range, &self.request.source_capability).await?.body)
     }
 }

@@ -8,6 +8,7 @@ use super::commit::Small;
 use super::disk::{self, Space};
 use super::writer::Reserved;
 use super::{CopyRecord, NewCopy, Store, StoreError, Stored};
+use crate::domain::Sha256;
 use crate::hashing::sha256;
 use crate::protocol::batch::{BatchedCopy, Part};
 
@@ -54,11 +55,11 @@ impl Store {
 
     /// Reads those of the parts that lie near one another in packs and are sound, and gives `take` each with its position, for as
     /// long as it answers true. The others are [`Self::read`]'s.
-    pub(crate) fn read_neighbours(&self, parts: &[Part], mut take: impl FnMut(usize, Bytes) -> bool) {
+    pub(crate) fn read_neighbours(&self, parts: &[Part], mut take: impl FnMut(usize, Sha256, Bytes) -> bool) {
         let blobs: Vec<_> = parts.iter().map(|part| part.blob_id).collect();
-        self.packs.read_neighbours(&blobs, |at, bytes| {
+        self.packs.read_neighbours(&blobs, |at, digest, bytes| {
             let part = bytes.get(parts[at].start as usize..parts[at].end as usize);
-            part.is_none_or(|part| take(at, Bytes::copy_from_slice(part)))
+            part.is_none_or(|part| take(at, digest, Bytes::copy_from_slice(part)))
         });
     }
 

@@ -9,7 +9,7 @@ use reqwest::{Response, header};
 use serde::de::DeserializeOwned;
 
 use super::{BlobError, ServerAddress};
-use crate::domain::{ClusterId, CopyId, Epoch, ServerId};
+use crate::domain::{ClusterId, CopyId, Epoch, ServerId, Sha256};
 use crate::protocol::blob::{Receipt, headers};
 use crate::protocol::parse_sha256;
 use crate::protocol::problem::{Code, Problem};
@@ -46,6 +46,13 @@ impl Receiver {
         } else {
             Err(self.nonsense(&format!("asked for {asked}*, it answers {given:?}")))
         }
+    }
+
+    /// Of the whole copy, whichever part of it is in the answer.
+    pub(super) fn digest(&self, response: &Response) -> Result<Sha256, BlobError> {
+        header(response, headers::SHA256)
+            .and_then(parse_sha256)
+            .ok_or_else(|| self.nonsense("its answer has no digest"))
     }
 
     pub(super) fn verify_headers(&self, response: &Response) -> Result<(), BlobError> {

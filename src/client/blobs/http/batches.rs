@@ -9,12 +9,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::answer::{Receiver, failure, meaning, parse_json};
-use super::{ANSWER_TIMEOUT, BlobError, HttpBlobs, ServerAddress, StoredCopy, from_receipt};
+use super::{ANSWER_TIMEOUT, BlobError, HttpBlobs, OpenCopy, ServerAddress, StoredCopy, from_receipt};
 use crate::domain::{BlobId, CopyId};
 use crate::protocol::api::REQUEST_ID;
 use crate::protocol::batch::{
@@ -227,7 +228,7 @@ impl HttpBlobs {
     }
 
     /// Nothing where it has to be asked for by itself.
-    pub(super) async fn do_get_small(self, from: ServerAddress, part: Part) -> Answer<Option<Bytes>> {
+    pub(super) async fn do_get_small(self, from: ServerAddress, part: Part) -> Answer<Option<OpenCopy>> {
         let work = |place: Place<_, _>| {
             let this = self.clone();
             place.work(async move |from: &ServerAddress, parts: &[_], ids| this.get_batch(from, parts, ids).await)
@@ -268,19 +269,21 @@ impl HttpBlobs {
         from: &ServerAddress,
         parts: &[Part],
         request_ids: String,
-    ) -> Result<Vec<Answer<Option<Bytes>>>, BlobError> {
+    ) -> Result<Vec<Answer<Option<OpenCopy>>>, BlobError> {
         let receiver = Receiver::new(self.cluster(from)?, from);
         let body = batch::write_parts(parts);
         let response = self.post_batch(from, Method::GetBatch, "/blobs/read", request_ids, body).await?;
         let (head, mut bytes) = batch::read_answer(response).ok_or_else(|| receiver.nonsense("its answer is none"))?;
-        let BatchRead { cluster_id, server_id, parts: outcomes } = head;
+        let BatchRead { cluster_id, server_id, parts: outcomes, digests } = head;
+        let mut digests = digests.into_iter();
         receiver.verify_identity(cluster_id, server_id)?;
         let outcome = |(part, outcome): (&Part, Result<Option<u64>, BatchFailure>)| {
             let Some(length) = outcome.map_err(|failed| failed_at(from, failed))? else { return Ok(None) };
+            let sha256 = digests.next();
             if length != part.end - part.start || length > bytes.len() as u64 {
                 return Err(receiver.nonsense("it sends other bytes than were asked for"));
             }
-            Ok(Some(bytes.split_to(length as usize)))
+            Ok(Some(OpenCopy { sha256, body: stream::iter([Ok(bytes.split_to(length as usize))]).boxed() }))
         };
         Ok(parts.iter().zip(outcomes).map(outcome).collect())
     }

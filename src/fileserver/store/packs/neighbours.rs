@@ -4,7 +4,7 @@
 use std::os::unix::fs::FileExt;
 
 use super::{Packs, Row, check};
-use crate::domain::BlobId;
+use crate::domain::{BlobId, Sha256};
 
 /// The most bytes that are read for nothing between two copies. Eyeballed: an SSD reads them in the time of one more access.
 const GAP: u64 = 256 * 1024;
@@ -15,9 +15,13 @@ const SPAN: u64 = 2 * 1024 * 1024;
 type Wanted = (usize, Row);
 
 impl Packs {
-    /// Gives `take` the position in `blobs` and the checked bytes of each copy that has a neighbour among them, for as long as it
+    /// Gives `take` the position in `blobs`, the digest and the checked bytes of each copy that has a neighbour among them, while it
     /// answers true. Whatever fails is passed by: who reads that by itself hears why.
-    pub(in super::super) fn read_neighbours(&self, blobs: &[BlobId], mut take: impl FnMut(usize, &[u8]) -> bool) {
+    pub(in super::super) fn read_neighbours(
+        &self,
+        blobs: &[BlobId],
+        mut take: impl FnMut(usize, Sha256, &[u8]) -> bool,
+    ) {
         let find = |(at, blob_id): (usize, &BlobId)| Some((at, self.index.get(&self.segments, *blob_id).ok()??));
         let mut wanted: Vec<Wanted> = blobs.iter().enumerate().filter_map(find).collect();
         wanted.sort_unstable_by_key(|(_, row)| row.place);
@@ -33,7 +37,7 @@ impl Packs {
                 if let Some(record) =
                     bytes.get((start(row) - start(first)) as usize..(end(row) - start(first)) as usize)
                     && let Ok(sound) = check(&self.segments.salt, row, record)
-                    && !take(*at, sound)
+                    && !take(*at, row.head.copy.sha256, sound)
                 {
                     return;
                 }
@@ -72,7 +76,8 @@ mod tests {
         let segment = dirs.iter().map(|dir| dir.path().join("00000001")).find(|path| path.exists());
         flip(&segment.expect("there is one"), 150_000, 0);
         let (asked, mut given) = ([4, 11, 1, 99, 0, 2, 4].map(BlobId), Vec::new());
-        store.packs.read_neighbours(&asked, |at, found| {
+        store.packs.read_neighbours(&asked, |at, digest, found| {
+            assert_eq!(digest, crate::hashing::sha256(found));
             assert_eq!(found, bytes(asked[at].0));
             given.push(asked[at].0);
             true
