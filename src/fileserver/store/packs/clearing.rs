@@ -97,7 +97,7 @@ impl Packs {
         self.segments.each(segment, 0, false, |place, head, bytes| -> Result<(), StoreError> {
             // It must not be deleted between the look at it and the record that says that it lies elsewhere: whoever reads the
             // records again would have it back.
-            let _held = lock(head.copy.blob_id);
+            let held = lock(head.copy.blob_id);
             self.rest(head.copy.blob_id);
             if !self.is_at(place, &head)? {
                 return Ok(());
@@ -107,6 +107,8 @@ impl Packs {
                 return Ok(());
             }
             let outcome = self.add(&Head { kind: Kind::Moved, ..head }, bytes)?;
+            // Whoever comes for this copy waits until it rests. Others of its shard need not.
+            drop(held);
             moved += head.length();
             if moved >= MOVED_AT_ONCE {
                 self.settle(&outcome)?;

@@ -130,28 +130,29 @@ fn whatever_is_left_of_the_index_what_was_acknowledged_is_there() {
     holds(&packs, &copies);
     drop(packs);
 
-    for what in ["as it was", "an earlier one", "none", "a damaged one"] {
+    for what in ["as it was", "an earlier one", ".sst", ".log", "MANIFEST", "none"] {
         match what {
             "an earlier one" => {
                 fs::remove_dir_all(&index).expect("removed");
                 copy_all(&earlier, &index);
             }
             "none" => fs::remove_dir_all(&index).expect("removed"),
-            "a damaged one" => {
-                for entry in fs::read_dir(&index).expect("listed") {
-                    let path = entry.expect("listed").path();
-                    if path.extension().is_some_and(|extension| extension == "sst") {
-                        let middle = fs::metadata(&path).expect("there").len() / 2;
-                        flip(&path, middle as usize);
-                    }
-                }
+            "as it was" => {}
+            damaged => {
+                let files = fs::read_dir(&index).expect("listed").map(|entry| entry.expect("listed"));
+                let files = files.filter(|file| file.file_name().to_string_lossy().contains(damaged));
+                let files = files.map(|file| (file.path(), file.metadata().expect("there").len() as usize));
+                let files: Vec<_> = files.filter(|(_, length)| *length > 0).collect();
+                assert!(!files.is_empty(), "there is no {damaged}");
+                files.iter().for_each(|(path, length)| flip(path, length / 2));
             }
-            _ => {}
         }
         let packs = open(dir.path());
         holds(&packs, &copies);
         put(&packs, 1000, b"more");
         assert!(delete(&packs, 1000), "{what}");
+        clear_up(&packs, |_| {});
+        holds(&packs, &copies);
     }
 }
 
