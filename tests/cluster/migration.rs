@@ -44,7 +44,7 @@ fn make_old(data: &Path) {
 async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
     let mut cluster = Cluster::set_up(brisk(1, 1).without_packs()).await;
     fill(&cluster, "f", SMALL).await;
-    // Small blobs that are written together share a shard. Large ones fall anywhere.
+    // Small blobs may share a shard. Large ones fall anywhere.
     let (blobs, mut large) = (cluster.servers[0].data.join("blobs"), 0);
     while large == 0 || shards(&blobs).len() < 2 {
         let call = format!("/write?path=/large{large}");

@@ -1,10 +1,13 @@
 //! Where files go, checked on the disks and not only in the index.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
-use crate::repair::{brisk, fill};
-use crate::support::{Cluster, noise};
+use serde_json::json;
+
+use crate::repair::{admin_post, brisk, fill};
+use crate::support::{Cluster, Process, noise, until};
 
 /// Two rooms, as the operators have said: a file outlives either.
 #[tokio::test(flavor = "multi_thread")]
@@ -36,6 +39,43 @@ async fn a_file_has_copies_in_two_zones_and_outlives_one() {
     }
 }
 
+/// The ring has another order then. Backups that followed it would be most of all bytes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_joins_moves_no_backup_but_to_another_zone() {
+    let mut cluster = Cluster::prepare(&brisk(1, 5));
+    let zone = |at: usize| if at < 2 { "attic" } else { "cellar" };
+    for (at, server) in cluster.servers.iter_mut().enumerate() {
+        server.set_environment("RINGMASTER__SERVER__ZONE", zone(at).to_owned());
+    }
+    cluster.nodes.iter_mut().chain(&mut cluster.servers[..2]).for_each(Process::start);
+    cluster.wait_ready().await;
+    cluster.admin = cluster.user("admin").await;
+    cluster.wait_for_servers(2).await;
+    admin_post(&cluster, "/admin/policy", json!({"rebalance_percent": 0})).await;
+    fill(&cluster, "f", 40).await;
+
+    let mut join = async |joining: Range<usize>| {
+        cluster.servers[joining.clone()].iter_mut().for_each(Process::start);
+        cluster.wait_for_servers(joining.end).await;
+        let positions = cluster.positions().await;
+        // A walk passes by a server that it has not heard of yet.
+        until("the new ones have files, and each file is in both zones", async || {
+            admin_post(&cluster, "/admin/rebalance", json!({})).await;
+            let sweeps = async || cluster.get(0, "/replication").await.1["sweeps"].as_array().cloned().expect("a list");
+            until("the walk ends", async || sweeps().await.iter().all(|sweep| sweep["state"] == "resting")).await;
+            let listed = cluster.listed(&cluster.admin).await;
+            let mut pairs = listed.iter().map(|file| [0, 1].map(|copy| positions[&file.named[copy]]));
+            pairs.clone().any(|[primary, _]| joining.contains(&primary))
+                && pairs.all(|[primary, backup]| zone(primary) != zone(backup))
+        })
+        .await;
+        cluster.listed(&cluster.admin).await
+    };
+    let (before, after) = (join(2..4).await, join(4..5).await);
+    let stayed: Vec<_> = before.iter().zip(&after).filter(|(was, is)| was.named[0] == is.named[0]).collect();
+    assert!(stayed.len() >= 20 && stayed.iter().all(|(was, is)| was.named == is.named), "{stayed:?}");
+}
+
 const FILES: usize = 1_000;
 const WRITERS: usize = 16;
 
@@ -57,6 +97,8 @@ async fn concurrent_writers_spread_evenly_and_every_file_has_two_copies() {
     for writer in writers {
         writer.await.expect("the writer finished");
     }
+    let runs: BTreeSet<_> = cluster.blobs_on_disks().into_iter().map(|(_, id, _)| id[..13].to_owned()).collect();
+    assert!(runs.len() < FILES * 3 / 4, "small blobs have neighbouring ids, and these are {} runs", runs.len());
 
     let ring = cluster.get(0, "/ring").await.1;
     let servers = ring["servers"].as_array().expect("servers");

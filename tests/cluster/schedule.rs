@@ -1,48 +1,51 @@
 //! In what order copies are made, and how fast.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::repair::{admin_post, brisk, fill};
-use crate::support::{Cluster, noise, until};
+use crate::absence::fill_quickly;
+use crate::large::from_environment;
+use crate::repair::{admin_post, brisk};
+use crate::streaming::blocks;
+use crate::support::{Cluster, DEADLINE, Setup, noise, until, within};
 
 const MIB: u64 = 1024 * 1024;
 
-/// One large file and many small ones lose a copy. The large one takes as long as its lane takes, and nobody waits for it.
+/// One large file and many small ones lose a copy, and nobody waits for the large one. Its lanes are so slow that it outlasts every
+/// deadline. `RINGMASTER_TEST_REPAIR_MIB=20480 RINGMASTER_TEST_FILES=1000` is the full size, which has the default bandwidth and
+/// needs 45 GiB of disk.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_file_in_repair_holds_up_no_small_one() {
-    const LARGE: u64 = 12 * MIB;
-    let setup = brisk(1, 4).with("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", "2MiB");
-    let mut cluster = Cluster::set_up(setup).await;
-    // As many as a server has lanes, and one more.
-    for number in 0..3 {
-        let (status, stat) = cluster
-            .put(&cluster.admin, 0, &format!("/write?path=/large{number}"), noise(number, LARGE as usize), &[])
-            .await;
-        assert_eq!(status, 201, "{stat}");
-    }
-    fill(&cluster, "f", 100).await;
-    let stat = cluster.get(0, "/stat?path=/large0").await.1;
-    let dead = cluster.positions().await[&stat["replicas"][0]["server_id"].as_u64().expect("an id")];
-    let begun = Instant::now();
+    let mib = from_environment("RINGMASTER_TEST_REPAIR_MIB", 48);
+    let bandwidth = format!("{}KiB", (2 * mib).min(24 * 1024));
+    let mut cluster =
+        Cluster::set_up(Setup::new(1, 3).with("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", bandwidth)).await;
+    // More extents than a server has lanes.
+    admin_post(&cluster, "/admin/policy", json!({"extent_bytes": (mib / 4).min(64) * MIB})).await;
+    let body = reqwest::Body::wrap_stream(blocks(mib as usize));
+    let (status, large) = cluster.put(&cluster.admin, 0, "/write?path=/large", body, &[]).await;
+    assert_eq!(status, 201, "{large}");
+    fill_quickly(&cluster, from_environment("RINGMASTER_TEST_FILES", 100)).await;
+    let dead = cluster.positions().await[&large["replicas"][0]["server_id"].as_u64().expect("an id")];
     cluster.servers[dead].kill();
     cluster.wait_state(dead, "down").await;
-    let copies = async |path: &str| {
-        let stat = cluster.get(0, &format!("/stat?path={path}")).await.1;
-        let replicas = stat["replicas"].as_array().cloned().unwrap_or_default();
-        replicas.iter().filter(|replica| replica["counts"] == true).count()
-    };
-    until("the large one is being copied", async || cluster.metric(0, "ringmaster_repair_in_flight").await > 0).await;
+    let begun = Instant::now();
     until("each small file has two copies", async || {
         let listed = cluster.listed(&cluster.admin).await;
         listed.iter().filter(|file| file.path.starts_with("/f")).all(|file| file.counted.len() == 2)
     })
     .await;
-    println!("the small files were whole after {:?}", begun.elapsed());
-    assert_eq!(copies("/large0").await, 1, "and the large one was not yet");
-    cluster.wait_whole(&cluster.admin, 2).await;
-    println!("and all after {:?}", begun.elapsed());
+    let left = cluster.get(0, "/replication").await.1["pending"].as_u64().expect("a number");
+    println!("the small files were whole after {:?}, when {left} extents of the large one were not", begun.elapsed());
+    assert!(left > 0 && cluster.metric(0, "ringmaster_repair_in_flight").await > 0, "the large one is being copied");
+
+    std::fs::remove_dir_all(&cluster.servers[dead].data).expect("its room is needed");
+    cluster.nodes[0].kill();
+    cluster.nodes[0].set_environment("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", "1GiB".to_owned());
+    cluster.nodes[0].start();
+    let is_whole = async || cluster.get(0, "/replication").await.1["pending"] == 0;
+    within(DEADLINE + Duration::from_secs(mib / 10), "with more bandwidth the large one is whole, too", is_whole).await;
 }
 
 /// Two servers on opposite sides of the ring die. Their neighbours have a bandwidth each, and repair side by side.

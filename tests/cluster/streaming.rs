@@ -15,7 +15,7 @@ const MIB: usize = 1 << 20;
 const MEMORY: u64 = 200 << 20;
 
 /// `count` blocks of a mebibyte, each different; made as they are sent, so that the test holds no file in memory either.
-fn blocks(count: usize) -> impl Stream<Item = Result<Bytes, std::io::Error>> + Send + 'static {
+pub(crate) fn blocks(count: usize) -> impl Stream<Item = Result<Bytes, std::io::Error>> + Send + 'static {
     let base = noise(7, MIB);
     futures_util::stream::iter(0..count).map(move |at| Ok(block(&base, at)))
 }

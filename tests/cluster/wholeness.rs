@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::{StreamExt, stream};
 use serde_json::Value;
 
 use crate::support::{Cluster, User, until};
@@ -25,14 +26,13 @@ impl Cluster {
         loop {
             let (status, page) = self.get_as(user, at, &format!("/all?limit=1000{cursor}")).await;
             assert_eq!(status, 200, "{page}");
-            for file in page["files"].as_array().expect("files") {
-                if file["kind"] != "file" {
-                    continue;
-                }
+            let files = page["files"].as_array().expect("files").iter().filter(|file| file["kind"] == "file");
+            let stats = files.map(async |file| {
                 let (status, stat) = self.get_as(user, at, &format!("/stat?file_id={}", file["file_id"])).await;
                 assert_eq!(status, 200, "{stat}");
-                listed.push(from_stat(&stat));
-            }
+                from_stat(&stat)
+            });
+            listed.extend(stream::iter(stats).buffered(16).collect::<Vec<_>>().await);
             match page["next_cursor"].as_str() {
                 Some(next) => cursor = format!("&cursor={next}"),
                 None => return listed,

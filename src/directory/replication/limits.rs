@@ -44,6 +44,11 @@ pub(super) struct Urgency {
 }
 
 impl Urgency {
+    /// What it is sorted by. Copies that share calls count as equally large: they keep the order in which they lie on the disk.
+    pub(super) fn rank(self) -> Self {
+        Self { size: self.size.max(MAX_COPY_BYTES), ..self }
+    }
+
     /// The slots that a small copy takes, in a batch where it fits into one.
     pub(super) fn slots(self) -> u64 {
         self.size.div_ceil(SLOT_BYTES).clamp(1, SLOTS_OF_A_CALL)
@@ -79,6 +84,7 @@ struct State {
 
 #[derive(Debug)]
 struct Waiting {
+    urgency: Urgency,
     servers: BTreeSet<ServerId>,
     slots: u64,
     tell: oneshot::Sender<Place>,
@@ -131,8 +137,8 @@ impl Limits {
         {
             let mut state = self.shared.lock();
             state.last += 1;
-            let key = (urgency, state.last);
-            state.waiting.insert(key, Waiting { servers: servers.iter().copied().collect(), slots, tell });
+            let key = (urgency.rank(), state.last);
+            state.waiting.insert(key, Waiting { urgency, servers: servers.iter().copied().collect(), slots, tell });
         }
         self.shared.changed.notify_one();
         match told.await {
@@ -175,11 +181,11 @@ impl Shared {
             if waiting.tell.is_closed() {
                 continue;
             }
-            match state.room(&self.settings, key.0, &waiting.servers, now) {
+            match state.room(&self.settings, waiting.urgency, &waiting.servers, now) {
                 Room::Now => {
-                    let bytes_per_second = state.take(&self.settings, key.0, &waiting, now);
-                    let (is_lane, weight) = (key.0.size > SMALL_BYTES, key.0.weight());
-                    let (shared, Waiting { servers, slots, tell }) = (Arc::clone(self), waiting);
+                    let bytes_per_second = state.take(&self.settings, &waiting, now);
+                    let (is_lane, weight) = (waiting.urgency.size > SMALL_BYTES, waiting.urgency.weight());
+                    let (shared, Waiting { servers, slots, tell, .. }) = (Arc::clone(self), waiting);
                     let_in.push((tell, Place { shared, servers, is_lane, slots, weight, bytes_per_second }));
                     continue;
                 }
@@ -225,7 +231,8 @@ impl State {
     /// Takes a place, and says how fast it may be used.
     ///
     /// What a server gives is counted by its weight: then the part that is left for others is the same.
-    fn take(&mut self, settings: &ReplicationSettings, of: Urgency, waiting: &Waiting, now: Instant) -> u64 {
+    fn take(&mut self, settings: &ReplicationSettings, waiting: &Waiting, now: Instant) -> u64 {
+        let of = waiting.urgency;
         let (is_lane, weight) = (of.size > SMALL_BYTES, of.weight());
         let pace = lane(settings, weight);
         let take = |at: &mut Use, bytes_per_second: u64, weight: u64| {

@@ -47,7 +47,7 @@ impl Queue {
         if !must && waiting.len() >= LENGTH {
             self.left_out = true;
         } else if self.known.insert(extent.at) {
-            waiting.insert((extent.urgency(), extent.at), extent);
+            waiting.insert((extent.urgency().rank(), extent.at), extent);
         }
     }
 
@@ -71,9 +71,9 @@ impl Queue {
                 continue;
             }
             while self.load[lane] < most
-                && let Some(((urgency, at), extent)) = self.waiting[lane].pop_first()
+                && let Some(((_, at), extent)) = self.waiting[lane].pop_first()
             {
-                let load = if lane == 0 { urgency.slots() } else { 1 };
+                let load = if lane == 0 { extent.urgency().slots() } else { 1 };
                 self.load[lane] += load;
                 self.working[lane].insert(at, load);
                 taken.push(extent);
@@ -124,11 +124,13 @@ mod tests {
     fn the_fewest_copies_come_first_and_then_the_smallest() {
         let mut queue = Queue::default();
         let moved = OwedExtent { goal: Some(Vec::new()), ..extent(1, 0, 1) };
-        for extent in [moved, extent(2, 2, 1), extent(3, 1, 9), extent(4, 1, 2), extent(4, 0, 0)] {
+        for extent in
+            [moved, extent(2, 2, 1), extent(3, 1, SMALL_BYTES), extent(4, 1, 2), extent(5, 1, 1), extent(4, 0, 0)]
+        {
             queue.add(extent, false);
         }
         let order: Vec<_> = queue.take(4, 2, false).into_iter().map(|extent| extent.at).collect();
-        assert_eq!(order, [4, 3, 2, 1].map(|id| ContentId(id).start()), "and none twice");
+        assert_eq!(order, [4, 5, 3, 2, 1].map(|id| ContentId(id).start()), "tiny ones by id, and none twice");
     }
 
     #[test]
