@@ -9,6 +9,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
+mod sizes;
 #[allow(dead_code, reason = "the harness of the tests has more than this needs")]
 #[path = "../tests/cluster/support.rs"]
 mod support;
@@ -19,6 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use sizes::number;
 use support::{Cluster, Setup};
 
 const FEW: u64 = 200;
@@ -27,10 +29,6 @@ const DEAD_AFTER: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime").block_on(run())
-}
-
-fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
 struct Subject {

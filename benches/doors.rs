@@ -7,6 +7,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
+mod sizes;
 #[allow(dead_code, reason = "the harness of the tests has more than this needs")]
 #[path = "../tests/cluster/support.rs"]
 mod support;
@@ -19,6 +20,7 @@ use reqwest::{Method, RequestBuilder};
 use rusty_s3::actions::{GetObject, PutObject, S3Action as _};
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 use serde_json::json;
+use sizes::number;
 use support::Cluster;
 
 const DOORS: [&str; 3] = ["REST", "S3", "WebDAV"];
@@ -27,10 +29,6 @@ const MOST: f64 = 1.3;
 
 fn main() -> ExitCode {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime").block_on(run())
-}
-
-fn number(name: &str, default: usize) -> usize {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
 struct House {
@@ -95,7 +93,7 @@ impl House {
 }
 
 async fn run() -> ExitCode {
-    let (rounds, clients) = (number("ROUNDS", 20), number("CLIENTS", 8));
+    let (rounds, clients) = (number("ROUNDS", 20) as usize, number("CLIENTS", 8) as usize);
     let house = House::open().await;
     let mut good = true;
     println!("{:>6} {:>8} {:>10} {:>10} {:>12}", "", "door", "p50 ms", "p99 ms", "beside REST");

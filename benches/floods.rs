@@ -12,6 +12,7 @@
 #[allow(dead_code, reason = "the tests have more than this needs")]
 #[path = "../tests/cluster/crowd.rs"]
 mod crowd;
+mod sizes;
 #[allow(dead_code, reason = "the harness of the tests has more than this needs")]
 #[path = "../tests/cluster/support.rs"]
 mod support;
@@ -26,6 +27,7 @@ use crowd::{Crowd, Manner, addresses, unread_downloads};
 use rcgen::{CertificateParams, KeyPair};
 use reqwest::RequestBuilder;
 use serde_json::json;
+use sizes::number;
 use support::{Cluster, Setup, User, noise, write_secret};
 use tokio::task::JoinSet;
 
@@ -38,10 +40,6 @@ const DOWNLOADS: usize = 300;
 
 fn main() -> ExitCode {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime").block_on(run())
-}
-
-fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
 async fn run() -> ExitCode {

@@ -9,6 +9,7 @@
 
 #[path = "index/alone.rs"]
 mod alone;
+mod sizes;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -20,15 +21,12 @@ use ringmaster::consensus::{Handle, QueryKind};
 use ringmaster::domain::plan::{Observed, plan};
 use ringmaster::domain::terms::{FileRef, PathRef};
 use ringmaster::domain::{Command, FilePath, Outcome, Permission, UserId, command, query};
+use sizes::number;
 
 const LISTINGS: usize = 64;
 const WRITERS: u64 = 64;
 /// `plan` and `stat` may take this long beside the listings. On two cores they share these with a listing.
 const LIMIT: Duration = Duration::from_millis(100);
-
-fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
 
 fn main() -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");

@@ -10,6 +10,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
+mod sizes;
 #[allow(dead_code, reason = "the harness of the tests has more than this needs")]
 #[path = "../tests/cluster/support.rs"]
 mod support;
@@ -21,16 +22,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustix::fs::{Advice, fadvise};
+use sizes::number;
 use support::{Cluster, Setup, files_below, noise};
 
 const WRITERS: usize = 8;
 
 fn main() -> ExitCode {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime").block_on(run())
-}
-
-fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
 async fn run() -> ExitCode {

@@ -8,6 +8,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
+mod sizes;
 #[allow(dead_code, reason = "the harness of the tests has more than this needs")]
 #[path = "../tests/cluster/support.rs"]
 mod support;
@@ -21,6 +22,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use sizes::number;
 use support::{Cluster, User, noise};
 use times::Times;
 
@@ -33,10 +35,6 @@ type Both = [Times; 2];
 
 fn main() -> ExitCode {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime").block_on(run())
-}
-
-fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
 async fn run() -> ExitCode {

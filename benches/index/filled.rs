@@ -139,7 +139,7 @@ fn write(user: UserId, file: u64, received_at: ClusterTime) -> Command {
     command::Write::new(user, at, content).into()
 }
 
-/// Ids as they are in life: anywhere in their range.
+/// Ids as large blobs have them, which costs the most: anywhere in their range.
 pub(crate) fn spread(file: u64) -> u128 {
     u128::from(file + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15_F39C_C060_5CED_C835)
 }

@@ -14,6 +14,8 @@
 mod alone;
 mod filled;
 mod node;
+#[path = "../sizes/mod.rs"]
+mod sizes;
 #[allow(dead_code, reason = "another benchmark has it, too")]
 mod times;
 
@@ -23,6 +25,7 @@ use std::time::Duration;
 use filled::Filled;
 use node::Node;
 use ringmaster::consensus::inspect;
+use sizes::number;
 
 const SMALL: u64 = 10_000;
 const FEW: u64 = 4;
@@ -41,10 +44,6 @@ fn main() -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
     let sizes = [(SMALL, FEW), (number("ENTRIES", 1_000_000), number("SERVERS", 1_000))];
     runtime.block_on(run(sizes, number("ROUNDS", 10), number("DELETE", 1) > 0))
-}
-
-fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
 async fn run(sizes: [(u64, u64); 2], rounds: u64, deletes: bool) -> ExitCode {

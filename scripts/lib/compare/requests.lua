@@ -41,6 +41,11 @@ function init(arguments)
   elseif arguments[4] then
     headers["Authorization"] = "Bearer " .. arguments[4]
   end
+  first = 1
+  if kind == "fetch" then
+    -- Other files, without their first bytes: a directory node keeps only what it has read whole.
+    kind, first, headers["Range"] = "read", READ + 1, "bytes=1-"
+  end
 end
 
 function request()
@@ -48,7 +53,7 @@ function request()
   count = count + 1
   if kind == "read" then
     -- wrk takes the first request of a run for itself.
-    number = number % READ + 1
+    number = number % READ + first
   end
   if system == "garage" then
     local path = signed[(math.max(number, 1) - 1) % #signed + 1]

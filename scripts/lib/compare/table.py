@@ -5,7 +5,8 @@ import collections, statistics, sys
 KINDS = [
     ("changes of the index · puts", "commit", ["etcd"]),
     ("files of 4 KiB written", "write", ["seaweedfs", "moosefs", "garage"]),
-    ("files of 4 KiB read", "read", ["seaweedfs", "garage"]),
+    ("files of 4 KiB read often", "read", ["seaweedfs", "garage"]),
+    ("files of 4 KiB read from a file server", "fetch", ["seaweedfs"]),
 ]
 NAMES = {"etcd": "etcd", "seaweedfs": "SeaweedFS", "moosefs": "MooseFS", "garage": "Garage"}
 
@@ -21,7 +22,8 @@ def medians(key):
 
 
 def cell(key):
-    rate, half, most, failed = medians(key)
+    rate, half, most, _ = medians(key)
+    failed = sum(turn[3] for turn in found[key])
     return f"{rate:,.0f} ({half:.1f}, {most:.0f})" + (f", {failed:.0f} failed" if failed else "")
 
 
