@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     fn random(number: u64) -> u128 {
-        u128::from_be_bytes(*crate::hashing::sha256(&number.to_be_bytes()).0.first_chunk().expect("32 bytes"))
+        u128::from_be_bytes(*crate::hashing::sha256(number.to_be_bytes()).0.first_chunk().expect("32 bytes"))
     }
 
     #[test]
