@@ -158,7 +158,7 @@ pub(crate) fn backlog<'a>(db: &rocksdb::DB, families: impl Iterator<Item = &'a s
 
 #[cfg(test)]
 mod tests {
-    use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
+    use rocksdb::statistics::Ticker;
     use rocksdb::{ColumnFamilyDescriptor, DB};
 
     use super::*;
@@ -177,22 +177,26 @@ mod tests {
         let spread = |number: u64| number.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let dir = tempfile::tempdir().unwrap();
         let families = [ColumnFamilyDescriptor::new("default", options)];
-        let db = DB::open_cf_descriptors(&shared.state(64 << 20, 1024), dir.path(), families).unwrap();
+        let mut counted = shared.state(64 << 20, 1024);
+        counted.enable_statistics();
+        let db = DB::open_cf_descriptors(&counted, dir.path(), families).unwrap();
         for row in 0..ROWS {
             db.put(spread(row).to_be_bytes(), [spread(row), spread(spread(row))].map(u64::to_be_bytes).concat())
                 .unwrap();
         }
         db.flush().unwrap();
         db.compact_range(None::<&[u8]>, None::<&[u8]>);
-        set_perf_stats(PerfStatsLevel::EnableCount);
-        let mut counts = PerfContext::default();
-        counts.reset();
+        let read = || {
+            [Ticker::LastLevelReadBytes, Ticker::NonLastLevelReadBytes]
+                .map(|it| counted.get_ticker_count(it))
+                .iter()
+                .sum::<u64>()
+        };
+        let before = read();
         for row in 0..GETS {
             assert!(db.get(spread(row * (ROWS / GETS)).to_be_bytes()).unwrap().is_some());
         }
-        let bytes = counts.metric(PerfMetric::BlockReadByte);
-        set_perf_stats(PerfStatsLevel::Disable);
-        bytes / GETS
+        (read() - before) / GETS
     }
 
     /// A file of some megabytes as one of a thousand that share a cache: what they have in it is next to nothing.
