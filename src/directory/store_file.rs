@@ -91,7 +91,7 @@ impl StoreFile<'_> {
         if length.is_some_and(|length| length > max_bytes) {
             return Err(too_large(max_bytes));
         }
-        let extent_bytes = self.node.handle().read_local(|store| query::policy(store)).await?.extent_bytes;
+        let extent_bytes = self.node.handle().read_hint(|store| query::policy(store)).await?.extent_bytes;
         let small = length.is_some_and(|length| length <= extent_bytes);
         let writer = BlobWriter { node: self.node };
         let mut sending = None;

@@ -168,7 +168,7 @@ impl Handle {
     pub fn glance<T>(&self, query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault>) -> Option<(T, Seen)> {
         // Asked for first: the query sees this state or a later one.
         let seen = Seen(self.node.storage.state.applied().index);
-        Some((self.read_cached(query)?, seen))
+        Some((self.at_once(|db| query(&db.view_cached()))?, seen))
     }
 
     /// As [`Self::read`]; nothing where the state that was `seen` had all that was acknowledged anywhere before this call.
@@ -201,11 +201,26 @@ impl Handle {
         self.read_local_as(QueryKind::Point, query).await
     }
 
+    /// As [`Self::read_local`], but its rows may be of different moments: for a single row, and for what `apply` judges again. It
+    /// takes no snapshot, and finds most rows where `apply` keeps them.
+    ///
+    /// # Errors
+    /// The query's own fault.
+    pub async fn read_hint<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
+    ) -> Result<T, ReadError> {
+        match self.at_once(|db| query.clone()(&db.changing())) {
+            Some(answer) => Ok(answer),
+            None => self.read_local(query).await,
+        }
+    }
+
     /// Answers a query on the thread that asks, as long as all that it needs is in memory: to have another thread do it takes
     /// several times as long as to do it. Nothing where it is not, and where the query fails.
-    fn read_cached<T>(&self, query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault>) -> Option<T> {
+    fn at_once<T>(&self, query: impl FnOnce(&StateDb) -> Result<T, Fault>) -> Option<T> {
         let db = self.node.storage.state.db();
-        let answer = query(&db.view_cached()).ok();
+        let answer = query(&db).ok();
         if Arc::strong_count(&db) == 1 {
             // A snapshot has taken its place meanwhile, and to close it takes its time.
             drop(self.node.environment.tasks.query(move || drop(db)));
@@ -224,7 +239,7 @@ impl Handle {
     ) -> BoxFuture<'_, Result<T, ReadError>> {
         async move {
             if kind == QueryKind::Point
-                && let Some(answer) = self.read_cached(query.clone())
+                && let Some(answer) = self.at_once(|db| query.clone()(&db.view_cached()))
             {
                 return Ok(answer);
             }

@@ -1,4 +1,4 @@
-//! Rows in memory beside the medium, for applying: those of small tables, which nearly every command reads and none of which
+//! Rows in memory beside the medium, for applying and for hints: those of small tables, which nearly every command reads and none of which
 //! grows with the files, and of some others those that were read lately.
 
 use std::collections::{BTreeMap, HashMap};
@@ -82,6 +82,8 @@ impl Held {
 pub(super) struct BesideHeld<'a> {
     pub(super) held: &'a Held,
     pub(super) medium: Box<dyn ReadStore + 'a>,
+    /// Only who applies adds to what is held: anybody else may have read a row just before it was written.
+    pub(super) applies: bool,
 }
 
 impl ReadStore for BesideHeld<'_> {
@@ -92,16 +94,18 @@ impl ReadStore for BesideHeld<'_> {
         if !table.is_read_again() {
             return self.medium.get(table, key);
         }
-        let mut lately = self.held.lately();
-        let rows = lately.entry(table).or_default();
-        if let Some(known) = rows.get(key) {
+        if let Some(known) = self.held.lately().get(&table).and_then(|rows| rows.get(key)) {
             return Ok(known.clone());
         }
         let row = self.medium.get(table, key)?;
-        if rows.len() >= LATELY {
-            rows.clear();
+        if self.applies {
+            let mut lately = self.held.lately();
+            let rows = lately.entry(table).or_default();
+            if rows.len() >= LATELY {
+                rows.clear();
+            }
+            rows.insert(key.to_vec(), row.clone());
         }
-        rows.insert(key.to_vec(), row.clone());
         Ok(row)
     }
 
@@ -111,5 +115,25 @@ impl ReadStore for BesideHeld<'_> {
 
     fn scope(&self) -> Option<&Scope> {
         self.medium.scope()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::{MemoryStore, Store};
+
+    #[test]
+    fn what_a_hint_has_read_just_before_a_write_is_not_what_applies_next() {
+        let held = Held::load(&MemoryStore::default()).unwrap();
+        let read = |row: &[u8], applies| {
+            let mut medium = MemoryStore::default();
+            medium.put(Table::Users, b"key", row).unwrap();
+            BesideHeld { held: &held, medium: Box::new(medium), applies }.get(Table::Users, b"key").unwrap().unwrap()
+        };
+        held.follow(vec![(Table::Users, b"key".to_vec(), Some(b"new".to_vec()))]);
+        assert_eq!(read(b"old", false), b"old");
+        assert_eq!(read(b"new", true), b"new");
+        assert_eq!(read(b"not asked", false), b"new");
     }
 }

@@ -200,7 +200,12 @@ impl StateDb {
 
     /// The latest state, for the one thread that applies and so knows that nothing changes beneath it.
     pub(crate) fn latest(&self, pace: Pace) -> Reads<'_> {
-        Reads(Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(pace) }))
+        Reads(Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(pace), applies: true }))
+    }
+
+    /// The same for anybody else, to whom two rows may be of two moments. It fails where it would have to read from the disk.
+    pub(crate) fn changing(&self) -> Reads<'_> {
+        Reads(Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(Pace::AtOnce), applies: false }))
     }
 
     /// Writes rows and the mark that goes with them, all or nothing.

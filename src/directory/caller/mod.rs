@@ -149,7 +149,7 @@ impl Caller {
         Ok(answer)
     }
 
-    /// Asks the state that this node has applied, which costs no round among the nodes; where that says no, the state of now: a
+    /// Asks what this node has applied, as a hint, which costs no round among the nodes; where that says no, the state of now: a
     /// node that lags behind refuses nobody. Whoever acts upon a yes has it judged again in the entry of the change, and so is
     /// the login, which goes along with the actor.
     pub(super) async fn look<T: Send + 'static>(
@@ -157,7 +157,7 @@ impl Caller {
         ask: impl Fn(&dyn ReadStore, &Known) -> Result<Result<T, Rejection>, Fault> + Clone + Send + 'static,
     ) -> ApiResult<(Actor, Result<T, Rejection>)> {
         let now = self.now();
-        let here = self.node.handle().read_local(self.proving(now, ask.clone())).await;
+        let here = self.node.handle().read_hint(self.proving(now, ask.clone())).await;
         if let Ok(Ok((Ok(answer), who))) = here {
             self.touch(&who, now);
             return Ok((Actor { session: who.session(), ..self.as_actor(who.user) }, Ok(answer)));
