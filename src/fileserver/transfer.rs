@@ -7,12 +7,14 @@
 //! transfer, fed by a channel, was the alternative; 500 slow clients would then have used up the pool.
 
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
-use tokio::task::JoinHandle;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::{JoinHandle, block_in_place};
 
 use super::store::{Block, CopyRecord, NewCopy, Reader, Store, StoreError, Stored, Writer};
 use crate::domain::{BlobId, Sha256};
@@ -143,7 +145,7 @@ impl Held {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        if let (Some(writer), Ok(runtime)) = (self.0.take(), tokio::runtime::Handle::try_current()) {
+        if let (Some(writer), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
             runtime.spawn_blocking(move || drop(writer));
         }
     }
@@ -264,6 +266,21 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     joined(tokio::task::spawn_blocking(work)).await
 }
 
+/// As [`blocking`], on this thread: the runtime's other tasks go to another one meanwhile. So the caller waits for no thread to wake
+/// up, before or after. Its task does nothing else until then, and cannot be cancelled.
+///
+/// # Errors
+/// As [`blocking`].
+pub(super) async fn blocking_here<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, IntakeError> {
+    if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+        return blocking(work).await;
+    }
+    block_in_place(|| catch_unwind(AssertUnwindSafe(work)))
+        .map_err(|_| IntakeError::Interrupted("it panicked".to_owned()))
+}
+
 /// Asks the store for what blocks, on behalf of work that has no end. Nothing, after a `pause`, where the disk did not give it;
 /// `what` names the work in the log.
 pub(super) async fn ask<T: Send + 'static>(
@@ -295,6 +312,16 @@ mod tests {
     use crate::clock::SharedClock;
     use crate::domain::CopyId;
     use crate::fileserver::store::Room;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn work_that_hangs_on_the_only_thread_holds_up_no_other_task() {
+        let ((has_begun, begun), (ends, end)) = (tokio::sync::oneshot::channel(), std::sync::mpsc::channel());
+        let hangs =
+            tokio::spawn(blocking_here(move || (has_begun.send(()), end.recv_timeout(Duration::from_secs(60))).1));
+        begun.await.expect("it begins");
+        tokio::spawn(async move { ends.send(()) });
+        assert_eq!(hangs.await.expect("no panic").expect("none in the work"), Ok(()));
+    }
 
     #[tokio::test]
     async fn a_sender_that_stalls_is_given_up_and_leaves_nothing() {

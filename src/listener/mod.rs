@@ -59,6 +59,8 @@ use crate::trust::Proven;
 
 /// After a failed accept, most often for want of descriptors: those that were cut give theirs back meanwhile.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+/// For so long connections that were cut off are waited for.
+const CUT_OFF: Duration = Duration::from_secs(2);
 /// The most bytes of a head, and of what hyper reads at once. The longest path, percent-encoded, takes a fifth of it.
 const MOST_AT_ONCE: usize = 64 * 1024;
 
@@ -104,7 +106,8 @@ where
     if tokio::time::timeout(grace, connections.wait()).await.is_err() {
         tracing::warn!(listener = gate.name(), "requests that were not done in time are cut off");
         abort.cancel();
-        connections.wait().await;
+        // One that waits for a disk in its own task does not hear of it.
+        _ = tokio::time::timeout(CUT_OFF, connections.wait()).await;
     }
 }
 

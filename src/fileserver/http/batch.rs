@@ -18,7 +18,7 @@ use super::parts::read_all;
 use super::{Context, read_whole};
 use crate::domain::Sha256;
 use crate::fileserver::store::{CopyRecord, Store, Stored};
-use crate::fileserver::transfer::blocking;
+use crate::fileserver::transfer::{blocking, blocking_here};
 use crate::protocol::batch::{self, BatchAnswer, BatchDeleted, BatchRead, BatchedCopy, MAX_BYTES, Part};
 use crate::protocol::capability::Method;
 use crate::protocol::problem::Code;
@@ -49,7 +49,7 @@ async fn store_all(context: &Context, caller: &Caller, body: &mut BodyDataStream
     let copies = batch::read(read_whole(body, MAX_BYTES, context.pause).await?).ok_or_else(no_batch)?;
     context.metrics.count_batch(copies.len());
     let (store, together) = (Arc::clone(&context.store), copies.clone());
-    let packed = blocking(move || store.store_packed(&together)).await?;
+    let packed = blocking_here(move || store.store_packed(&together)).await?;
     let outcomes = packed.into_iter().zip(copies).map(async |(packed, copy)| match packed {
         Some(outcome) => outcome.map_err(Failure::from),
         None => store_alone(context, copy).await,
@@ -82,14 +82,13 @@ pub(super) async fn read(State(context): State<Arc<Context>>, caller: Caller, bo
 async fn find_all(context: &Context, caller: &Caller, body: &mut BodyDataStream) -> Result<Bytes, Failure> {
     let granted = authorize(context, caller, Method::GetBatch, None).await?;
     let parts = batch::read_parts(&read_whole(body, MAX_BYTES, context.pause).await?).ok_or_else(no_batch)?;
-    let is_background = caller.headers.get(batch::BACKGROUND.0).is_some_and(|value| value == batch::BACKGROUND.1);
-    let store = Arc::clone(&context.store);
-    let (near, patience) =
-        if is_background { (read_neighbours(&store, &parts).await, IN_TIME) } else { (BTreeMap::new(), SLOWEST) };
-    let count = parts.len();
-    let read = move |at| near.get(&at).cloned().map_or_else(|| read_part(&store, parts[at]), Ok);
-    let outcomes = read_all(count, sleep(patience), read).await;
-    let (mut found, mut digests) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    let outcomes = read_parts(
+        &context.store,
+        parts,
+        caller.headers.get(batch::BACKGROUND.0).is_none_or(|value| value != batch::BACKGROUND.1),
+    )
+    .await;
+    let (mut found, mut digests) = (Vec::with_capacity(outcomes.len()), Vec::with_capacity(outcomes.len()));
     let parts = outcomes.into_iter().zip(caller.request_ids()).map(|(outcome, request_id)| {
         let Some((sha256, bytes)) = outcome.transpose().map_err(|failure| failure.of_one(request_id))? else {
             return Ok(None);
@@ -144,6 +143,26 @@ async fn delete_all(context: &Context, caller: &Caller, body: &mut BodyDataStrea
 fn refuse(failure: Failure, body: BodyDataStream) -> Failure {
     tokio::spawn(discard(body));
     failure.closing()
+}
+
+/// What became of each part; nothing of those that the disk has not given in time.
+async fn read_parts(
+    store: &Arc<Store>,
+    parts: Vec<Part>,
+    for_user: bool,
+) -> Vec<Option<Result<(Sha256, Bytes), Failure>>> {
+    let (known, patience) = if for_user {
+        let cached = store.read_cached(&parts);
+        if cached.len() == parts.len() {
+            return cached.into_iter().map(Ok).map(Some).collect();
+        }
+        (cached.into_iter().enumerate().collect(), SLOWEST)
+    } else {
+        (read_neighbours(store, &parts).await, IN_TIME)
+    };
+    let (store, count) = (Arc::clone(store), parts.len());
+    let read = move |at| known.get(&at).cloned().map_or_else(|| read_part(&store, parts[at]), Ok);
+    read_all(count, sleep(patience), read).await
 }
 
 /// By their positions, as many as the disk gives in time. Not for users: a sector that hangs holds up all that come after it.

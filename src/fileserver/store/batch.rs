@@ -12,6 +12,9 @@ use crate::domain::Sha256;
 use crate::hashing::sha256;
 use crate::protocol::batch::{BatchedCopy, Part};
 
+/// No other copy of a call is read without a thread of its own after so many bytes: about a tenth of a millisecond of work.
+const CACHED_BYTES: usize = 256 * 1024;
+
 impl Store {
     /// Stores copies of different blobs that share their syncs, and answers for each in their order. Nothing for one that is
     /// too large for a pack here: that is [`Self::store_alone`]'s, beside others of its kind and not behind them.
@@ -51,6 +54,17 @@ impl Store {
             stored_at_wall_ms: self.clock.agreed_ms(),
         };
         Ok(Small { record, replaces: None, bytes: &copy.bytes })
+    }
+
+    /// Gives the first parts, each with the digest of its copy, as far as they are packed, sound and in memory. It does not block.
+    pub(crate) fn read_cached(&self, parts: &[Part]) -> Vec<(Sha256, Bytes)> {
+        let mut bytes_read = 0;
+        let read = |part: &Part| {
+            let (digest, bytes) = (bytes_read < CACHED_BYTES).then(|| self.packs.read_cached(part.blob_id))??;
+            bytes_read += bytes.len();
+            Some((digest, bytes.slice_ref(bytes.get(part.start as usize..part.end as usize)?)))
+        };
+        parts.iter().map_while(read).collect()
     }
 
     /// Reads those of the parts that lie near one another in packs and are sound, and gives `take` each with its position, for as

@@ -19,7 +19,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 use rocksdb::{
     ColumnFamilyDescriptor, DB, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME, ErrorKind, IteratorMode, Options,
-    ReadOptions,
+    ReadOptions, ReadTier,
 };
 use rustix::io::Errno;
 
@@ -78,6 +78,14 @@ impl Index {
 
     pub(super) fn get(&self, segments: &Segments, blob_id: BlobId) -> Result<Option<Row>, StoreError> {
         self.ask(segments, |db| get(db, blob_id))
+    }
+
+    /// Nothing also where it would have to wait, or fails.
+    pub(super) fn get_cached(&self, blob_id: BlobId) -> Option<Row> {
+        let mut options = ReadOptions::default();
+        options.set_read_tier(ReadTier::BlockCache);
+        let open = self.open.try_read().ok()?;
+        decode(&open.db.as_ref()?.get_pinned_opt(blob_id.0.to_be_bytes(), &options).ok()??)
     }
 
     pub(super) fn copies(

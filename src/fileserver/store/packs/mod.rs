@@ -15,6 +15,7 @@
 //! RocksDB with the bytes in its blob files would be less code. One block that cannot be read ends all its compactions, though,
 //! and then it takes no writes any more: one bad sector would be all small copies of a server.
 
+mod cached;
 mod clearing;
 mod index;
 mod neighbours;
@@ -32,6 +33,7 @@ use std::io::ErrorKind;
 use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -66,6 +68,8 @@ pub(super) struct Packs {
     changed_lately: u32,
     /// What was left in segments that could not be cleared up, so that it is not tried again before something has changed.
     stuck: Mutex<BTreeMap<u32, Live>>,
+    /// The file system cannot read without waiting. It may be one on the network, where even to open a file waits.
+    always_waits: AtomicBool,
 }
 
 /// A copy that was found, and can be read also after it is deleted.
@@ -94,6 +98,7 @@ impl Packs {
             reserve: Reserve::of(dir),
             changed_lately,
             stuck: Mutex::default(),
+            always_waits: AtomicBool::new(false),
         };
         packs.reserve.keep()?;
         Ok(packs)

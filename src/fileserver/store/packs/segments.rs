@@ -14,6 +14,9 @@ use crate::local;
 pub(super) const SEGMENT_BYTES: u64 = 32 * 1024 * 1024;
 /// A segment grows by so much at a time.
 const STEP: u64 = 512 * 1024;
+/// A step is written in such pieces. Linux keeps what is written at once in one folio, and goes through all of that for each record
+/// and each sync.
+static ZEROS: [u8; 16 * 1024] = [0; _];
 /// What a disk reads at once; where it cannot, so much is lost.
 const SECTOR: usize = 4096;
 /// So much of a segment is in memory where all of it is read: more than a record has.
@@ -39,7 +42,7 @@ impl Segments {
         Ok(Self { dir, salt: fresh })
     }
 
-    fn path(&self, segment: u32) -> PathBuf {
+    pub(super) fn path(&self, segment: u32) -> PathBuf {
         self.dir.join(format!("{segment:08x}"))
     }
 
@@ -85,7 +88,10 @@ impl Segments {
     /// Makes a segment longer, so that it has room for records up to `through`, and says how long it is.
     pub(super) fn fill(&self, file: &File, segment: u32, from: u64, through: u64) -> Result<u64, StoreError> {
         let end = through.max((from + STEP).min(SEGMENT_BYTES));
-        file.write_all_at(&vec![0; (end - from) as usize], from)
+        let fill = |at: u64| file.write_all_at(&ZEROS[..ZEROS.len().min((end - at) as usize)], at);
+        (from..end)
+            .step_by(ZEROS.len())
+            .try_for_each(fill)
             .map_err(disk::failed("cannot write", &self.path(segment)))?;
         Ok(end)
     }

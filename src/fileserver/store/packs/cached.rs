@@ -1,0 +1,67 @@
+//! Small copies that the kernel has in memory are read on the thread that has the call. To wake another one, and to be woken by
+//! it, takes several times as long as the reading.
+
+use std::io::IoSliceMut;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
+
+use super::record::HEAD;
+use super::{Packs, check};
+use crate::domain::{BlobId, Sha256};
+
+impl Packs {
+    /// The digest and the checked bytes of a copy, without a wait for the disk. Nothing where that would be needed, and where
+    /// anything fails: [`Self::find`] tells why.
+    pub(in super::super) fn read_cached(&self, blob_id: BlobId) -> Option<(Sha256, Bytes)> {
+        if self.always_waits.load(Ordering::Relaxed) {
+            return None;
+        }
+        let row = self.index.get_cached(blob_id)?;
+        // To note the time of an access would be a write.
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOATIME | OFlags::NONBLOCK;
+        let file =
+            openat2(CWD, self.segments.path(row.place.segment), flags, Mode::empty(), ResolveFlags::CACHED).ok()?;
+        let mut record = vec![0; row.head.length() as usize];
+        match preadv2(&file, &mut [IoSliceMut::new(&mut record)], row.place.offset.into(), ReadWriteFlags::NOWAIT) {
+            Ok(read) if read == record.len() => {
+                check(&self.segments.salt, &row, &record).ok()?;
+                Some((row.head.copy.sha256, Bytes::from(record).slice(HEAD..)))
+            }
+            Err(Errno::OPNOTSUPP) => {
+                self.always_waits.store(true, Ordering::Relaxed);
+                None
+            }
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::CopyId;
+    use crate::fileserver::store::tests::{content, flip, packing, put};
+    use crate::protocol::batch::Part;
+
+    #[test]
+    fn parts_are_given_up_to_the_first_that_is_not_sound_and_no_more_than_a_few() {
+        let (_dir, store) = packing(128 * 1024);
+        let bytes = content(100_000);
+        (0..3).for_each(|id| _ = put(&store, BlobId(id), CopyId(1), &bytes).expect("stored"));
+        let part = |id, end| Part { blob_id: BlobId(id), start: 7, end };
+        let read = store.read_cached(&[part(0, 99); 10]);
+        if store.packs.always_waits.load(Ordering::Relaxed) {
+            return assert!(read.is_empty(), "the temporary directory is on a file system that cannot do it");
+        }
+        assert_eq!(read, vec![(crate::hashing::sha256(&bytes), Bytes::copy_from_slice(&bytes[7..99])); 3]);
+
+        flip(&store.packs.segments.path(1), 150_000, 0);
+        assert!(store.delete(BlobId(2), CopyId(1)).expect("deleted"));
+        for bad in [part(1, 99), part(2, 99), part(0, 100_001)] {
+            assert_eq!(store.read_cached(&[part(0, 99), bad, part(0, 99)]).len(), 1, "{bad:?}");
+        }
+    }
+}
