@@ -138,8 +138,9 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
     });
     for (key, value) in [
         ("replication.server_bandwidth", config.replication.server_bandwidth),
-        ("replication.bandwidth", config.replication.bandwidth),
+        ("replication.bandwidth", Some(config.replication.bandwidth)),
     ] {
+        let Some(value) = value else { continue };
         problems.require(value >= 64 * 1024, || format!("`{key}` is {value} bytes per second: use 64KiB or more"));
     }
     problems.at_least("garbage.linger", config.garbage.linger, ms(0));

@@ -141,9 +141,9 @@ pub struct Replication {
     pub copies: u32,
     /// Copyings of more than 4 MiB that one file server takes part in at once.
     pub streams: u32,
-    /// Bytes per second that the job reads and writes at one file server.
-    #[serde(deserialize_with = "values::size")]
-    pub server_bandwidth: u64,
+    /// Bytes per second that the job reads and writes at one file server. Without it, that depends on whether users use the server.
+    #[serde(default, deserialize_with = "values::optional_size")]
+    pub server_bandwidth: Option<u64>,
     /// Bytes per second that the job has copied, in all.
     #[serde(deserialize_with = "values::size")]
     pub bandwidth: u64,

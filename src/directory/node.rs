@@ -115,12 +115,17 @@ impl Settings {
             replication: ReplicationSettings {
                 interval: config.replication.interval,
                 streams: config.replication.streams,
-                server_bytes_per_second: config.replication.server_bandwidth,
+                server_bytes_per_second: config.replication.server_bandwidth.unwrap_or(BESIDE_USERS),
+                limits_idle_servers: config.replication.server_bandwidth.is_some(),
                 bytes_per_second: config.replication.bandwidth,
             },
         }
     }
 }
+
+/// Bytes per second that the job takes of a file server that users use, unless the operator says how many. Eyeballed: a fifth of a
+/// disk that turns.
+const BESIDE_USERS: u64 = 24 << 20;
 
 /// What the replication job goes by.
 #[derive(Clone, Copy, Debug)]
@@ -130,6 +135,8 @@ pub(crate) struct ReplicationSettings {
     pub(crate) streams: u32,
     /// Of one file server.
     pub(crate) server_bytes_per_second: u64,
+    /// Whether that also holds where no user uses it.
+    pub(crate) limits_idle_servers: bool,
     /// Of all together.
     pub(crate) bytes_per_second: u64,
 }

@@ -33,6 +33,7 @@ pub(crate) struct Progress {
     pub(crate) erased: Counter,
     pub(crate) round_seconds: Histogram,
     pub(crate) repair_seconds: Histogram,
+    pub(crate) idle_servers: Gauge,
     in_flight: Gauge,
     queued: Gauge,
     files: AtomicU64,
@@ -59,6 +60,10 @@ impl Progress {
                 "ringmaster_repair_seconds",
                 "Time from the death of a file server to the last of its files being whole again",
                 buckets,
+            ),
+            idle_servers: metrics.gauge(
+                "ringmaster_repair_idle_servers",
+                "File servers that no user uses, and that repair at full speed",
             ),
             in_flight: metrics.gauge("ringmaster_repair_in_flight", "Files that are being mended or moved"),
             queued: metrics.gauge("ringmaster_repair_queued", "Files that wait for their turn in this round"),

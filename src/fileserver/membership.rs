@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::calls::{CallError, Calls};
 use super::identity::{AdmitError, Coming, Doubt, Identity};
+use super::idleness::Idleness;
 use super::metrics::Metrics;
 use super::store::{Store, Usage};
 use super::transfer::blocking;
@@ -119,6 +120,7 @@ pub(super) struct Membership {
     /// Since when the disk has been asked how full it is.
     measuring: Option<Instant>,
     measurable: bool,
+    idleness: Idleness,
     heartbeat: Duration,
     /// This server ends, and says so.
     stops: bool,
@@ -171,6 +173,7 @@ impl Membership {
             gap: FIRST_GAP,
             measuring: None,
             measurable: true,
+            idleness: Idleness::new(),
             heartbeat: Duration::from_secs(1),
             stops: false,
             servers_revision: 0,

@@ -10,6 +10,7 @@ mod damage;
 mod disk_watch;
 mod http;
 mod identity;
+mod idleness;
 mod inventory;
 mod joining;
 mod membership;

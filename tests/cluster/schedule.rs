@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use serde_json::json;
 
-use crate::absence::fill_quickly;
+use crate::absence::{fill_quickly, told};
 use crate::large::from_environment;
 use crate::repair::{admin_post, brisk};
 use crate::streaming::blocks;
@@ -77,4 +78,37 @@ async fn the_servers_repair_at_the_same_time_each_at_its_own_rate() {
     let rate = bytes as f64 / took.as_secs_f64();
     println!("{bytes} bytes in {took:?}: {rate:.0} bytes/s, where one server may have {RATE}");
     assert!(rate > 1.1 * RATE as f64, "no faster than one server alone: {rate:.0} bytes/s");
+}
+
+/// What idle servers then give is in the tests of `src/directory/replication/limits.rs`.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_is_idle_without_users_however_much_it_repairs() {
+    let mut cluster = Cluster::set_up(brisk(1, 3)).await;
+    cluster.keep_nothing().await;
+    // Copies that share calls, and ones that have their own.
+    let (mut used, sizes) = (0, [4_000, 300_000]);
+    let for_users = async |cluster: &Cluster| {
+        let told = join_all((0..3).map(|at| told(cluster, at, "ringmaster_fileserver_user_bytes_total"))).await;
+        told.into_iter().map(Option::unwrap_or_default).collect::<Vec<_>>()
+    };
+    for (number, size) in sizes.into_iter().cycle().take(12).enumerate() {
+        let call = format!("/write?path=/{number}");
+        assert_eq!(cluster.put(&cluster.admin, 0, &call, noise(0, size), &[]).await.0, 201);
+        cluster.read(&cluster.admin, 0, &format!("/{number}")).await.expect("it is there");
+        used += 3 * size as u64;
+    }
+    let before = for_users(&cluster).await;
+    assert_eq!(before.iter().sum::<u64>(), used);
+
+    cluster.servers[2].kill();
+    cluster.wait_state(2, "down").await;
+    cluster.wait_whole(&cluster.admin, 2).await;
+    assert_eq!(for_users(&cluster).await[..2], before[..2], "repairs are no users");
+    let idle = async || cluster.metric(0, "ringmaster_repair_idle_servers").await;
+    until("both are idle", async || idle().await == 2).await;
+    until("one that is read from is not", async || {
+        cluster.read(&cluster.admin, 0, "/1").await.expect("it is there");
+        idle().await < 2
+    })
+    .await;
 }

@@ -1,6 +1,6 @@
 //! The keys for how file servers are watched, and how copies are made that are missing.
 
-use super::DefaultValue::Value;
+use super::DefaultValue::{Absent, Value};
 use super::Takes::{Choice, Duration, Integer, Size};
 use super::{Key, key};
 
@@ -21,7 +21,7 @@ pub(super) const REPLICATION_STREAMS: Key = key(
 pub(super) const REPLICATION_SERVER_BANDWIDTH: Key = key(
     "replication.server_bandwidth",
     Size,
-    Value("24MiB"),
+    Absent("24MiB while users use the server, else what its disk gives"),
     "bytes per second that repairs and moves may read and write at one file server; four times as many for files that have one copy left",
 );
 pub(super) const REPLICATION_BANDWIDTH: Key = key(

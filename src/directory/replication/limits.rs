@@ -10,6 +10,9 @@
 //!
 //! Where one copy is left, or none, each server gives several times as much: it costs its readers something, and the next
 //! failure would cost the file.
+//!
+//! Servers that no user uses share the cluster's bandwidth, so their disks set the pace. When users come, the next places are
+//! slower again; those that are taken end with their extents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -77,6 +80,7 @@ struct Shared {
 struct State {
     cluster: Use,
     servers: BTreeMap<ServerId, Use>,
+    idle: BTreeSet<ServerId>,
     waiting: BTreeMap<(Urgency, u64), Waiting>,
     /// The number of the last one who asked.
     last: u64,
@@ -116,10 +120,16 @@ pub(super) struct Place {
 impl Limits {
     /// The limits, and the task that gives out places. It has no end of its own.
     pub(super) fn start(settings: ReplicationSettings) -> (Self, impl Future<Output = ()> + Send) {
+        let cluster = Use::new(Instant::now());
         let state =
-            State { cluster: Use::new(Instant::now()), servers: BTreeMap::new(), waiting: BTreeMap::new(), last: 0 };
+            State { cluster, servers: BTreeMap::new(), idle: BTreeSet::new(), waiting: BTreeMap::new(), last: 0 };
         let shared = Arc::new(Shared { settings, state: Mutex::new(state), changed: Notify::new() });
         (Self { shared: Arc::clone(&shared) }, give_out(shared))
+    }
+
+    /// These servers need not be spared from now on.
+    pub(super) fn set_idle(&self, idle: BTreeSet<ServerId>) {
+        self.shared.lock().idle = idle;
     }
 
     /// Waits for a place at each of the servers: at all of them at once, so that two of these never wait for one another.
@@ -176,15 +186,17 @@ impl Shared {
     fn admit(self: &Arc<Self>, now: Instant) -> Option<Instant> {
         let mut next: Option<Instant> = None;
         let mut state = self.lock();
-        let mut let_in = Vec::new();
+        let (mut let_in, idle_weight) = (Vec::new(), state.idle_weight(&self.settings));
         for (key, waiting) in std::mem::take(&mut state.waiting) {
             if waiting.tell.is_closed() {
                 continue;
             }
-            match state.room(&self.settings, waiting.urgency, &waiting.servers, now) {
+            let is_idle = waiting.servers.is_subset(&state.idle);
+            let weight = waiting.urgency.weight().max(if is_idle { idle_weight } else { 1 });
+            match state.room(&self.settings, &waiting, weight, now) {
                 Room::Now => {
-                    let bytes_per_second = state.take(&self.settings, &waiting, now);
-                    let (is_lane, weight) = (waiting.urgency.size > SMALL_BYTES, waiting.urgency.weight());
+                    let bytes_per_second = state.take(&self.settings, &waiting, weight, now);
+                    let is_lane = waiting.urgency.size > SMALL_BYTES;
                     let (shared, Waiting { servers, slots, tell, .. }) = (Arc::clone(self), waiting);
                     let_in.push((tell, Place { shared, servers, is_lane, slots, weight, bytes_per_second }));
                     continue;
@@ -213,10 +225,18 @@ enum Room {
 }
 
 impl State {
-    fn room(&self, settings: &ReplicationSettings, of: Urgency, servers: &BTreeSet<ServerId>, now: Instant) -> Room {
-        let uses = || servers.iter().filter_map(|id| self.servers.get(id));
-        if of.size > SMALL_BYTES {
-            let pace = lane(settings, of.weight());
+    /// So many times its bandwidth is a server's equal part of the cluster's, among those that have something to do.
+    fn idle_weight(&self, settings: &ReplicationSettings) -> u64 {
+        let working = self.servers.iter().filter(|(_, at)| at.lanes > 0 || at.slots > 0).map(|(id, _)| id);
+        let busy: BTreeSet<_> = working.chain(self.waiting.values().flat_map(|waiting| &waiting.servers)).collect();
+        // Each copying is at two servers.
+        settings.bytes_per_second / busy.len().div_ceil(2).max(1) as u64 / settings.server_bytes_per_second
+    }
+
+    fn room(&self, settings: &ReplicationSettings, waiting: &Waiting, weight: u64, now: Instant) -> Room {
+        let uses = || waiting.servers.iter().filter_map(|id| self.servers.get(id));
+        if waiting.urgency.size > SMALL_BYTES {
+            let pace = lane(settings, weight);
             let free = uses().all(|at| at.lanes < settings.streams);
             let in_all = self.cluster.reserved + pace <= for_lanes(settings.bytes_per_second);
             return if free && (in_all || self.cluster.lanes == 0) { Room::Now } else { Room::Later };
@@ -231,9 +251,9 @@ impl State {
     /// Takes a place, and says how fast it may be used.
     ///
     /// What a server gives is counted by its weight: then the part that is left for others is the same.
-    fn take(&mut self, settings: &ReplicationSettings, waiting: &Waiting, now: Instant) -> u64 {
+    fn take(&mut self, settings: &ReplicationSettings, waiting: &Waiting, weight: u64, now: Instant) -> u64 {
         let of = waiting.urgency;
-        let (is_lane, weight) = (of.size > SMALL_BYTES, of.weight());
+        let is_lane = of.size > SMALL_BYTES;
         let pace = lane(settings, weight);
         let take = |at: &mut Use, bytes_per_second: u64, weight: u64| {
             if is_lane {
@@ -304,146 +324,4 @@ impl Drop for Place {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MIB: u64 = 1024 * 1024;
-    const SOON: Duration = Duration::from_millis(50);
-
-    fn limits(server: u64, cluster: u64) -> Limits {
-        let settings = ReplicationSettings {
-            interval: Duration::from_secs(30),
-            streams: 2,
-            server_bytes_per_second: server,
-            bytes_per_second: cluster,
-        };
-        let (limits, giving) = Limits::start(settings);
-        tokio::spawn(giving);
-        limits
-    }
-
-    const fn repair(counted: usize, size: u64) -> Urgency {
-        Urgency { is_move: false, counted, size }
-    }
-
-    /// Copies so many files between two servers, each as soon as it may.
-    async fn copied(limits: &Limits, servers: [u64; 2], files: u32, size: u64) -> Duration {
-        let begun = Instant::now();
-        for _ in 0..files {
-            drop(limits.place(repair(2, size), &servers.map(ServerId)).await);
-        }
-        begun.elapsed()
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn each_server_has_a_bandwidth_of_its_own() {
-        let limits = limits(10 * MIB, 1000 * MIB);
-        let (one, other, third) = tokio::join!(
-            copied(&limits, [1, 2], 100, MIB),
-            copied(&limits, [3, 4], 100, MIB),
-            copied(&limits, [5, 6], 100, MIB)
-        );
-        for took in [one, other, third] {
-            assert!((9..=10).contains(&took.as_secs()), "100 MiB at 10 MiB/s in {took:?}");
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn what_is_in_danger_gets_more_and_leaves_others_their_part() {
-        let limits = limits(10 * MIB, 1000 * MIB);
-        let pair = [1, 2].map(ServerId);
-        let begun = Instant::now();
-        for _ in 0..400 {
-            drop(limits.place(repair(1, MIB), &pair).await);
-        }
-        assert!((9..=10).contains(&begun.elapsed().as_secs()), "400 MiB in {:?}", begun.elapsed());
-        let lane = limits.place(repair(1, 100 * MIB), &pair).await;
-        assert_eq!(lane.bytes_per_second, 15 * MIB, "one of two, which have three quarters");
-        let took = copied(&limits, [1, 2], 60, MIB).await;
-        assert!((8..=10).contains(&took.as_secs()), "the other lane's part and a quarter are free, and took {took:?}");
-        drop(lane);
-        let took = copied(&limits, [1, 2], 100, MIB).await;
-        assert!((9..=10).contains(&took.as_secs()), "all of it is free again, and took {took:?}");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn all_together_keep_to_the_cap_of_the_cluster() {
-        let limits = limits(10 * MIB, 10 * MIB);
-        let (one, other) = tokio::join!(copied(&limits, [1, 2], 50, MIB), copied(&limits, [3, 4], 50, MIB));
-        let took = one.max(other);
-        assert!((9..=10).contains(&took.as_secs()), "100 MiB at 10 MiB/s in {took:?}");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn what_is_small_passes_what_is_large() {
-        let limits = limits(10 * MIB, 1000 * MIB);
-        let pair = [1, 2].map(ServerId);
-        let large =
-            [limits.place(repair(2, 1000 * MIB), &pair).await, limits.place(repair(2, 1000 * MIB), &pair).await];
-        assert!(large.iter().map(|place| place.bytes_per_second).sum::<u64>() <= 8 * MIB, "{large:?}");
-        let third = tokio::time::timeout(SOON, limits.place(repair(0, 1000 * MIB), &pair)).await;
-        assert!(third.is_err(), "both lanes are taken");
-        let took = copied(&limits, [1, 2], 25, MIB).await;
-        assert!((9..=11).contains(&took.as_secs()), "a quarter of the bandwidth is left, and took {took:?}");
-        drop(large);
-        let took = copied(&limits, [1, 2], 100, MIB).await;
-        assert!((9..=10).contains(&took.as_secs()), "all of it is free again, and took {took:?}");
-        limits.place(repair(1, 1000 * MIB), &pair).await;
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_fewest_copies_come_first_and_then_the_smallest() {
-        let limits = limits(MIB, MIB);
-        let held = [limits.place(repair(1, MIB), &[ServerId(1)]).await];
-        let order = Arc::new(Mutex::new(Vec::new()));
-        let asked = [(true, 0, 1), (false, 2, 1), (false, 1, MIB), (false, 1, 7), (false, 0, MIB)];
-        let waiting = asked.map(|(is_move, counted, size)| {
-            let (limits, order) = (limits.clone(), Arc::clone(&order));
-            tokio::spawn(async move {
-                let place = limits.place(Urgency { is_move, counted, size }, &[ServerId(1)]).await;
-                order.lock().expect("no panic").push((is_move, counted, size));
-                drop(place);
-            })
-        });
-        tokio::time::sleep(SOON).await;
-        drop(held);
-        for task in waiting {
-            task.await.expect("it gets its turn");
-        }
-        let mut wanted = asked;
-        wanted.sort_unstable();
-        assert_eq!(*order.lock().expect("no panic"), wanted);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_server_has_a_full_call_of_tiny_copies_in_hand_and_fewer_of_others() {
-        let limits = limits(1000 * MIB, 1000 * MIB);
-        let at_once = async |size, is_batched| {
-            let (urgency, at, mut held) = (repair(1, size), [ServerId(1)], Vec::new());
-            let ask = async || {
-                if is_batched { limits.place_in_batch(urgency, &at).await } else { limits.place(urgency, &at).await }
-            };
-            while let Ok(place) = tokio::time::timeout(SOON, ask()).await {
-                held.push(place);
-            }
-            held.len()
-        };
-        assert_eq!(
-            [at_once(MAX_COPY_BYTES, true).await, at_once(1, false).await, at_once(4096, true).await],
-            [64, 64, 256]
-        );
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn who_gives_up_takes_no_place() {
-        let limits = limits(10 * MIB, 1000 * MIB);
-        let pair = [1, 2].map(ServerId);
-        let held = [limits.place(repair(1, 9 * MIB), &pair).await, limits.place(repair(1, 9 * MIB), &pair).await];
-        for _ in 0..5 {
-            assert!(tokio::time::timeout(SOON, limits.place(repair(1, 9 * MIB), &pair)).await.is_err());
-        }
-        drop(held);
-        let again = tokio::time::timeout(SOON, limits.place(repair(1, 9 * MIB), &pair)).await;
-        assert!(again.is_ok());
-    }
-}
+mod tests;

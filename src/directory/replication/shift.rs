@@ -200,6 +200,7 @@ impl Shift {
         let (signal, servers) = looking.await?;
         self.note_recoveries(&signal);
         self.note_pressure(&signal);
+        self.note_idleness(&signal);
         // Time alone ends the waiting for a server that is down, or does not vouch for itself.
         let (patience, now) = (self.node.settings.patience, self.node.handle().cluster_time());
         let down = servers.iter().filter(|server| server.state == ServerState::Down);
@@ -241,6 +242,15 @@ impl Shift {
         let serving = signal.servers.iter().filter(|server| server.state != ServerState::Down);
         let pressed = serving.filter(|server| wanted || server.full).map(|server| server.server_id);
         self.pressed = pressed.filter(|id| self.node.servers.refusal(*id).is_none()).collect();
+    }
+
+    fn note_idleness(&self, signal: &Signal) {
+        if !self.node.settings.replication.limits_idle_servers {
+            let is_idle = |id: &ServerId| self.node.servers.last(*id).is_some_and(|heartbeat| heartbeat.is_idle);
+            let idle: BTreeSet<_> = signal.servers.iter().map(|server| server.server_id).filter(is_idle).collect();
+            self.node.progress.idle_servers.set(idle.len() as i64);
+            self.worker.limits.set_idle(idle);
+        }
     }
 
     /// From the beginning of one round to that of the next, where nothing calls for it earlier.

@@ -12,7 +12,7 @@ use super::answer::Failure;
 use crate::domain::plant::{Plant, planted};
 use crate::domain::{BlobId, ClusterId, Epoch, ServerId};
 use crate::fileserver::view::View;
-use crate::protocol::batch::REQUEST_IDS;
+use crate::protocol::batch::{BACKGROUND, REQUEST_IDS};
 use crate::protocol::capability::{Bearer, Capability, Demand, Method};
 use crate::protocol::problem::Code;
 use crate::trust::{Identity, Proven};
@@ -32,6 +32,12 @@ impl Caller {
     pub(super) fn request_ids(&self) -> impl Iterator<Item = &str> {
         let ids = self.headers.get(REQUEST_IDS).and_then(|ids| ids.to_str().ok()).unwrap_or_default();
         ids.split(',').chain(std::iter::repeat(""))
+    }
+
+    /// Whether a user waits for the call. Repairs come from other file servers, or say what they are.
+    pub(super) fn is_for_user(&self) -> bool {
+        matches!(self.proven, Some(Proven { identity: Identity::Directory(_), .. }))
+            && self.headers.get(BACKGROUND.0).is_none_or(|value| value != BACKGROUND.1)
     }
 
     /// As whom it comes with a capability.

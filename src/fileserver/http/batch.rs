@@ -48,6 +48,7 @@ async fn store_all(context: &Context, caller: &Caller, body: &mut BodyDataStream
     let epoch = granted.epoch()?;
     let copies = batch::read(read_whole(body, MAX_BYTES, context.pause).await?).ok_or_else(no_batch)?;
     context.metrics.count_batch(copies.len());
+    copies.iter().map(|copy| &copy.bytes).for_each(context.count_for(caller));
     let (store, together) = (Arc::clone(&context.store), copies.clone());
     let packed = blocking_here(move || store.store_packed(&together)).await?;
     let outcomes = packed.into_iter().zip(copies).map(async |(packed, copy)| match packed {
@@ -82,12 +83,7 @@ pub(super) async fn read(State(context): State<Arc<Context>>, caller: Caller, bo
 async fn find_all(context: &Context, caller: &Caller, body: &mut BodyDataStream) -> Result<Bytes, Failure> {
     let granted = authorize(context, caller, Method::GetBatch, None).await?;
     let parts = batch::read_parts(&read_whole(body, MAX_BYTES, context.pause).await?).ok_or_else(no_batch)?;
-    let outcomes = read_parts(
-        &context.store,
-        parts,
-        caller.headers.get(batch::BACKGROUND.0).is_none_or(|value| value != batch::BACKGROUND.1),
-    )
-    .await;
+    let outcomes = read_parts(&context.store, parts, caller.is_for_user()).await;
     let (mut found, mut digests) = (Vec::with_capacity(outcomes.len()), Vec::with_capacity(outcomes.len()));
     let parts = outcomes.into_iter().zip(caller.request_ids()).map(|(outcome, request_id)| {
         let Some((sha256, bytes)) = outcome.transpose().map_err(|failure| failure.of_one(request_id))? else {
@@ -101,6 +97,7 @@ async fn find_all(context: &Context, caller: &Caller, body: &mut BodyDataStream)
     });
     let head =
         BatchRead { cluster_id: granted.cluster_id, server_id: granted.server_id, parts: parts.collect(), digests };
+    found.iter().for_each(context.count_for(caller));
     batch::write_answer(&head, &found).map_err(|error| Failure::new(Code::Internal, error.to_string()))
 }
 

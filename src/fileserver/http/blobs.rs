@@ -10,7 +10,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::response::Builder;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use futures_util::StreamExt;
+use futures_util::{StreamExt, TryStreamExt};
 
 use super::Context;
 use super::answer::Failure;
@@ -45,7 +45,8 @@ pub(super) async fn put(
         let Query(CopyQuery { copy_id }) = query.map_err(invalid_query)?;
         let new = NewCopy { blob_id, copy_id, length, replaces: None };
         let terms = Terms { max_bytes: granted.max_bytes, sha256: None, stall: context.pause };
-        let stored = take_in(Arc::clone(&context.store), new, terms, &mut body).await?;
+        let stored =
+            take_in(Arc::clone(&context.store), new, terms, (&mut body).inspect_ok(context.count_for(&caller))).await?;
         stored_answer(&context, &granted, &stored)
     };
     match stored.await {
@@ -113,7 +114,7 @@ pub(super) async fn read(
         answer = answer.status(StatusCode::PARTIAL_CONTENT).header(header::CONTENT_RANGE, part);
     }
     let served = context.metrics.served_bytes.clone();
-    let bytes = opened.into_stream().inspect(move |piece| match piece {
+    let bytes = opened.into_stream().inspect_ok(context.count_for(&caller)).inspect(move |piece| match piece {
         Ok(piece) => {
             served.inc_by(piece.len() as u64);
         }

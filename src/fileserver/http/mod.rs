@@ -27,6 +27,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, watch};
 
 use self::answer::Failure;
+use self::authorize::Caller;
 use super::joining::Joining;
 use super::metrics::{Metrics, render};
 use super::scrub::Demand;
@@ -64,6 +65,14 @@ pub(super) struct Context {
     pub(super) pause: Duration,
     pub(super) metrics: Arc<Metrics>,
     pub(super) registry: Registry,
+}
+
+impl Context {
+    /// Counts the bytes of a call as users', if they are.
+    fn count_for(&self, caller: &Caller) -> impl Fn(&Bytes) + use<> {
+        let counter = caller.is_for_user().then(|| self.metrics.user_bytes.clone());
+        move |bytes| _ = counter.as_ref().map(|counter| counter.inc_by(bytes.len() as u64))
+    }
 }
 
 pub(super) fn router(context: Arc<Context>) -> Router {

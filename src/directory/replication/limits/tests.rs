@@ -1,0 +1,156 @@
+use super::*;
+
+const MIB: u64 = 1024 * 1024;
+const SOON: Duration = Duration::from_millis(50);
+
+fn limits(server: u64, cluster: u64) -> Limits {
+    let settings = ReplicationSettings {
+        interval: Duration::from_secs(30),
+        streams: 2,
+        server_bytes_per_second: server,
+        limits_idle_servers: false,
+        bytes_per_second: cluster,
+    };
+    let (limits, giving) = Limits::start(settings);
+    tokio::spawn(giving);
+    limits
+}
+
+const fn repair(counted: usize, size: u64) -> Urgency {
+    Urgency { is_move: false, counted, size }
+}
+
+/// Copies so many files between two servers, each as soon as it may.
+async fn copied(limits: &Limits, servers: [u64; 2], files: u32, size: u64) -> Duration {
+    let begun = Instant::now();
+    for _ in 0..files {
+        drop(limits.place(repair(2, size), &servers.map(ServerId)).await);
+    }
+    begun.elapsed()
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_server_has_a_bandwidth_of_its_own() {
+    let limits = limits(10 * MIB, 1000 * MIB);
+    let (one, other, third) = tokio::join!(
+        copied(&limits, [1, 2], 100, MIB),
+        copied(&limits, [3, 4], 100, MIB),
+        copied(&limits, [5, 6], 100, MIB)
+    );
+    for took in [one, other, third] {
+        assert!((9..=10).contains(&took.as_secs()), "100 MiB at 10 MiB/s in {took:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_in_danger_gets_more_and_leaves_others_their_part() {
+    let limits = limits(10 * MIB, 1000 * MIB);
+    let pair = [1, 2].map(ServerId);
+    let begun = Instant::now();
+    for _ in 0..400 {
+        drop(limits.place(repair(1, MIB), &pair).await);
+    }
+    assert!((9..=10).contains(&begun.elapsed().as_secs()), "400 MiB in {:?}", begun.elapsed());
+    let lane = limits.place(repair(1, 100 * MIB), &pair).await;
+    assert_eq!(lane.bytes_per_second, 15 * MIB, "one of two, which have three quarters");
+    let took = copied(&limits, [1, 2], 60, MIB).await;
+    assert!((8..=10).contains(&took.as_secs()), "the other lane's part and a quarter are free, and took {took:?}");
+    drop(lane);
+    let took = copied(&limits, [1, 2], 100, MIB).await;
+    assert!((9..=10).contains(&took.as_secs()), "all of it is free again, and took {took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn servers_that_no_user_uses_share_the_bandwidth_of_the_cluster() {
+    let limits = limits(10 * MIB, 1000 * MIB);
+    limits.set_idle((1..=4).map(ServerId).collect());
+    let lane = async |pair: [u64; 2]| limits.place(repair(2, 64 * MIB), &pair.map(ServerId)).await;
+    assert_eq!(lane([1, 2]).await.bytes_per_second, 375 * MIB);
+    assert!(lane([1, 5]).await.bytes_per_second < 4 * MIB, "one of the two is in use");
+    let lanes = futures_util::future::join_all([[1, 2], [1, 2], [3, 4], [3, 4]].map(lane)).await;
+    assert_eq!(lanes.iter().map(|lane| lane.bytes_per_second).sum::<u64>(), 750 * MIB);
+    drop(lanes);
+    assert!(copied(&limits, [1, 2], 900, MIB).await < Duration::from_secs(1));
+    limits.set_idle(BTreeSet::new());
+    assert!((9..=10).contains(&copied(&limits, [1, 2], 100, MIB).await.as_secs()), "users are back");
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_together_keep_to_the_cap_of_the_cluster() {
+    let limits = limits(10 * MIB, 10 * MIB);
+    let (one, other) = tokio::join!(copied(&limits, [1, 2], 50, MIB), copied(&limits, [3, 4], 50, MIB));
+    let took = one.max(other);
+    assert!((9..=10).contains(&took.as_secs()), "100 MiB at 10 MiB/s in {took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_small_passes_what_is_large() {
+    let limits = limits(10 * MIB, 1000 * MIB);
+    let pair = [1, 2].map(ServerId);
+    let large = [limits.place(repair(2, 1000 * MIB), &pair).await, limits.place(repair(2, 1000 * MIB), &pair).await];
+    assert!(large.iter().map(|place| place.bytes_per_second).sum::<u64>() <= 8 * MIB, "{large:?}");
+    let third = tokio::time::timeout(SOON, limits.place(repair(0, 1000 * MIB), &pair)).await;
+    assert!(third.is_err(), "both lanes are taken");
+    let took = copied(&limits, [1, 2], 25, MIB).await;
+    assert!((9..=11).contains(&took.as_secs()), "a quarter of the bandwidth is left, and took {took:?}");
+    drop(large);
+    let took = copied(&limits, [1, 2], 100, MIB).await;
+    assert!((9..=10).contains(&took.as_secs()), "all of it is free again, and took {took:?}");
+    limits.place(repair(1, 1000 * MIB), &pair).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_fewest_copies_come_first_and_then_the_smallest() {
+    let limits = limits(MIB, MIB);
+    let held = [limits.place(repair(1, MIB), &[ServerId(1)]).await];
+    let order = Arc::new(Mutex::new(Vec::new()));
+    let asked = [(true, 0, 1), (false, 2, 1), (false, 1, MIB), (false, 1, 7), (false, 0, MIB)];
+    let waiting = asked.map(|(is_move, counted, size)| {
+        let (limits, order) = (limits.clone(), Arc::clone(&order));
+        tokio::spawn(async move {
+            let place = limits.place(Urgency { is_move, counted, size }, &[ServerId(1)]).await;
+            order.lock().expect("no panic").push((is_move, counted, size));
+            drop(place);
+        })
+    });
+    tokio::time::sleep(SOON).await;
+    drop(held);
+    for task in waiting {
+        task.await.expect("it gets its turn");
+    }
+    let mut wanted = asked;
+    wanted.sort_unstable();
+    assert_eq!(*order.lock().expect("no panic"), wanted);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_has_a_full_call_of_tiny_copies_in_hand_and_fewer_of_others() {
+    let limits = limits(1000 * MIB, 1000 * MIB);
+    let at_once = async |size, is_batched| {
+        let (urgency, at, mut held) = (repair(1, size), [ServerId(1)], Vec::new());
+        let ask = async || {
+            if is_batched { limits.place_in_batch(urgency, &at).await } else { limits.place(urgency, &at).await }
+        };
+        while let Ok(place) = tokio::time::timeout(SOON, ask()).await {
+            held.push(place);
+        }
+        held.len()
+    };
+    assert_eq!(
+        [at_once(MAX_COPY_BYTES, true).await, at_once(1, false).await, at_once(4096, true).await],
+        [64, 64, 256]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn who_gives_up_takes_no_place() {
+    let limits = limits(10 * MIB, 1000 * MIB);
+    let pair = [1, 2].map(ServerId);
+    let held = [limits.place(repair(1, 9 * MIB), &pair).await, limits.place(repair(1, 9 * MIB), &pair).await];
+    for _ in 0..5 {
+        assert!(tokio::time::timeout(SOON, limits.place(repair(1, 9 * MIB), &pair)).await.is_err());
+    }
+    drop(held);
+    let again = tokio::time::timeout(SOON, limits.place(repair(1, 9 * MIB), &pair)).await;
+    assert!(again.is_ok());
+}
