@@ -9,6 +9,7 @@
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,6 +24,9 @@ use crate::domain::{BlobId, Sha256};
 const PIECE_BYTES: usize = 1024 * 1024;
 /// A piece of many small frames is handed over early, since each frame costs memory beside its bytes.
 const PIECE_FRAMES: usize = 128;
+
+/// See [`blocking_here`]. Far fewer than the pool has, which a directory node in the same process shares.
+const FEW_BUSY: usize = 8;
 
 /// Why a body was not stored. Nothing of it is left.
 #[derive(Debug, thiserror::Error)]
@@ -85,7 +89,7 @@ pub(super) async fn take_in<E: Into<Box<dyn std::error::Error + Send + Sync>>>(
             writer.write_and_keep(piece).await?;
             break;
         }
-        writing = writer.0.take().map(|writer| tokio::task::spawn_blocking(move || write(writer, &piece)));
+        writing = writer.0.take().map(|writer| in_pool(move || write(writer, &piece)));
     }
     if let Some(expected) = new.length.filter(|expected| *expected != received) {
         return Err(IntakeError::WrongLength { got: received, expected });
@@ -145,8 +149,8 @@ impl Held {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        if let (Some(writer), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
-            runtime.spawn_blocking(move || drop(writer));
+        if let (Some(writer), Ok(_)) = (self.0.take(), Handle::try_current()) {
+            in_pool(move || drop(writer));
         }
     }
 }
@@ -255,7 +259,34 @@ impl Opened {
 }
 
 fn read_on(mut reader: Reader) -> JoinHandle<(Block, Reader)> {
-    tokio::task::spawn_blocking(move || (reader.next_block(), reader))
+    in_pool(move || (reader.next_block(), reader))
+}
+
+/// Stands for work that has a thread of the pool, or waits for one.
+struct Busy;
+
+/// How many there are in this process.
+static BUSY: AtomicUsize = AtomicUsize::new(0);
+
+impl Busy {
+    /// With how many others there are.
+    fn begin() -> (Self, usize) {
+        (Self, BUSY.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        BUSY.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+fn in_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    let (busy, _) = Busy::begin();
+    tokio::task::spawn_blocking(move || {
+        let _busy = busy;
+        work()
+    })
 }
 
 /// Runs what blocks where blocking is allowed.
@@ -263,18 +294,22 @@ fn read_on(mut reader: Reader) -> JoinHandle<(Block, Reader)> {
 /// # Errors
 /// When it panicked, or the runtime is shutting down.
 pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, IntakeError> {
-    joined(tokio::task::spawn_blocking(work)).await
+    joined(in_pool(work)).await
 }
 
 /// As [`blocking`], on this thread: the runtime's other tasks go to another one meanwhile. So the caller waits for no thread to wake
 /// up, before or after. Its task does nothing else until then, and cannot be cancelled.
+///
+/// That other thread is one of the pool's. Where a disk that hangs has taken them all, the runtime would stand still. So it is done
+/// here only while few are busy.
 ///
 /// # Errors
 /// As [`blocking`].
 pub(super) async fn blocking_here<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, IntakeError> {
-    if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+    let (_busy, others) = Busy::begin();
+    if others >= FEW_BUSY || Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
         return blocking(work).await;
     }
     block_in_place(|| catch_unwind(AssertUnwindSafe(work)))
@@ -313,14 +348,20 @@ mod tests {
     use crate::domain::CopyId;
     use crate::fileserver::store::Room;
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn work_that_hangs_on_the_only_thread_holds_up_no_other_task() {
-        let ((has_begun, begun), (ends, end)) = (tokio::sync::oneshot::channel(), std::sync::mpsc::channel());
-        let hangs =
-            tokio::spawn(blocking_here(move || (has_begun.send(()), end.recv_timeout(Duration::from_secs(60))).1));
-        begun.await.expect("it begins");
-        tokio::spawn(async move { ends.send(()) });
-        assert_eq!(hangs.await.expect("no panic").expect("none in the work"), Ok(()));
+    #[test]
+    fn work_that_hangs_holds_up_no_other_task_however_much_of_it_there_is() {
+        let mut runtime = tokio::runtime::Builder::new_multi_thread();
+        let runtime = runtime.worker_threads(1).max_blocking_threads(2 * FEW_BUSY).build().expect("a runtime");
+        let disk = Arc::new(std::sync::RwLock::new(()));
+        let _hangs = disk.write().expect("no panic");
+        for _ in 0..4 * FEW_BUSY {
+            let (disk, (runs, has_run)) = (Arc::clone(&disk), std::sync::mpsc::channel());
+            runtime.spawn(async move {
+                tokio::spawn(async move { runs.send(()) });
+                blocking_here(move || drop(disk.read())).await
+            });
+            has_run.recv_timeout(Duration::from_secs(60)).expect("the other task runs");
+        }
     }
 
     #[tokio::test]

@@ -2,6 +2,7 @@
 //! it, takes several times as long as the reading.
 
 use std::io::IoSliceMut;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -20,23 +21,26 @@ impl Packs {
             return None;
         }
         let row = self.index.get_cached(blob_id)?;
-        // To note the time of an access would be a write.
-        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOATIME | OFlags::NONBLOCK;
-        let file =
-            openat2(CWD, self.segments.path(row.place.segment), flags, Mode::empty(), ResolveFlags::CACHED).ok()?;
         let mut record = vec![0; row.head.length() as usize];
-        match preadv2(&file, &mut [IoSliceMut::new(&mut record)], row.place.offset.into(), ReadWriteFlags::NOWAIT) {
+        match read_at_once(&self.segments.path(row.place.segment), row.place.offset.into(), &mut record) {
             Ok(read) if read == record.len() => {
                 check(&self.segments.salt, &row, &record).ok()?;
                 Some((row.head.copy.sha256, Bytes::from(record).slice(HEAD..)))
             }
-            Err(Errno::OPNOTSUPP) => {
+            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM) => {
                 self.always_waits.store(true, Ordering::Relaxed);
                 None
             }
             _ => None,
         }
     }
+}
+
+fn read_at_once(path: &Path, offset: u64, to: &mut [u8]) -> Result<usize, Errno> {
+    // To note the time of an access would be a write.
+    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOATIME | OFlags::NONBLOCK;
+    let file = openat2(CWD, path, flags, Mode::empty(), ResolveFlags::CACHED)?;
+    preadv2(&file, &mut [IoSliceMut::new(to)], offset, ReadWriteFlags::NOWAIT)
 }
 
 #[cfg(test)]
@@ -52,7 +56,12 @@ mod tests {
         let bytes = content(100_000);
         (0..3).for_each(|id| _ = put(&store, BlobId(id), CopyId(1), &bytes).expect("stored"));
         let part = |id, end| Part { blob_id: BlobId(id), start: 7, end };
-        let read = store.read_cached(&[part(0, 99); 10]);
+        // The kernel may have dropped a page, or be busy with a name: then it gives fewer.
+        let most = |parts: &[Part]| {
+            let again = || store.read(BlobId(0)).and_then(|reader| reader.all()).map(|_| store.read_cached(parts));
+            (0..20).map(|_| again().expect("it is sound")).max_by_key(Vec::len).unwrap_or_default()
+        };
+        let read = most(&[part(0, 99); 10]);
         if store.packs.always_waits.load(Ordering::Relaxed) {
             return assert!(read.is_empty(), "the temporary directory is on a file system that cannot do it");
         }
@@ -61,7 +70,7 @@ mod tests {
         flip(&store.packs.segments.path(1), 150_000, 0);
         assert!(store.delete(BlobId(2), CopyId(1)).expect("deleted"));
         for bad in [part(1, 99), part(2, 99), part(0, 100_001)] {
-            assert_eq!(store.read_cached(&[part(0, 99), bad, part(0, 99)]).len(), 1, "{bad:?}");
+            assert_eq!(most(&[part(0, 99), bad, part(0, 99)]).len(), 1, "{bad:?}");
         }
     }
 }

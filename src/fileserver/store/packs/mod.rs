@@ -68,7 +68,7 @@ pub(super) struct Packs {
     changed_lately: u32,
     /// What was left in segments that could not be cleared up, so that it is not tried again before something has changed.
     stuck: Mutex<BTreeMap<u32, Live>>,
-    /// The file system cannot read without waiting. It may be one on the network, where even to open a file waits.
+    /// The kernel or the file system cannot read without waiting. That may be one on the network, where even to open a file waits.
     always_waits: AtomicBool,
 }
 
