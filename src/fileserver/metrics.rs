@@ -48,6 +48,7 @@ pub(super) struct Metrics {
     pub(super) stored: Counter,
     pub(super) stored_bytes: Counter,
     pub(super) served_bytes: Counter,
+    pub(super) user_calls: Counter,
     pub(super) user_bytes: Counter,
     pub(super) deleted: Counter,
     seconds: Seconds,
@@ -98,6 +99,7 @@ impl Metrics {
         registry.register("stored", "Copies stored", self.stored.clone());
         registry.register("stored_bytes", "Bytes of copies stored", self.stored_bytes.clone());
         registry.register("served_bytes", "Bytes of copies read", self.served_bytes.clone());
+        registry.register("user_calls", "Calls that read or write for users, not for repairs", self.user_calls.clone());
         registry.register("user_bytes", "Bytes read and written for users, not for repairs", self.user_bytes.clone());
         registry.register("deleted", "Copies deleted", self.deleted.clone());
         registry.register(

@@ -100,7 +100,7 @@ pub struct HeartbeatRequest {
     /// It ends in good order, and still finishes what it has in hand: nothing new is to be sent there, and it is waited for.
     #[serde(default)]
     pub stops: bool,
-    /// It has read and written nothing for users for some seconds.
+    /// No user has used it for some seconds.
     #[serde(default)]
     pub is_idle: bool,
     /// It does not vouch yet for what it held when its machine went down.

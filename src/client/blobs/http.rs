@@ -21,7 +21,7 @@ use crate::client::request_id;
 use crate::clock::SharedClock;
 use crate::domain::{BlobId, ClusterId, CopyId, ServerId};
 use crate::protocol::api::REQUEST_ID;
-use crate::protocol::batch::{BatchedCopy, MAX_COPY_BYTES, Part};
+use crate::protocol::batch::{BACKGROUND, BatchedCopy, MAX_COPY_BYTES, Part};
 use crate::protocol::blob::{CopyRequest, InventoryPage, InventoryQuery, Receipt, VerifyQuery};
 use crate::protocol::capability::{Capability, Method};
 use crate::protocol::signature::SigningKey;
@@ -39,6 +39,8 @@ const COPY_LIFETIME_MS: u64 = 60_000;
 const SLOWEST_COPY: u64 = 1024 * 1024;
 /// How slow a server may be at reading a copy from its own disk, beside [`ANSWER_TIMEOUT`].
 const SLOWEST_VERIFY: u64 = 20 * 1024 * 1024;
+/// The same where it is one of many that share the disk, however fast it is allowed to be.
+const SLOWEST_PACED_VERIFY: u64 = 4 * 1024 * 1024;
 
 /// The cluster that this node belongs to, once it knows.
 type ClusterSource = Arc<dyn Fn() -> Option<ClusterId> + Send + Sync>;
@@ -239,7 +241,10 @@ impl HttpBlobs {
         let client = self.members.member(Identity::FileServer(at.uuid));
         let client =
             client.map_err(|error| BlobError::Unreachable { server_id: at.server_id, cause: format!("{error:#}") })?;
-        let request = client.request(method, url).bearer_auth(capability);
+        let mut request = client.request(method, url).bearer_auth(capability);
+        if self.background.is_some() {
+            request = request.header(BACKGROUND.0, BACKGROUND.1);
+        }
         Ok(match self.request_id.clone().or_else(request_id::current) {
             Some(id) => request.header(REQUEST_ID, id.as_ref()),
             None => request,
@@ -345,7 +350,7 @@ impl HttpBlobs {
         let request = self
             .request(&at, HttpMethod::POST, &format!("{}/verify", blob_url(&at, blob_id)), &capability)?
             .query(&VerifyQuery { copy_id, bytes_per_second });
-        let slowest = bytes_per_second.map_or(SLOWEST_VERIFY, |pace| SLOWEST_VERIFY.min(pace / 2).max(1));
+        let slowest = bytes_per_second.map_or(SLOWEST_VERIFY, |pace| (pace / 2).clamp(1, SLOWEST_PACED_VERIFY));
         let patience = ANSWER_TIMEOUT + Duration::from_secs(size / slowest);
         let response = within(patience, &at, request.send()).await?;
         let stored = self.stored(&at, copy_id, response, at.server_id).await?;

@@ -31,6 +31,8 @@ pub(super) const SMALL_BYTES: u64 = 4 * 1024 * 1024;
 pub(super) const SLOTS: u64 = MAX_COPIES as u64;
 /// What has a call of its own takes so many of them, because it takes a connection and a thread.
 const SLOTS_OF_A_CALL: u64 = 4;
+/// And so many where no bandwidth holds it back: beside dozens of them a lane would get too little of a disk to end in time.
+const SLOTS_OF_A_FAST_CALL: u64 = 32;
 /// What goes in a batch takes one for each of so many bytes, which are in this node's memory meanwhile.
 const SLOT_BYTES: u64 = MAX_COPY_BYTES / SLOTS_OF_A_CALL;
 /// So many times the bandwidth of a server is for files of which no more than one copy is left.
@@ -187,7 +189,7 @@ impl Shared {
         let mut next: Option<Instant> = None;
         let mut state = self.lock();
         let (mut let_in, idle_weight) = (Vec::new(), state.idle_weight(&self.settings));
-        for (key, waiting) in std::mem::take(&mut state.waiting) {
+        for (key, mut waiting) in std::mem::take(&mut state.waiting) {
             if waiting.tell.is_closed() {
                 continue;
             }
@@ -195,6 +197,9 @@ impl Shared {
             let weight = waiting.urgency.weight().max(if is_idle { idle_weight } else { 1 });
             match state.room(&self.settings, &waiting, weight, now) {
                 Room::Now => {
+                    if weight > waiting.urgency.weight() && waiting.urgency.size > MAX_COPY_BYTES {
+                        waiting.slots = SLOTS_OF_A_FAST_CALL;
+                    }
                     let bytes_per_second = state.take(&self.settings, &waiting, weight, now);
                     let is_lane = waiting.urgency.size > SMALL_BYTES;
                     let (shared, Waiting { servers, slots, tell, .. }) = (Arc::clone(self), waiting);

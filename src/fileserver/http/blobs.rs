@@ -95,6 +95,7 @@ pub(super) async fn read(
 ) -> Result<Response, Failure> {
     let blob_id = parse_blob_id(&blob_id)?;
     let granted = authorize(&context, &caller, Method::Get, Some(blob_id)).await?;
+    let count = context.count_for(&caller);
     let wanted = Wanted::parse(&caller.headers);
     let whole = wanted == Wanted::Whole;
     let opened = open(Arc::clone(&context.store), blob_id, move |size| wanted.within(size)).await?;
@@ -114,7 +115,7 @@ pub(super) async fn read(
         answer = answer.status(StatusCode::PARTIAL_CONTENT).header(header::CONTENT_RANGE, part);
     }
     let served = context.metrics.served_bytes.clone();
-    let bytes = opened.into_stream().inspect_ok(context.count_for(&caller)).inspect(move |piece| match piece {
+    let bytes = opened.into_stream().inspect_ok(count).inspect(move |piece| match piece {
         Ok(piece) => {
             served.inc_by(piece.len() as u64);
         }

@@ -68,8 +68,9 @@ pub(super) struct Context {
 }
 
 impl Context {
-    /// Counts the bytes of a call as users', if they are.
+    /// Counts a call as it comes, and then its bytes, if it is for users.
     fn count_for(&self, caller: &Caller) -> impl Fn(&Bytes) + use<> {
+        self.metrics.user_calls.inc_by(u64::from(caller.is_for_user()));
         let counter = caller.is_for_user().then(|| self.metrics.user_bytes.clone());
         move |bytes| _ = counter.as_ref().map(|counter| counter.inc_by(bytes.len() as u64))
     }

@@ -69,7 +69,7 @@ impl Membership {
             refusal: self.store.refusal().map(|why| why.as_ref().to_owned()),
             authorities: self.calls.authorities(),
             stops: self.stops,
-            is_idle: self.idleness.is_idle(self.metrics.user_bytes.get()),
+            is_idle: self.idleness.is_idle(self.metrics.user_calls.get() + self.metrics.user_bytes.get()),
             servers_revision: self.servers_revision,
         });
         self.about.capacity = usage.capacity;

@@ -70,6 +70,11 @@ async fn servers_that_no_user_uses_share_the_bandwidth_of_the_cluster() {
     let lanes = futures_util::future::join_all([[1, 2], [1, 2], [3, 4], [3, 4]].map(lane)).await;
     assert_eq!(lanes.iter().map(|lane| lane.bytes_per_second).sum::<u64>(), 750 * MIB);
     drop(lanes);
+    let mut held = Vec::new();
+    while let Ok(place) = tokio::time::timeout(SOON, limits.place(repair(2, MIB), &[ServerId(1)])).await {
+        held.push(place);
+    }
+    assert_eq!(std::mem::take(&mut held).len(), 8, "few enough to leave lanes their part of a disk");
     assert!(copied(&limits, [1, 2], 900, MIB).await < Duration::from_secs(1));
     limits.set_idle(BTreeSet::new());
     assert!((9..=10).contains(&copied(&limits, [1, 2], 100, MIB).await.as_secs()), "users are back");
