@@ -59,6 +59,12 @@ pub(super) trait Rows: Send + Sync + 'static {
     /// Writes a table's memtable to a file, where there are such things.
     #[cfg(test)]
     fn flush(&self, _: Table) {}
+
+    /// Whether a scan for a table's first row passes over more than so many deletions, each with the row below it.
+    #[cfg(test)]
+    fn first_row_is_behind(&self, _: Table, _: u64) -> bool {
+        false
+    }
 }
 
 /// Where the generations of one state are.

@@ -220,6 +220,14 @@ impl Rows for Generation {
     fn flush(&self, table: Table) {
         self.rocks().flush_cf(Families::new(self.rocks()).of(table)).unwrap();
     }
+
+    #[cfg(test)]
+    fn first_row_is_behind(&self, table: Table, count: u64) -> bool {
+        let mut options = rocksdb::ReadOptions::default();
+        options.set_max_skippable_internal_keys(2 * count);
+        let family = Families::new(self.rocks()).of(table);
+        self.rocks().iterator_cf_opt(family, options, rocksdb::IteratorMode::Start).next().unwrap().is_err()
+    }
 }
 
 impl Drop for Generation {

@@ -2,7 +2,6 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 use rocksdb::{DB, Options};
 
 use super::super::files;
@@ -291,22 +290,11 @@ fn a_damaged_state_database_is_named_and_nothing_is_deleted() {
     assert!(dir.path().join("1/CURRENT").exists());
 }
 
-/// What a scan for the first row of a table passes over.
-fn passed(store: &StateStore, table: Table) -> u64 {
-    set_perf_stats(PerfStatsLevel::EnableCount);
-    let mut counts = PerfContext::default();
-    counts.reset();
-    assert_eq!(store.db().view().scan(table, &[], None, 1).unwrap().len(), 1);
-    let passed = counts.metric(PerfMetric::InternalDeleteSkippedCount);
-    set_perf_stats(PerfStatsLevel::Disable);
-    passed
-}
-
-/// Waits until it is no more than so many.
+/// Waits until a scan for the first row of a table passes over no more than so many deletions.
 fn settles(store: &StateStore, table: Table, most: u64) {
     let begun = Instant::now();
-    while passed(store, table) > most {
-        assert!(begun.elapsed() < Duration::from_secs(30), "{}", passed(store, table));
+    while store.db().rows.first_row_is_behind(table, most) {
+        assert!(begun.elapsed() < Duration::from_secs(30), "{table:?}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -333,14 +321,13 @@ fn the_first_row_of_a_queue_is_not_behind_all_that_was_deleted_before_it() {
     eat(&store, Table::Operations, 20_000, true);
     settles(&store, Table::Operations, 1_000);
     eat(&store, Table::Entries, 20_000, true);
-    let other = passed(&store, Table::Entries);
-    assert!(other > 10_000, "this table is none, and shows what it would be: {other}");
+    let is_behind = |table, count| store.db().rows.first_row_is_behind(table, count);
+    assert!(is_behind(Table::Entries, 10_000), "this table is none, and shows what it would be");
     // Nobody flushes what is small enough for its memtable.
     eat(&store, Table::Repairs, 150_000, false);
     settles(&store, Table::Repairs, 50_000);
     eat(&store, Table::Tokens, 150_000, false);
-    let other = passed(&store, Table::Tokens);
-    assert!(other > 100_000, "this one's memtable is larger, and shows what it would be: {other}");
+    assert!(is_behind(Table::Tokens, 100_000), "this one's memtable is larger, and shows what it would be");
 }
 
 /// As an older release meets it after an upgrade that was taken back.
