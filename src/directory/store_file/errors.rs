@@ -38,6 +38,7 @@ pub(crate) fn upload_error(error: UploadError, max_bytes: u64) -> ApiError {
             "the body broke off or has another length than announced, and nothing was stored: send it again",
         )
         .because(cause),
+        UploadError::Stopping => ApiError::no_leader().because("this node is stopping"),
         UploadError::TooLarge => too_large(max_bytes),
         UploadError::ChecksumMismatch => ApiError::new(
             Code::ChecksumMismatch,
@@ -54,5 +55,22 @@ pub(crate) fn upload_error(error: UploadError, max_bytes: u64) -> ApiError {
             ApiError::new(Code::NoFileServer, detail).because(causes.join("; "))
         }
         UploadError::Disagree(cause) => ApiError::internal(cause),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use futures_util::stream;
+
+    use super::*;
+    use crate::directory::transfer::repeat::hash_only;
+
+    #[test]
+    fn a_node_that_ends_in_the_middle_of_a_body_does_not_blame_its_sender() {
+        let ended = tokio::runtime::Runtime::new().expect("a runtime").handle().clone();
+        let body = stream::iter([Ok::<_, String>(Bytes::from(vec![0; 1 << 20]))]);
+        let error = ended.block_on(hash_only(body, u64::MAX)).expect_err("no thread hashes it");
+        assert_eq!(upload_error(error, u64::MAX).code.status(), 503);
     }
 }

@@ -79,6 +79,9 @@ pub enum UploadError {
     /// The body broke off, or was shorter or longer than its length.
     #[error("the body broke off: {0}")]
     ClientBroke(String),
+    /// Nothing is wrong with the body: another node would take it.
+    #[error("this node is stopping")]
+    Stopping,
     #[error("the body is larger than allowed")]
     TooLarge,
     #[error("the body's SHA-256 is not the expected one")]
@@ -100,7 +103,7 @@ fn list(errors: &[BlobError]) -> String {
 
 impl From<Stopping> for UploadError {
     fn from(Stopping: Stopping) -> Self {
-        Self::ClientBroke("this node is stopping".to_owned())
+        Self::Stopping
     }
 }
 
