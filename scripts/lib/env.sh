@@ -84,3 +84,16 @@ build() {
     (cd "$ROOT" && cargo build --release --locked) ||
         die "the build failed" "the compiler's message stands above; scripts/prerequisites installs what a build needs"
 }
+
+# A second release, for the test of upgrades: this source with the example of a next schema. Only our own crate is compiled
+# for it, and it is put aside because the tests' own build has the same name. A test is built along with it, so that the
+# dependencies have the features that they have for the tests: they would be compiled a second time otherwise.
+build_next_release() {
+    say "the release after this one"
+    command_line "cargo build --release --locked --features next-schema --bin ringmaster --test floors"
+    (cd "$ROOT" && cargo build --release --locked --features next-schema --bin ringmaster --test floors) ||
+        die "the release after this one cannot be built" "the compiler's message stands above"
+    mkdir -p "$CARGO_TARGET_DIR/next"
+    cp -f "$RINGMASTER" "$CARGO_TARGET_DIR/next/ringmaster"
+    export RINGMASTER_TEST_NEXT="$CARGO_TARGET_DIR/next/ringmaster"
+}

@@ -1,5 +1,6 @@
 //! Two releases in one cluster. The second one is built from this source with the feature `next-schema`, which brings a
-//! table, a command and a field of the next schema; `scripts/test` builds it and names it in `RINGMASTER_TEST_NEXT`.
+//! table, a command and a field of the next schema; `scripts/test` and `scripts/failover-test` build it and name it in
+//! `RINGMASTER_TEST_NEXT`.
 
 use std::path::PathBuf;
 
