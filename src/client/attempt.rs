@@ -72,7 +72,7 @@ impl Wire {
 
     /// For a call under `key`; without one where it changes nothing.
     pub(super) fn attempts<'a>(&'a self, clock: &'a SharedClock, key: Option<String>) -> Attempts<'a> {
-        Attempts::new(&self.limits, &self.repeats, clock, key)
+        Attempts::new(&self.limits, &self.nodes, &self.repeats, clock, key)
     }
 
     /// Remembers how an attempt ended, for the choice of the next node.
@@ -214,7 +214,7 @@ impl Wire {
                     match own {
                         Some(own) => local(&own),
                         None if transfer.finished.load(Ordering::Acquire) || error.is_connect() => self.broken(&at, error),
-                        None => Failure::Unreachable { cause: text(&node, error) },
+                        None => Failure::BrokeOff { cause: text(&node, error) },
                     }
                 }),
                 () = tokio::time::sleep(WATCH_INTERVAL) => {
@@ -230,7 +230,7 @@ impl Wire {
                         return Err(if finished {
                             Failure::Unknown { cause, silent: true }
                         } else {
-                            Failure::Unreachable { cause }
+                            Failure::BrokeOff { cause }
                         });
                     }
                 }

@@ -176,8 +176,8 @@ impl<'a> Landing<'a> {
                     self.size += chunk.len() as u64;
                 }
                 Ok(Ok(None)) => return Ok(()),
-                Ok(Err(_)) => return Err(Failure::Unreachable { cause: format!("{node}: the stream broke off") }),
-                Err(_) => return Err(Failure::Unreachable { cause: format!("{node}: the stream stalled") }),
+                Ok(Err(_)) => return Err(Failure::BrokeOff { cause: format!("{node}: the stream broke off") }),
+                Err(_) => return Err(Failure::BrokeOff { cause: format!("{node}: the stream stalled") }),
             }
         }
     }

@@ -258,7 +258,12 @@ impl Directory {
         match self.whole_attempt(&node, &Request::get(path).anonymous(), self.wire.limits.answer, 0).await {
             Ok(_) => Ok(()),
             Err(Failure::Final(error)) => Err(error),
-            Err(Failure::Unreachable { cause } | Failure::NotNow { cause, .. } | Failure::Unknown { cause, .. }) => {
+            Err(
+                Failure::Unreachable { cause }
+                | Failure::BrokeOff { cause }
+                | Failure::NotNow { cause, .. }
+                | Failure::Unknown { cause, .. },
+            ) => {
                 self.wire.nodes.failed(&node, false);
                 Err(ClientError::unavailable(cause))
             }

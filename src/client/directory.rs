@@ -201,7 +201,7 @@ impl Directory {
                 // A refusal (say, of an old token) is for the call itself to meet. A node that cannot say who leads now
                 // may still be the one that does the work.
                 Err(Failure::Final(_) | Failure::NotNow { .. }) => return,
-                Err(failure @ (Failure::Unreachable { .. } | Failure::Unknown { .. })) => {
+                Err(failure @ (Failure::Unreachable { .. } | Failure::BrokeOff { .. } | Failure::Unknown { .. })) => {
                     self.wire.nodes.failed(&node, failure.is_silence());
                 }
             }

@@ -94,6 +94,12 @@ impl Nodes {
         state.nodes.iter().enumerate().any(|(index, node)| index != than.index && !node.failed_lately(now))
     }
 
+    /// Whether any node did not fail lately.
+    pub(super) fn any_is_fresh(&self) -> bool {
+        let now = self.clock.monotonic();
+        self.lock().nodes.iter().any(|node| !node.failed_lately(now))
+    }
+
     /// A few of the others, those that come next first.
     pub(super) fn others(&self, than: &Url) -> Vec<Url> {
         let state = self.lock();

@@ -6,6 +6,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::error::ClientError;
+use super::nodes::Nodes;
 use crate::clock::SharedClock;
 use crate::protocol::problem::Code;
 
@@ -52,8 +53,10 @@ impl Default for Limits {
 pub(super) enum Failure {
     /// No other attempt can do better.
     Final(ClientError),
-    /// The node cannot be reached, or did not get the whole of the request. Nothing was done; the next one may do it.
+    /// No connection to the node came about. Nothing was sent; the next one may do it.
     Unreachable { cause: String },
+    /// The exchange broke off on its way. Nothing was done; the next one may do it.
+    BrokeOff { cause: String },
     /// The node says that it cannot do it now. Nothing was done.
     NotNow { cause: String, code: Option<Code>, retry_after: Option<Duration> },
     /// It may have been done; the next attempt under the same key tells. `silent` says that the node gave no answer of
@@ -64,7 +67,7 @@ pub(super) enum Failure {
 impl Failure {
     /// Whether the node gave no answer of its own.
     pub(super) const fn is_silence(&self) -> bool {
-        matches!(self, Self::Unreachable { .. } | Self::Unknown { silent: true, .. })
+        matches!(self, Self::Unreachable { .. } | Self::BrokeOff { .. } | Self::Unknown { silent: true, .. })
     }
 }
 
@@ -97,6 +100,7 @@ impl RetryBudget {
 /// One call's attempts.
 pub(super) struct Attempts<'a> {
     limits: &'a Limits,
+    nodes: &'a Nodes,
     repeats: &'a RetryBudget,
     clock: &'a SharedClock,
     started: Instant,
@@ -115,6 +119,7 @@ pub(super) struct Attempts<'a> {
 impl<'a> Attempts<'a> {
     pub(super) fn new(
         limits: &'a Limits,
+        nodes: &'a Nodes,
         repeats: &'a RetryBudget,
         clock: &'a SharedClock,
         key: Option<String>,
@@ -123,6 +128,7 @@ impl<'a> Attempts<'a> {
         let deadline = started + limits.retry_for;
         Self {
             limits,
+            nodes,
             repeats,
             clock,
             started,
@@ -145,7 +151,7 @@ impl<'a> Attempts<'a> {
         self.limits.answer.min(self.remaining()).max(Duration::from_millis(1))
     }
 
-    /// How many attempts ended without an answer of the node.
+    /// How many attempts reached a node and ended without its answer.
     pub(super) const fn broken(&self) -> u32 {
         self.broken
     }
@@ -165,12 +171,13 @@ impl<'a> Attempts<'a> {
         self.deadline = Instant::now() + self.limits.retry_for;
     }
 
-    /// Waits until the next attempt is due.
+    /// Waits until the next attempt is due. Where the first one found nobody and another node is left, that is at once.
     ///
     /// # Errors
     /// When there is none: the failure is final, or the deadline is near.
     pub(super) async fn after(&mut self, failure: Failure) -> Result<(), ClientError> {
-        self.broken += u32::from(failure.is_silence());
+        let is_unreachable = matches!(failure, Failure::Unreachable { .. });
+        self.broken += u32::from(failure.is_silence() && !is_unreachable);
         let is_doubled = matches!(failure, Failure::Unknown { silent: true, .. });
         // What an attempt that ran out of time says about the reason is nothing.
         if let Failure::NotNow { code, .. } = &failure {
@@ -188,14 +195,16 @@ impl<'a> Attempts<'a> {
                 error.after_unknown = self.unknown;
                 return Err(error);
             }
-            Failure::Unreachable { cause } => (cause, None),
+            Failure::Unreachable { cause } | Failure::BrokeOff { cause } => (cause, None),
             Failure::NotNow { cause, retry_after, .. } => (cause, retry_after),
             Failure::Unknown { cause, .. } => {
                 self.unknown = true;
                 (cause, None)
             }
         };
-        let wait = self.backoff().max(retry_after.unwrap_or_default().min(MAX_RETRY_AFTER));
+        let goes_elsewhere = is_unreachable && self.failed == 0 && self.nodes.any_is_fresh();
+        let backoff = if goes_elsewhere { Duration::ZERO } else { self.backoff() };
+        let wait = backoff.max(retry_after.unwrap_or_default().min(MAX_RETRY_AFTER));
         self.failed = self.failed.saturating_add(1);
         if wait >= self.remaining() {
             return Err(self.give_up(&cause));
@@ -232,6 +241,34 @@ impl<'a> Attempts<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Of a call to so many nodes that fails in these ways: whether it waited after each, and how many count as broken off.
+    async fn after(nodes: u16, failures: &[fn(String) -> Failure]) -> (Vec<bool>, u32) {
+        let (clock, limits, budget) = (SharedClock::system(), Limits::default(), RetryBudget::default());
+        let urls = (1..=nodes).map(|port| format!("http://127.0.0.1:{port}").parse().expect("a url"));
+        let nodes = Nodes::new(urls.collect(), false, clock.clone()).expect("nodes");
+        let mut attempts = Attempts::new(&limits, &nodes, &budget, &clock, None);
+        let mut waited = Vec::new();
+        for failure in failures {
+            let begun = Instant::now();
+            nodes.failed(&nodes.choose(false), true);
+            attempts.after(failure(String::new())).await.expect("another attempt");
+            waited.push(begun.elapsed() >= limits.min_backoff / 2);
+        }
+        (waited, attempts.broken())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_is_not_there_costs_no_wait_while_another_is_left() {
+        let (unreachable, broke_off) = (|cause| Failure::Unreachable { cause }, |cause| Failure::BrokeOff { cause });
+        assert_eq!(
+            after(3, &[unreachable, unreachable]).await,
+            (vec![false, true], 0),
+            "once, and no body is held back"
+        );
+        assert_eq!(after(1, &[unreachable]).await, (vec![true], 0), "the only node gets time");
+        assert_eq!(after(3, &[broke_off]).await, (vec![true], 1));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn beyond_the_budget_answers_allow_repeats() {
