@@ -1,16 +1,24 @@
 # One image for every kind of process. docs/INSTALL.md says how it is started.
-FROM rust:1.92-bookworm AS build
+FROM rust:1.92-bookworm AS toolchain
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libclang-dev python3 \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /ringmaster
 
-# RocksDB takes minutes. It is a layer of its own, which stays while the dependencies do.
-COPY Cargo.toml Cargo.lock ./
-COPY benches benches
+# The workspace without its code: the manifests, and an empty file for each target's root, which Cargo needs to load them.
+FROM toolchain AS manifests
+COPY . .
+RUN find . -type f ! -name Cargo.toml ! -name Cargo.lock ! -name lib.rs ! -name main.rs \
+        ! -regex './\(benches\|tests\)/[^/]*\.rs' -delete \
+    && find . -name '*.rs' -exec truncate --size 0 {} + \
+    && find . -type d -empty -delete
+
+FROM toolchain AS build
+# RocksDB takes minutes to compile. Its layer depends on the manifests only, so it stays cached when code changes.
+COPY --from=manifests /ringmaster ./
 COPY scripts/rocksdb scripts/
 COPY scripts/lib/env.sh scripts/lib/
-RUN mkdir src && touch src/lib.rs src/main.rs && scripts/rocksdb && rm -r src
+RUN scripts/rocksdb
 
 COPY docs/openapi.json docs/
 COPY src src

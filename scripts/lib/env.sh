@@ -24,9 +24,16 @@ fi
 # Cargo is always called in $ROOT.
 case $CARGO_TARGET_DIR in /*) ;; *) CARGO_TARGET_DIR=$ROOT/$CARGO_TARGET_DIR ;; esac
 export CARGO_TARGET_DIR
-# Used by the scripts that source this file.
-# shellcheck disable=SC2034
-RINGMASTER=$CARGO_TARGET_DIR/release/ringmaster
+
+# The binary that the scripts run. RINGMASTER_BIN names an existing one, and `build` then does nothing.
+if [ -n "${RINGMASTER_BIN:-}" ]; then
+    RINGMASTER_BIN=$(realpath -m -- "$RINGMASTER_BIN")
+    export RINGMASTER_BIN
+fi
+RINGMASTER=${RINGMASTER_BIN:-$CARGO_TARGET_DIR/release/ringmaster}
+
+# The tool cache, which scripts/prerequisites fills. Its folder `bin` has a link to each tool.
+TOOLS=${XDG_CACHE_HOME:-$HOME/.cache}/ringmaster/tools
 
 # The local cluster is never behind a proxy.
 export no_proxy=127.0.0.1${no_proxy:+,$no_proxy} NO_PROXY=127.0.0.1${NO_PROXY:+,$NO_PROXY}
@@ -59,41 +66,35 @@ die() {
     exit 1
 }
 
-# json KEY: prints one value of the JSON document on standard input; KEY may have dots, numbers index arrays.
-json() {
-    python3 -c '
-import json, sys
-value = json.load(sys.stdin)
-for part in sys.argv[1].split("."):
-    value = value[int(part)] if isinstance(value, list) else value[part]
-print(value if isinstance(value, str) else json.dumps(value))' "$1"
-}
+# Puts the tool cache first on PATH.
+use_tools() { export PATH=$TOOLS/bin:$PATH; }
 
-# compile_quickly [LEVEL]: programs that are compiled to be tested and not to be used. The profile `release` is what people run: its
-# optimisation takes minutes for each program. What ours stands on is optimised here as well, RocksDB too.
-compile_quickly() {
-    export CARGO_PROFILE_RELEASE_LTO=false CARGO_PROFILE_RELEASE_CODEGEN_UNITS=64 CARGO_PROFILE_RELEASE_INCREMENTAL=true
-    export CARGO_PROFILE_RELEASE_OPT_LEVEL=${CARGO_PROFILE_RELEASE_OPT_LEVEL:-${1:-0}}
-    # Nor are there line tables for the backtraces of twenty-five programs: a panic says where it was without them.
-    export CARGO_PROFILE_RELEASE_DEBUG=${CARGO_PROFILE_RELEASE_DEBUG:-0}
-}
-
+# Builds the release binary, $RINGMASTER.
 build() {
+    if [ -n "${RINGMASTER_BIN:-}" ]; then
+        [[ -f $RINGMASTER && -x $RINGMASTER ]] ||
+            die "RINGMASTER_BIN is $RINGMASTER, which is not an executable file" "correct the path, or unset it to build from source"
+        note "using $RINGMASTER (RINGMASTER_BIN)"
+        return
+    fi
     "$ROOT/scripts/rocksdb"
     command_line "cargo build --release --locked"
     (cd "$ROOT" && cargo build --release --locked) ||
-        die "the build failed" "the compiler's message stands above; scripts/prerequisites installs what a build needs"
+        die "the build failed" "see the compiler's output above; scripts/prerequisites installs the build dependencies"
 }
 
-# A second release, for the test of upgrades: this source with the example of a next schema. Only our own crate is compiled
-# for it, and it is put aside because the tests' own build has the same name. A test is built along with it, so that the
-# dependencies have the features that they have for the tests: they would be compiled a second time otherwise.
-build_next_release() {
-    say "the release after this one"
-    command_line "cargo build --release --locked --features next-schema --bin ringmaster --test floors"
-    (cd "$ROOT" && cargo build --release --locked --features next-schema --bin ringmaster --test floors) ||
-        die "the release after this one cannot be built" "the compiler's message stands above"
-    mkdir -p "$CARGO_TARGET_DIR/next"
-    cp -f "$RINGMASTER" "$CARGO_TARGET_DIR/next/ringmaster"
-    export RINGMASTER_TEST_NEXT="$CARGO_TARGET_DIR/next/ringmaster"
+# build_next_schema PROFILE [CARGO_OPTION...]: builds the binary that the upgrade tests upgrade to, and exports its path as
+# RINGMASTER_TEST_NEXT. Pass the package selection of the test build that follows.
+#
+# A test program is built with it so that dependencies get the features of a test build and are compiled only once. The
+# binary is copied because the test build writes to the same path.
+build_next_schema() {
+    local profile=$1 folder=$1
+    shift
+    [ "$profile" != dev ] || folder=debug
+    local arguments=(build "$@" --profile "$profile" --locked --features next-schema --bin ringmaster --test docs)
+    command_line "cargo ${arguments[*]}"
+    (cd "$ROOT" && cargo "${arguments[@]}") || die "the next-schema build failed" "see the compiler's output above"
+    export RINGMASTER_TEST_NEXT=$CARGO_TARGET_DIR/$folder/next/ringmaster
+    install -D -m 755 "$CARGO_TARGET_DIR/$folder/ringmaster" "$RINGMASTER_TEST_NEXT"
 }

@@ -16,7 +16,7 @@ start_etcd() {
     for node in 1 2 3; do
         client=http://127.0.0.1:$((24010 + node))
         status=$(curl -fsS -d '{}' "$client/v3/maintenance/status")
-        if python3 -c 'import json, sys; it = json.loads(sys.argv[1]); sys.exit(it["leader"] != it["header"]["member_id"])' "$status"; then
+        if jq -e '.leader == .header.member_id' <<<"$status" >/dev/null; then
             URLS[etcd]=$client
         fi
     done

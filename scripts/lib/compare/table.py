@@ -8,7 +8,7 @@ KINDS = [
     ("files of 4 KiB read often", "read", ["seaweedfs", "garage"]),
     ("files of 4 KiB read from a file server", "fetch", ["seaweedfs"]),
 ]
-NAMES = {"etcd": "etcd", "seaweedfs": "SeaweedFS", "moosefs": "MooseFS", "garage": "Garage"}
+NAMES = {"etcd": "etcd", "seaweedfs": "SeaweedFS", "moosefs": "MooseFS", "garage": "Garage", "baseline": "baseline"}
 
 found = collections.defaultdict(list)
 for line in open(sys.argv[1]):
@@ -31,7 +31,7 @@ print("| | at once | ours | beside it | ours ÷ theirs |\n|---|---|---|---|---|"
 for title, kind, others in KINDS:
     for at_once in sorted({key[1] for key in found if key[0] == kind}):
         ours = kind, at_once, "ours"
-        for other in others:
+        for other in ["baseline", *others]:
             theirs = kind, at_once, other
             if ours in found and theirs in found:
                 ratio = medians(ours)[0] / max(medians(theirs)[0], 1)
