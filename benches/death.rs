@@ -10,18 +10,15 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
 mod sizes;
-#[allow(dead_code, reason = "the harness of the tests has more than this needs")]
-#[path = "../tests/cluster/support.rs"]
-mod support;
 
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use ringmaster_harness::{Cluster, Setup};
 use serde_json::Value;
 use sizes::number;
-use support::{Cluster, Setup};
 
 const FEW: u64 = 200;
 const HEARTBEAT: Duration = Duration::from_millis(200);
@@ -50,6 +47,7 @@ async fn run() -> ExitCode {
     let mut subjects = Vec::new();
     for files in [FEW, many] {
         let setup = Setup::new(3, 2)
+            .without_grace_periods()
             .with("RINGMASTER__DETECTION__HEARTBEAT", format!("{}ms", HEARTBEAT.as_millis()))
             .with("RINGMASTER__DETECTION__DEAD_AFTER", format!("{}ms", DEAD_AFTER.as_millis()));
         let cluster = Cluster::set_up(setup).await;

@@ -8,20 +8,17 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
 mod sizes;
-#[allow(dead_code, reason = "the harness of the tests has more than this needs")]
-#[path = "../tests/cluster/support.rs"]
-mod support;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use reqwest::{Method, RequestBuilder};
+use ringmaster_harness::Cluster;
 use rusty_s3::actions::{GetObject, PutObject, S3Action as _};
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 use serde_json::json;
 use sizes::number;
-use support::Cluster;
 
 const DOORS: [&str; 3] = ["REST", "S3", "WebDAV"];
 const FILES_A_ROUND: usize = 100;

@@ -9,13 +9,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
-#[allow(dead_code, reason = "the tests have more than this needs")]
-#[path = "../tests/cluster/crowd.rs"]
-mod crowd;
 mod sizes;
-#[allow(dead_code, reason = "the harness of the tests has more than this needs")]
-#[path = "../tests/cluster/support.rs"]
-mod support;
 
 use std::fs;
 use std::net::IpAddr;
@@ -23,12 +17,12 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crowd::{Crowd, Manner, addresses, unread_downloads};
 use rcgen::{CertificateParams, KeyPair};
 use reqwest::RequestBuilder;
+use ringmaster_harness::crowd::{Crowd, Manner, addresses, unread_downloads};
+use ringmaster_harness::{Cluster, Setup, User, noise, write_secret};
 use serde_json::json;
 use sizes::number;
-use support::{Cluster, Setup, User, noise, write_secret};
 use tokio::task::JoinSet;
 
 /// By how much a process may grow, and p99 become longer.

@@ -8,17 +8,14 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
 mod sizes;
-#[allow(dead_code, reason = "the harness of the tests has more than this needs")]
-#[path = "../tests/cluster/support.rs"]
-mod support;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use ringmaster_harness::{Cluster, Setup};
 use serde_json::json;
 use sizes::number;
-use support::{Cluster, Setup};
 use tokio::time::{Instant, sleep, sleep_until};
 
 const CLIENTS: usize = 64;

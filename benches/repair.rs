@@ -11,9 +11,6 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
 mod sizes;
-#[allow(dead_code, reason = "the harness of the tests has more than this needs")]
-#[path = "../tests/cluster/support.rs"]
-mod support;
 
 use std::fs::File;
 use std::path::Path;
@@ -21,9 +18,9 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ringmaster_harness::{Cluster, Setup, files_below, noise};
 use rustix::fs::{Advice, fadvise};
 use sizes::number;
-use support::{Cluster, Setup, files_below, noise};
 
 const WRITERS: usize = 8;
 
@@ -34,7 +31,7 @@ fn main() -> ExitCode {
 async fn run() -> ExitCode {
     let (files, bytes) = (number("FILES", 3000), number("BYTES", 512 * 1024) as usize);
     let turn = Duration::from_millis(number("TURN_MS", 10_000));
-    let mut setup = Setup::new(3, 5);
+    let mut setup = Setup::new(3, 5).without_grace_periods().without_file_cache();
     for (name, key) in
         [("BANDWIDTH", "RINGMASTER__REPLICATION__BANDWIDTH"), ("STREAMS", "RINGMASTER__REPLICATION__STREAMS")]
     {

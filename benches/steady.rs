@@ -9,9 +9,6 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
 mod sizes;
-#[allow(dead_code, reason = "the harness of the tests has more than this needs")]
-#[path = "../tests/cluster/support.rs"]
-mod support;
 #[allow(dead_code, reason = "another benchmark has it, too")]
 #[path = "index/times.rs"]
 mod times;
@@ -21,9 +18,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use ringmaster_harness::{Cluster, User, noise};
 use serde_json::json;
 use sizes::number;
-use support::{Cluster, User, noise};
 use times::Times;
 
 const PARTS: u32 = 20;

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::format::Head;
 use super::index::Index;
 use super::{damaged, sync_dir};
-use crate::domain::BlobId;
-use crate::local;
+use ringmaster_domain::BlobId;
+use ringmaster_platform::local;
 
 /// Names in `tmp/`; the others there are of blobs.
 const INDEX: &str = "index";

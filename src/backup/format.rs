@@ -16,10 +16,10 @@ use std::io::{ErrorKind, Read};
 
 use serde::{Deserialize, Serialize};
 
-use crate::domain::restored::BackedUp;
-use crate::domain::store::Row;
-use crate::domain::{Fault, ReadStore, Schema, Sha256, Table};
-use crate::hashing::Hasher;
+use ringmaster_domain::restored::BackedUp;
+use ringmaster_domain::store::Row;
+use ringmaster_domain::{Fault, ReadStore, Schema, Sha256, Table};
+use ringmaster_platform::hashing::Hasher;
 
 pub(super) const MAGIC: &[u8; 8] = b"RMindex1";
 pub(super) const HEAD: u8 = 1;

@@ -16,11 +16,11 @@ use anyhow::Context;
 
 use super::damaged;
 use super::format::{BLOCK, Frame, Frames, Head, TRAILER, read_block, read_head, read_trailer};
-use crate::domain::restored::{self, BackedUp, Piece};
-use crate::domain::rows::{Extent, FileVersion};
-use crate::domain::store::Row;
-use crate::domain::{ContentId, Fault, FileId, ReadStore, Scope, Sha256, Table};
-use crate::local;
+use ringmaster_domain::restored::{self, BackedUp, Piece};
+use ringmaster_domain::rows::{Extent, FileVersion};
+use ringmaster_domain::store::Row;
+use ringmaster_domain::{ContentId, Fault, FileId, ReadStore, Scope, Sha256, Table};
+use ringmaster_platform::local;
 
 /// Blocks that are kept: 16 MiB.
 const KEPT: usize = 256;

@@ -4,8 +4,8 @@ use std::fs;
 
 use super::format::{Frame, Frames, read_block, read_head, read_trailer};
 use super::*;
-use crate::bent::try_bytes;
-use crate::domain::{MemoryStore, ReadStore, Sha256, Store, Table};
+use ringmaster_domain::{MemoryStore, ReadStore, Sha256, Store, Table};
+use ringmaster_testkit::fuzz::try_bytes;
 
 /// Many rows of many sizes, in several tables.
 fn store() -> MemoryStore {
@@ -169,7 +169,7 @@ fn an_index_of_a_newer_schema_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("7.idx");
     let mut bytes = Vec::new();
-    let newer = Head { schema_version: crate::domain::Schema::NEWEST.0 + 1, ..head() };
+    let newer = Head { schema_version: ringmaster_domain::Schema::NEWEST.0 + 1, ..head() };
     write_index(&store(), &newer, &mut |piece| {
         bytes.extend(piece);
         Ok(())

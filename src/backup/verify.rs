@@ -11,10 +11,10 @@ use serde::Serialize;
 use super::damaged;
 use super::folder::{Folder, log_entry};
 use super::index::Index;
-use crate::domain::check::Violation;
-use crate::domain::{BlobId, ContentId, FileId, Sha256, check, query};
-use crate::hashing::Hasher;
-use crate::local;
+use ringmaster_domain::check::Violation;
+use ringmaster_domain::{BlobId, ContentId, FileId, Sha256, check, query};
+use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::local;
 
 /// Ids of blobs that are known to be right: beyond so many a blob that several indexes name is read again.
 const REMEMBERED: usize = 4_000_000;

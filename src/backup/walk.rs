@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use super::index::Index;
-use crate::domain::rows::Extent;
-use crate::domain::{BlobId, ContentId, Sha256, Table, restored};
+use ringmaster_domain::rows::Extent;
+use ringmaster_domain::{BlobId, ContentId, Sha256, Table, restored};
 
 /// An extent as an index has it.
 #[derive(Clone, Debug)]

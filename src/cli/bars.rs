@@ -8,8 +8,8 @@ use std::sync::Arc;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
 use super::output::Output;
-use crate::client::Progress;
-use crate::protocol::shown::shown;
+use ringmaster_client::Progress;
+use ringmaster_protocol::shown::shown;
 
 /// Smaller ones are done before anybody has read the line.
 const LEAST_BYTES: u64 = 8 << 20;

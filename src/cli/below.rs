@@ -6,8 +6,8 @@ use futures_util::stream::{BoxStream, Peekable, StreamExt};
 
 use super::error::CliError;
 use super::remote::Place;
-use crate::client::{ClientError, Directory};
-use crate::protocol::api::{Kind, Stat};
+use ringmaster_client::{ClientError, Directory};
+use ringmaster_protocol::api::{Kind, Stat};
 
 type Entries = BoxStream<'static, Result<Stat, ClientError>>;
 

@@ -10,7 +10,7 @@ use url::Url;
 use super::destination::{self, Named, Standing};
 use super::error::CliError;
 use super::replacement::{Access, Replacement, sync_folder};
-use crate::local;
+use ringmaster_platform::local;
 
 /// Which clusters the user is logged in to, and as whom.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -13,8 +13,8 @@ use tokio::io::AsyncWriteExt;
 use super::error::CliError;
 use super::output::Output;
 use super::replacement::{Access, Replacement, exists, sync_folder};
-use crate::domain::WallTime;
-use crate::local::{self, Kind};
+use ringmaster_domain::WallTime;
+use ringmaster_platform::local::{self, Kind};
 
 /// Who chose the name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

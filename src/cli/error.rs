@@ -5,8 +5,8 @@ use std::io;
 
 use serde::ser::{Serialize, SerializeStruct as _, Serializer};
 
-use crate::client::{ClientError, ErrorKind};
-use crate::protocol::problem::Code;
+use ringmaster_client::{ClientError, ErrorKind};
+use ringmaster_protocol::problem::Code;
 
 /// What the exit code tells a script. The larger of two is the one that a command with several errors ends in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +42,13 @@ pub(super) struct CliError {
 }
 
 impl CliError {
+    /// The error of a command that needs the server code.
+    #[cfg(not(feature = "server"))]
+    pub(super) fn client_only(action: &str) -> Self {
+        Self::usage(format!("this is a client-only build of ringmaster, which cannot {action}"))
+            .hint("install the full program, or build it without --no-default-features")
+    }
+
     pub(super) fn new(exit: Exit, message: impl Into<String>) -> Self {
         Self { exit, message: message.into(), hints: Vec::new(), code: None }
     }

@@ -1,7 +1,7 @@
 //! Files that a backup lacks, by their names.
 
 use super::output::Output;
-use crate::backup::FileFault;
+use ringmaster_backup::FileFault;
 
 /// Lines at a time; a screen or two more help nobody.
 const SHOWN: usize = 100;

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use serde::Serialize;
 
 use super::error::CliError;
-use crate::protocol::shown::{shown_json, shown_lines};
+use ringmaster_protocol::shown::{shown_json, shown_lines};
 
 #[derive(Debug)]
 pub(super) struct Output {

@@ -2,10 +2,10 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use super::error::CliError;
 
@@ -101,17 +101,17 @@ fn ask_as(what: &str, twice: bool, otherwise: &'static str) -> Result<String, Cl
     Ok(password)
 }
 
-/// While it lives, the terminal does not show what is typed. `stty` does it, so that no code here has to.
+/// Turns off the echo of the terminal until it is dropped.
 struct Silence;
 
 /// Whether one lives: an interrupt leaves the prompt waiting in its own thread, where it is never dropped.
 static SILENT: AtomicBool = AtomicBool::new(false);
 
 impl Silence {
-    /// Nothing where `stty` cannot do it.
+    /// Returns `None` if the echo cannot be turned off.
     fn new() -> Option<Self> {
         SILENT.store(true, Ordering::SeqCst);
-        let silent = stty("-echo");
+        let silent = set_echo(false).is_ok();
         SILENT.store(silent, Ordering::SeqCst);
         silent.then_some(Self)
     }
@@ -126,13 +126,13 @@ impl Drop for Silence {
 /// Shows again what is typed, where a prompt had hidden it.
 pub(super) fn restore_terminal() {
     if SILENT.swap(false, Ordering::SeqCst) {
-        stty("echo");
+        drop(set_echo(true));
     }
 }
 
-fn stty(argument: &str) -> bool {
-    let Ok(terminal) = File::open("/dev/tty") else { return false };
-    let status =
-        Command::new("stty").arg(argument).stdin(terminal).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    status.is_ok_and(|status| status.success())
+fn set_echo(on: bool) -> io::Result<()> {
+    let terminal = File::open("/dev/tty")?;
+    let mut settings = tcgetattr(&terminal)?;
+    settings.local_modes.set(LocalModes::ECHO, on);
+    Ok(tcsetattr(&terminal, OptionalActions::Drain, &settings)?)
 }

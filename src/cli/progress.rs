@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::output::Output;
 use super::table::human_size;
-use crate::backup::Seen;
+use ringmaster_backup::Seen;
 
 /// Between two lines: some hundreds in an hour, for a log to hold and a person to see that it moves.
 const PAUSE: Duration = Duration::from_secs(10);

@@ -4,9 +4,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::cli::error::CliError;
-use crate::domain::{FilePath, WallTime};
-use crate::protocol::api::{FileName, Stat, parse_time};
+use crate::error::CliError;
+use ringmaster_domain::{FilePath, WallTime};
+use ringmaster_protocol::api::{FileName, Stat, parse_time};
 
 /// A path in somebody's tree.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use tempfile::TempPath;
 
 use super::error::CliError;
-use crate::local::{self, Kind, folder_of};
+use ringmaster_platform::local::{self, Kind, folder_of};
 
 /// Where Linux keeps a file's access list.
 const ACCESS_LIST: &str = "system.posix_acl_access";

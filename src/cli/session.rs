@@ -13,10 +13,10 @@ use url::Url;
 use super::credentials::{CredentialsFile, Login};
 use super::error::CliError;
 use super::output::Output;
-use crate::client::{Directory, Limits};
-use crate::clock::SharedClock;
-use crate::protocol::key_ring::KeyRing;
-use crate::trust::{Authority, Credentials, Identity};
+use ringmaster_client::{Directory, Limits};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
 /// The local cluster of `scripts/cluster`.
 const DEFAULT_URLS: &str = "http://127.0.0.1:3041,http://127.0.0.1:3042,http://127.0.0.1:3043";
@@ -189,9 +189,9 @@ impl Session {
     pub(super) fn operator(&self, members: Vec<Url>, ring: &KeyRing) -> Result<Directory, CliError> {
         let limits = Limits { retry_for: self.global.timeout, ..Limits::default() };
         let clock = SharedClock::system();
-        let authorities = ring.keys().iter().map(Authority::new).collect::<anyhow::Result<Vec<_>>>()?;
+        let authorities = ring.keys().iter().map(CertificateAuthority::new).collect::<anyhow::Result<Vec<_>>>()?;
         let credentials = Credentials::issued(&authorities[0], Identity::Operator, &clock)?;
-        credentials.believe(authorities.iter().map(Authority::public).collect());
+        credentials.believe(authorities.iter().map(CertificateAuthority::public).collect());
         Ok(Directory::of_member(members, credentials, limits)?)
     }
 

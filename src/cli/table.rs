@@ -1,7 +1,7 @@
 //! Aligned columns and readable sizes.
 
-use crate::config::parse_size;
-use crate::protocol::shown::shown;
+use ringmaster_config::parse_size;
+use ringmaster_protocol::shown::shown;
 
 /// Rows of text whose columns are as wide as their widest cell.
 pub(super) struct Table {

@@ -4,7 +4,7 @@ use std::fs::{self, DirEntry, FileType, Metadata, ReadDir};
 use std::path::{Path, PathBuf};
 
 use super::error::CliError;
-use crate::local::Kind;
+use ringmaster_platform::local::Kind;
 
 /// What a walk comes upon; `names` lead to it from where the walk began.
 #[derive(Debug, PartialEq, Eq)]

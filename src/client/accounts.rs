@@ -5,15 +5,15 @@ use http::Method;
 use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
-use crate::domain::AccessKey;
-use crate::protocol::accounts::{
+use ringmaster_protocol::accounts::{
     AddUser, AdminReset, Audit, AuditQuery, ChangePassword, EndSessions, Invites, LeaveShare, MadeInvite, MakeInvite,
     RemoveUser, ResetUser, RevokeInvite, Sessions, SetAccount, SetUser, UserCode,
 };
-use crate::protocol::api::{Account, FileName};
-use crate::protocol::keys::{Keys, MadeKey, MakeKey};
-use crate::protocol::problem::Code;
-use crate::protocol::versions::UserInfo;
+use ringmaster_protocol::api::{Account, FileName};
+use ringmaster_protocol::keys::{Keys, MadeKey, MakeKey};
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::versions::UserInfo;
+use ringmaster_types::AccessKey;
 
 impl Directory {
     /// An invitation, by which somebody makes one account.

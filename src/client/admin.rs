@@ -3,7 +3,7 @@
 use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
-use crate::protocol::{admin, api};
+use ringmaster_protocol::{admin, api};
 
 /// Files of a plan that are named.
 const MOST_NAMED: usize = 20;

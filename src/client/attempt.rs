@@ -15,16 +15,16 @@ use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
 use url::Url;
 
-use super::answer::said_no;
 use super::error::ClientError;
 use super::nodes::{Chosen, Nodes};
 use super::probes::Probes;
 use super::request::{Request, RequestBody, Upload};
+use super::response::said_no;
 use super::retry::{Attempts, Failure, Limits, RetryBudget};
 use super::source::{Progress, SourceReader};
-use crate::clock::SharedClock;
-use crate::protocol::api;
-use crate::trust::distrust;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api;
+use ringmaster_trust::distrust;
 
 /// How many redirects one attempt follows. One leads to the leader; another is an election on the way.
 const MAX_REDIRECTS: usize = 3;

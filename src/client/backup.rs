@@ -12,10 +12,10 @@ use super::error::ClientError;
 use super::request::{Request, Upload};
 use super::retry::{Attempts, Failure};
 use super::source::Source;
-use crate::domain::{BlobId, ContentId, Sha256};
-use crate::hashing::Hasher;
-use crate::protocol::problem::Code;
-use crate::protocol::{admin, restore};
+use ringmaster_platform::hashing::Hasher;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::{admin, restore};
+use ringmaster_types::{BlobId, ContentId, Sha256};
 
 impl Directory {
     /// Keeps garbage from going for a while.
@@ -160,7 +160,7 @@ struct Landing<'a> {
 impl<'a> Landing<'a> {
     async fn create(path: &'a Path) -> Result<Self, ClientError> {
         // Everybody's bytes, for nobody but whoever backs up.
-        match crate::local::create_private(path).map(tokio::fs::File::from_std) {
+        match ringmaster_platform::local::create_private(path).map(tokio::fs::File::from_std) {
             Ok(file) => Ok(Self { path, file, hash: Hasher::new(), size: 0 }),
             Err(error) => Err(cannot_write(path, &error)),
         }

@@ -9,10 +9,10 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 
-use crate::domain::{BlobId, ClusterId, CopyId, Epoch, ServerId, ServerUuid, Sha256};
-use crate::protocol::batch::BatchedCopy;
+use ringmaster_protocol::batch::BatchedCopy;
 #[cfg(doc)]
-use crate::protocol::batch::MAX_COPY_BYTES;
+use ringmaster_protocol::batch::MAX_COPY_BYTES;
+use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, ServerUuid, Sha256};
 
 /// Where a file server is, and which one is expected there: another that answers at the same address is not the one
 /// asked for.

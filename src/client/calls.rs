@@ -9,10 +9,10 @@ use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
 use super::retry::Failure;
-use crate::protocol::accounts::{LogIn, Signup};
-use crate::protocol::api;
-use crate::protocol::problem::Code;
-use crate::protocol::sharing;
+use ringmaster_protocol::accounts::{LogIn, Signup};
+use ringmaster_protocol::api;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::sharing;
 
 /// Which page of a listing.
 #[derive(Clone, Debug, Default)]

@@ -10,15 +10,15 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use url::Url;
 
-use super::answer::Answer;
 use super::attempt::Wire;
 use super::error::ClientError;
 use super::nodes::{Chosen, Nodes};
 use super::request::{Request, RequestBody};
+use super::response::Answer;
 use super::retry::{Failure, Limits};
-use crate::clock::SharedClock;
-use crate::protocol::api::Cluster;
-use crate::trust::{self, Credentials, Expected, Members};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::Cluster;
+use ringmaster_trust::{Credentials, Expected, Members};
 
 /// How long finding the leader may take before a change goes to any node, which forwards it.
 const DISCOVERY_LIMIT: Duration = Duration::from_secs(2);
@@ -69,7 +69,7 @@ impl Directory {
         let clock = SharedClock::system();
         // No proxy: a token in plain HTTP goes to the cluster's own nodes only. No redirects: a body has to be
         // opened anew for each, and a ticket takes the place of the token. No retries: they are made here.
-        let http = trust::for_users(ca_file)
+        let http = ringmaster_trust::for_users(ca_file)
             .map_err(|error| ClientError::usage(format!("{error:#}")))?
             .retry(reqwest::retry::never())
             .connect_timeout(limits.connect)

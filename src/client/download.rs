@@ -11,9 +11,9 @@ use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
 use super::retry::{Attempts, Failure};
-use crate::domain::Sha256;
-use crate::hashing::Hasher;
-use crate::protocol::api;
+use ringmaster_platform::hashing::Hasher;
+use ringmaster_protocol::api;
+use ringmaster_types::Sha256;
 
 /// The digest of the whole file (RFC 9530), whatever part of it is sent.
 pub(super) const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 
-use crate::protocol::problem::{Code, Problem};
+use ringmaster_protocol::problem::{Code, Problem};
 
 /// Why a call did not end in its answer. `Display` gives one sentence for people; it never holds a token, a ticket
 /// or a password.

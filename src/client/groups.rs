@@ -4,7 +4,7 @@ use super::calls::Page;
 use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
-use crate::protocol::groups::{GroupMembers, GroupName, Groups, RemoveGroupMember, SetGroupMember};
+use ringmaster_protocol::groups::{GroupMembers, GroupName, Groups, RemoveGroupMember, SetGroupMember};
 
 impl Directory {
     /// The groups that the caller is in.

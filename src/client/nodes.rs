@@ -6,8 +6,8 @@ use std::time::Duration;
 use url::Url;
 
 use super::error::ClientError;
-use crate::clock::SharedClock;
-use crate::protocol::api::Cluster;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::Cluster;
 
 /// How long a node that failed is passed over while there are others. Eyeballed: an election and a half.
 const FAILURE_MEMORY: Duration = Duration::from_secs(1);

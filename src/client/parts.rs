@@ -8,8 +8,8 @@ use super::download::REPR_DIGEST;
 use super::error::ClientError;
 use super::request::{Request, Upload};
 use super::source::Source;
-use crate::protocol::api;
-use crate::protocol::uploads::{BeginParts, CompleteParts, PartInfo, PartsInfo, PartsPage};
+use ringmaster_protocol::api;
+use ringmaster_protocol::uploads::{BeginParts, CompleteParts, PartInfo, PartsInfo, PartsPage};
 
 impl Directory {
     /// Begins an upload in parts. It is kept for a day after its last part.

@@ -3,8 +3,8 @@
 use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
-use crate::protocol::api::FileName;
-use crate::protocol::properties::{Properties, SetProperties};
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::properties::{Properties, SetProperties};
 
 impl Directory {
     /// The properties of a file or a directory.

@@ -10,7 +10,7 @@ use url::Url;
 
 use super::error::ClientError;
 use super::source::{Progress, Source};
-use crate::protocol::api;
+use ringmaster_protocol::api;
 
 #[derive(Clone, Debug)]
 pub(super) enum RequestBody {

@@ -21,9 +21,9 @@ use super::error::ClientError;
 use super::request::{Request, Upload};
 use super::retry::{Attempts, Failure};
 use super::source::{Progress, RunningDigest, Source};
-use crate::protocol::api::{self, FileName};
-use crate::protocol::problem::Code;
-use crate::protocol::uploads::{
+use ringmaster_protocol::api::{self, FileName};
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::uploads::{
     FILE_ID, Finish, LENGTH, METADATA, OFFSET, OFFSET_OCTETS, RESUMABLE, Target, UploadInfo, Uploads, VERSION,
 };
 

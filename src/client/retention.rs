@@ -3,8 +3,8 @@
 use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
-use crate::protocol::api::FileName;
-use crate::protocol::retention::{Retention, Retentions, SetRetention};
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::retention::{Retention, Retentions, SetRetention};
 
 impl Directory {
     /// What counts for a file, or for what is in a directory.

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::error::ClientError;
 use super::nodes::Nodes;
-use crate::clock::SharedClock;
-use crate::protocol::problem::Code;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::problem::Code;
 
 /// The longest `Retry-After` that is honoured: an election takes well under a second.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(2);

@@ -19,9 +19,9 @@ use tokio_util::io::{ReaderStream, StreamReader};
 
 use super::error::ClientError;
 use super::spool::{Kept, Spool};
-use crate::domain::Sha256;
-use crate::hashing::{Hasher, sha256};
-use crate::local::{self, Kind};
+use ringmaster_platform::hashing::{Hasher, sha256};
+use ringmaster_platform::local::{self, Kind};
+use ringmaster_types::Sha256;
 
 /// A file of no more than this is read before it is sent, so that the node can compare what comes with its digest and refuse
 /// what differs. It is in the page cache then, and read again in no time. A larger one would be read from the disk twice:
@@ -185,7 +185,7 @@ impl Source {
         self.length
     }
 
-    /// What goes into the header [`MTIME`](crate::protocol::api::MTIME).
+    /// What goes into the header [`MTIME`](ringmaster_protocol::api::MTIME).
     pub(super) fn modified(&self) -> Option<&str> {
         self.modified.as_deref()
     }

@@ -10,8 +10,8 @@ use std::io::{self, Read, Write};
 use bytes::Bytes;
 
 use super::error::ClientError;
-use crate::domain::Sha256;
-use crate::hashing::Hasher;
+use ringmaster_platform::hashing::Hasher;
+use ringmaster_types::Sha256;
 
 /// What stays in memory.
 const IN_MEMORY: usize = 1 << 20;

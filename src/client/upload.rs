@@ -11,8 +11,8 @@ use super::error::ClientError;
 use super::request::{Request, Upload};
 use super::resumable::Sending;
 use super::source::{Progress, Source};
-use crate::protocol::api;
-use crate::protocol::uploads::Target;
+use ringmaster_protocol::api;
+use ringmaster_protocol::uploads::Target;
 
 /// The `ETag` of a version: a version alone comes again after a file was deleted and made anew.
 pub fn etag(file_id: u64, version: u64) -> String {

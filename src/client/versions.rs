@@ -4,8 +4,8 @@ use super::calls::Page;
 use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
-use crate::protocol::api::{FileName, Stat};
-use crate::protocol::versions::{
+use ringmaster_protocol::api::{FileName, Stat};
+use ringmaster_protocol::versions::{
     Copy, Emptied, EmptyTrash, Quota, RestoreTrashed, RestoreVersion, Trash, Usage, UserInfo, Users, Versions,
 };
 

@@ -2,10 +2,10 @@
 //! reference in `docs/CONFIGURATION.md` all come from these two tables, so none of them can lag behind another.
 
 mod edge;
+mod maintenance;
 mod oidc;
 mod s3;
 mod shedding;
-mod upkeep;
 
 use std::fmt::Write as _;
 
@@ -233,13 +233,13 @@ const DIRECTORY: &[Key] = &[
     SECRET_FILE,
     key("cluster.members", Members, Required, "the first members, the same list in every node's file"),
     key("cluster.join", Boolean, Value("false"), "wait to be added to a running cluster instead of forming one"),
-    upkeep::REPLICATION_INTERVAL,
-    upkeep::REPLICATION_COPIES,
-    upkeep::REPLICATION_STREAMS,
-    upkeep::REPLICATION_SERVER_BANDWIDTH,
-    upkeep::REPLICATION_BANDWIDTH,
-    upkeep::PLACEMENT_BY,
-    upkeep::PLACEMENT_HIGH_WATER,
+    maintenance::REPLICATION_INTERVAL,
+    maintenance::REPLICATION_COPIES,
+    maintenance::REPLICATION_STREAMS,
+    maintenance::REPLICATION_SERVER_BANDWIDTH,
+    maintenance::REPLICATION_BANDWIDTH,
+    maintenance::PLACEMENT_BY,
+    maintenance::PLACEMENT_HIGH_WATER,
     key(
         "garbage.linger",
         Duration,
@@ -258,10 +258,10 @@ const DIRECTORY: &[Key] = &[
         Value("30m"),
         "how often each file server tells everything that it holds; they learn it when they register",
     ),
-    upkeep::DETECTION_HEARTBEAT,
-    upkeep::DETECTION_DEAD_AFTER,
-    upkeep::DETECTION_LONE_AFTER,
-    upkeep::DETECTION_OUT_AFTER,
+    maintenance::DETECTION_HEARTBEAT,
+    maintenance::DETECTION_DEAD_AFTER,
+    maintenance::DETECTION_LONE_AFTER,
+    maintenance::DETECTION_OUT_AFTER,
     key(
         "http.write_routing",
         Choice(&["redirect", "forward"]),

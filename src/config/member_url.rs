@@ -7,6 +7,8 @@ use std::str::FromStr;
 use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 
+use super::values::parse_url;
+
 /// `https://host:port` without a path: two spellings of one place compare equal. Connections between machines are always
 /// TLS, so that `http` and `https` in front say the same.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -42,23 +44,9 @@ impl FromStr for MemberUrl {
     /// # Errors
     /// When the text is anything else than `https://host`, a port and an optional slash.
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = |why: &str| format!("\"{text}\" {why}; write it as https://HOST:PORT");
-        let url = url::Url::parse(text.trim()).map_err(|error| wrong(&format!("is not a url ({error})")))?;
-        if !matches!(url.scheme(), "http" | "https") {
-            return Err(wrong("does not start with https://"));
-        }
-        if !url.username().is_empty() || url.password().is_some() {
-            return Err(wrong("holds a user name or a password, which are not used"));
-        }
-        if url.path() != "/" || url.query().is_some() || url.fragment().is_some() {
-            return Err(wrong("has something behind the port"));
-        }
-        if url.port() == Some(0) {
-            return Err(wrong("has port 0, at which nobody can call"));
-        }
-        let host = url.host_str().ok_or_else(|| wrong("has no host"))?;
-        let port = url.port_or_known_default().ok_or_else(|| wrong("has no port"))?;
-        Ok(Self(format!("https://{host}:{port}")))
+        let (_, address) =
+            parse_url(text, "https://").map_err(|why| format!("\"{text}\" {why}; write it as https://HOST:PORT"))?;
+        Ok(Self(format!("https://{address}")))
     }
 }
 

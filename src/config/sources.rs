@@ -220,26 +220,12 @@ pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> O
     let last = |key: &str| key.rsplit('.').next().unwrap_or_default().to_owned();
     known
         .map(|key| {
-            (if last(key) == last(name) { edits(key, name).min(1) } else { edits(key, name) }, edits(key, name), key)
+            let edits = strsim::levenshtein(key, name);
+            (if last(key) == last(name) { edits.min(1) } else { edits }, edits, key)
         })
         .min()
         .filter(|(weight, _, key)| *weight <= key.len().max(name.len()) / 3)
         .map(|(_, _, key)| key)
-}
-
-/// Levenshtein distance, one row at a time.
-fn edits(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
-        for (j, y) in b.iter().enumerate() {
-            let changed = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = changed.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 /// Says in one line which key of which source is wrong, why, and what it takes.

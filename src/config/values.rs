@@ -10,8 +10,8 @@ use ipnet::IpNet;
 use serde::de::{Deserializer, Error, Visitor};
 use serde::{Deserialize, Serialize};
 
-use crate::domain::placement::LevelBy;
-use crate::domain::plant::{self, Plant};
+use ringmaster_domain::placement::LevelBy;
+use ringmaster_types::injected_bug::{self, InjectedBug};
 
 /// `http://host:port` or `https://host:port`, without a path, as it is advertised to others: two spellings of one place compare equal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -52,23 +52,30 @@ impl FromStr for BaseUrl {
     /// # Errors
     /// When the text is anything else than `http://host` or `https://host`, an optional port and an optional slash.
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = |why: &str| format!("\"{text}\" {why}; write it as http://HOST:PORT or https://HOST:PORT");
-        let url = url::Url::parse(text.trim()).map_err(|error| wrong(&format!("is not a url ({error})")))?;
-        if !matches!(url.scheme(), "http" | "https") {
-            return Err(wrong("does not start with http:// or https://"));
-        }
-        if !url.username().is_empty() || url.password().is_some() {
-            return Err(wrong("holds a user name or a password, which are not used"));
-        }
-        if url.path() != "/" || url.query().is_some() || url.fragment().is_some() {
-            return Err(wrong("has something behind the port"));
-        }
-        if url.port() == Some(0) {
-            return Err(wrong("has port 0, at which nobody can call"));
-        }
-        let host = url.host_str().ok_or_else(|| wrong("has no host"))?;
-        Ok(Self(format!("{}://{host}:{}", url.scheme(), url.port_or_known_default().unwrap_or(80))))
+        let (scheme, address) = parse_url(text, "http:// or https://")
+            .map_err(|why| format!("\"{text}\" {why}; write it as http://HOST:PORT or https://HOST:PORT"))?;
+        Ok(Self(format!("{scheme}://{address}")))
     }
+}
+
+/// Splits an HTTP or HTTPS URL without a path into its scheme and `host:port`. An error completes a sentence whose subject
+/// is the URL; `schemes` is how it names the expected schemes.
+pub(super) fn parse_url(text: &str, schemes: &str) -> Result<(String, String), String> {
+    let url = url::Url::parse(text.trim()).map_err(|error| format!("is not a url ({error})"))?;
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err(format!("does not start with {schemes}"));
+    }
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err("holds a user name or a password, which are not used".into());
+    }
+    if url.path() != "/" || url.query().is_some() || url.fragment().is_some() {
+        return Err("has something behind the port".into());
+    }
+    if url.port() == Some(0) {
+        return Err("has port 0, at which nobody can call".into());
+    }
+    let (host, port) = url.host_str().zip(url.port_or_known_default()).ok_or("has no host")?;
+    Ok((url.scheme().to_owned(), format!("{host}:{port}")))
 }
 
 impl<'de> Deserialize<'de> for BaseUrl {
@@ -78,7 +85,7 @@ impl<'de> Deserialize<'de> for BaseUrl {
 }
 
 /// Reads a size: a whole number and an optional unit, decimal (`kB`, `MB`, …) or binary (`KiB`, `MiB`, …).
-pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
+pub fn parse_size(text: &str) -> Result<u64, String> {
     let trimmed = text.trim();
     let wrong = |why: &str| format!("\"{text}\" {why}; write a size as \"1GiB\", \"500MB\" or a number of bytes");
     let digits = trimmed.find(|c: char| !c.is_ascii_digit()).unwrap_or(trimmed.len());
@@ -130,12 +137,12 @@ pub(super) fn optional_size<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
 }
 
 /// The name of a bug, or nothing.
-pub(super) fn plant<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Plant>, D::Error> {
+pub(super) fn plant<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<InjectedBug>, D::Error> {
     let name = String::deserialize(deserializer)?;
     if name.is_empty() {
         return Ok(None);
     }
-    if !plant::is_possible() {
+    if !injected_bug::is_possible() {
         return Err(D::Error::custom("this build cannot have a bug planted: only that of the tests can"));
     }
     name.parse().map(Some).map_err(D::Error::custom)

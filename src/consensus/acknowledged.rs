@@ -21,7 +21,7 @@ use std::sync::{Mutex, PoisonError};
 use serde::{Deserialize, Serialize};
 
 use super::types::Vote;
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// A point that a member has acknowledged, or up to which it has what it needs. The order of the fields is the order of
 /// such points.

@@ -26,7 +26,7 @@ use super::state::{Applied, Pace, StateStore};
 use super::stopper::Stopper;
 use super::tasks::Tasks;
 use super::types::{Blob, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
-use crate::domain::{Fault, Overlay};
+use ringmaster_domain::{Fault, Overlay};
 
 /// The state machine as openraft drives it: one task owns it.
 pub(crate) struct StateMachine {

@@ -50,7 +50,7 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::*;
-    use crate::domain::NodeId;
+    use ringmaster_domain::NodeId;
 
     #[test]
     fn a_snapshot_waits_for_one_that_is_on_its_way_and_not_for_ever() {

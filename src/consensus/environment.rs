@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::tasks::Tasks;
 use super::transport::{Inbound, KnownCluster, Peers};
-use crate::clock::SharedClock;
+use ringmaster_platform::clock::SharedClock;
 
 /// The world around one node. Cheap to clone.
 #[derive(Clone)]

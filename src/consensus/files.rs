@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context;
 
-use crate::local;
+use ringmaster_platform::local;
 
 /// Makes a directory and its parents, durably.
 pub(crate) fn make_dir(dir: &Path) -> anyhow::Result<()> {

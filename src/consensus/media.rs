@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use super::log::{LogOptions, LogStore};
 use super::machine::Machine;
 use super::state::StateStore;
-use crate::rocks;
 
 /// Opens what a node keeps. The parts are directories in its data directory; other media take these as names.
 pub(crate) trait Media: Send + Sync + 'static {
@@ -22,10 +21,10 @@ pub(crate) trait Media: Send + Sync + 'static {
 }
 
 /// RocksDB, with one cache for both.
-pub(crate) struct OnDisk(rocks::Shared);
+pub(crate) struct OnDisk(ringmaster_rocks::Shared);
 
 impl OnDisk {
-    pub(crate) fn new(shared: rocks::Shared) -> Self {
+    pub(crate) fn new(shared: ringmaster_rocks::Shared) -> Self {
         Self(shared)
     }
 }

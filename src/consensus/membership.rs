@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::options::Member;
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// What an operator asks of the cluster. Repeating one is harmless, and goes on where the last attempt ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,9 +6,8 @@ use anyhow::{Context, bail};
 
 use super::formation::DataDir;
 use super::state::{StateDb, StateStore, digest};
-use crate::domain::check;
-use crate::domain::check::Violation;
-use crate::rocks;
+use ringmaster_domain::check;
+use ringmaster_domain::check::Violation;
 
 /// What a directory node's data holds.
 #[derive(Clone, Debug)]
@@ -35,7 +34,7 @@ pub fn inspect(data_dir: &Path) -> anyhow::Result<Inspection> {
     }
     // Held to the end: a node that started meanwhile would write beneath us.
     let _lock = DataDir::take(data_dir)?;
-    let db = StateStore::look(&rocks::Shared::new(), &state)?;
+    let db = StateStore::look(&ringmaster_rocks::Shared::new(), &state)?;
     let view = db.view_once();
     let violations = check(&view).context("the state cannot be read")?;
     let (state_sha256, rows) = digest(&view).context("the state cannot be read")?;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use super::log::KeepLog;
 use super::transport::MemberCalls;
-use crate::clock::SharedClock;
-use crate::domain::NodeId;
-use crate::domain::terms::Policy;
-use crate::listener::{Counts, Gate, Limits};
-use crate::trust::Credentials;
+use ringmaster_domain::NodeId;
+use ringmaster_domain::terms::Policy;
+use ringmaster_listener::{Counts, Gate, Limits};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_trust::Credentials;
 
 /// What a directory node's consensus is started with.
 #[derive(Debug)]
@@ -115,7 +115,7 @@ impl Default for Tuning {
             // Eyeballed: a sound disk takes milliseconds, a busy one tens of them.
             slow_sync: Duration::from_millis(200),
             disk_reserve: None,
-            cache_bytes: crate::rocks::DEFAULT_CACHE_BYTES as u64,
+            cache_bytes: ringmaster_rocks::DEFAULT_CACHE_BYTES as u64,
             gate: Gate::new("peers", Limits::default(), Counts::default()),
             sync_delay: None,
         }

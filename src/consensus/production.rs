@@ -1,6 +1,8 @@
 //! The environment of a node in production: sockets, threads, a disk. Nothing else in consensus makes any of them but the
 //! log, whose one thread syncs it.
 
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a simulation replaces this module")]
+
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 

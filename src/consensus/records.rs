@@ -13,8 +13,8 @@ use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId;
 
 use super::types::{Blob, Entry, LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
-use crate::domain::record::declare::{choice, record};
-use crate::domain::record::{self, Message, Writer};
+use ringmaster_types::record::declare::{choice, record};
+use ringmaster_types::record::{self, Message, Writer};
 
 const VERSION: u8 = 1;
 const HEADER: usize = 5;
@@ -262,7 +262,7 @@ impl AppliedRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bent::try_bytes;
+    use ringmaster_testkit::fuzz::try_bytes;
 
     fn entry() -> Entry {
         Entry {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{ClusterId, Fault, NodeId, Schema};
+use ringmaster_domain::{ClusterId, Fault, NodeId, Schema};
 
 /// Calls between directory nodes that the floor above makes and answers; the peer transport carries them.
 pub trait PeerService: Send + Sync + 'static {

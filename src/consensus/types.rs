@@ -9,8 +9,8 @@ use openraft::{EntryPayload, OptionalSend, RaftTypeConfig, impls};
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::domain::Fault;
-use crate::domain::record::{Payload, Value, Wire, Writer};
+use ringmaster_domain::Fault;
+use ringmaster_types::record::{Payload, Value, Wire, Writer};
 
 use super::runtime::Runtime;
 

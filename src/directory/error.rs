@@ -3,32 +3,32 @@
 
 use std::time::Duration;
 
-use crate::consensus::{AskError, ProposeError, ReadError};
-use crate::domain::{Outcome, PathError, Rejection, RejectionKind};
-use crate::protocol::problem::Code;
+use ringmaster_consensus::{AskError, ProposeError, ReadError};
+use ringmaster_domain::{Outcome, PathError, Rejection, RejectionKind};
+use ringmaster_protocol::problem::Code;
 
 /// A refused or failed request. `detail` is for the client and says what to do; `cause` is for the log alone.
 #[derive(Clone, Debug)]
-pub(crate) struct ApiError {
-    pub(crate) code: Code,
-    pub(crate) detail: String,
-    pub(crate) cause: Option<String>,
+pub struct ApiError {
+    pub code: Code,
+    pub detail: String,
+    pub cause: Option<String>,
     /// When to try again, where that is not soon.
-    pub(crate) after: Option<Duration>,
+    pub after: Option<Duration>,
 }
 
-pub(crate) type ApiResult<T> = Result<T, ApiError>;
+pub type ApiResult<T> = Result<T, ApiError>;
 
 impl ApiError {
-    pub(crate) fn new(code: Code, detail: impl Into<String>) -> Self {
+    pub fn new(code: Code, detail: impl Into<String>) -> Self {
         Self { code, detail: detail.into(), cause: None, after: None }
     }
 
-    pub(crate) fn invalid(detail: impl Into<String>) -> Self {
+    pub fn invalid(detail: impl Into<String>) -> Self {
         Self::new(Code::InvalidRequest, detail)
     }
 
-    pub(crate) fn internal(cause: impl ToString) -> Self {
+    pub fn internal(cause: impl ToString) -> Self {
         Self::new(
             Code::Internal,
             "the node met an internal error: try again, and look into its log under this request id",
@@ -41,7 +41,7 @@ impl ApiError {
         Self::internal(format!("the command came to an outcome of another kind: {outcome:?}"))
     }
 
-    pub(crate) fn no_leader() -> Self {
+    pub fn no_leader() -> Self {
         Self::new(
             Code::NoLeader,
             "the directory has no leader at the moment and nothing was done: try again in a second",
@@ -58,7 +58,7 @@ impl ApiError {
     }
 
     /// Nobody can tell yet whether the change was made.
-    pub(crate) fn unknown() -> Self {
+    pub fn unknown() -> Self {
         Self::new(
             Code::OutcomeUnknown,
             "the change may or may not have been made: repeat it with the same Idempotency-Key to learn which",
@@ -83,7 +83,7 @@ impl ApiError {
     }
 
     /// Adds what only the log sees.
-    pub(crate) fn because(mut self, cause: impl ToString) -> Self {
+    pub fn because(mut self, cause: impl ToString) -> Self {
         self.cause = Some(cause.to_string());
         self
     }

@@ -7,76 +7,76 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use super::allocator::Allocator;
-use super::answered::{Answered, Asked};
-use super::blob_ids::BlobIds;
-use super::clocks::Clocks;
-use super::doubts::Doubts;
 use super::error::ApiResult;
-use super::gauges::{RefusalGauges, StepDowns, UpkeepGauges};
-use super::latest_servers::LatestServers;
-use super::logins::Touches;
-use super::logins::by_issuer::ByIssuer;
-use super::logins::guesses::Guesses;
-use super::logins::passwords::Passwords;
-use super::logins::signups::Signups;
-use super::lookout::{Lookout, ServerWatch};
-use super::progress::Progress;
-use super::reads::Reads;
-use super::secrets::Secrets;
-use super::shedding::Shedding;
-use super::transfer::kept::KeptBlobs;
-use super::unfinished::Budget;
-use crate::client::blobs::Blobs;
-use crate::clock::SharedClock;
-use crate::config::{DirectoryConfig, WriteRouting};
-use crate::consensus::Handle;
-use crate::domain::placement::LevelBy;
-use crate::domain::plan::Patience;
-use crate::domain::rows::Server;
-use crate::domain::{Command, NodeId, Outcome, Proposal, ServerId};
-use crate::protocol::secret::ClusterSecret;
-use crate::telemetry::{Counter, Metrics};
+use super::health::clocks::Clocks;
+use super::health::monitor::{HealthMonitor, ServerWatch};
+use super::health::server_list::ServerListCache;
+use super::metrics::gauges::{MaintenanceGauges, RefusalGauges, StepDowns};
+use super::metrics::requests::{Asked, RequestMetrics};
+use super::placement::allocator::Allocator;
+use super::repair::progress::Progress;
+use super::repair::suspects::Suspects;
+use super::security::secrets::Secrets;
+use super::service::logins::Touches;
+use super::service::logins::guesses::Guesses;
+use super::service::logins::oidc::OidcLogins;
+use super::service::logins::passwords::Passwords;
+use super::service::logins::signups::Signups;
+use super::service::request_budget::Budget;
+use super::service::shedding::Shedding;
+use super::transfer::active_reads::Reads;
+use super::transfer::blob_ids::BlobIds;
+use super::transfer::cache::BlobCache;
+use ringmaster_client::blobs::Blobs;
+use ringmaster_config::{DirectoryConfig, WriteRouting};
+use ringmaster_consensus::Handle;
+use ringmaster_domain::placement::LevelBy;
+use ringmaster_domain::plan::GracePeriods;
+use ringmaster_domain::rows::Server;
+use ringmaster_domain::{Command, NodeId, Outcome, Proposal, ServerId};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::secret::ClusterSecret;
+use ringmaster_telemetry::{Counter, Metrics};
 
 /// Machines that may be asking to be let in at once: they are strangers until they have shown their tokens.
 pub(crate) const MOST_JOINING: usize = 16;
 
 /// The node, shared by all requests.
-pub(crate) type App = Arc<Node>;
+pub type App = Arc<Node>;
 
 /// A directory node above consensus. What the doors may not touch is seen in `directory` alone: consensus, file servers, and
 /// what the loops go by.
-pub(crate) struct Node {
+pub struct Node {
     pub(super) allocator: Arc<Allocator>,
-    pub(crate) node_id: NodeId,
+    pub node_id: NodeId,
     pub(crate) secrets: Arc<Secrets>,
-    pub(crate) clock: SharedClock,
-    pub(crate) settings: Settings,
+    pub clock: SharedClock,
+    pub settings: Settings,
     pub(super) servers: Arc<ServerWatch>,
     pub(super) blobs: Arc<dyn Blobs>,
     /// The same servers, by calls that no user waits in or behind.
     pub(super) repair_blobs: Arc<dyn Blobs>,
     pub(super) blob_ids: BlobIds,
-    pub(super) kept_blobs: Arc<KeptBlobs>,
-    pub(super) lookout: Arc<Lookout>,
+    pub(super) kept_blobs: Arc<BlobCache>,
+    pub(super) lookout: Arc<HealthMonitor>,
     /// Machines that ask to be let in.
-    pub(crate) joining: Semaphore,
+    pub joining: Semaphore,
     pub(super) metrics: Metrics,
     pub(super) counters: Counters,
     pub(super) progress: Arc<Progress>,
-    pub(super) latest_servers: LatestServers,
+    pub(super) latest_servers: ServerListCache,
     pub(super) reads: Reads,
-    pub(super) doubts: Doubts,
+    pub(super) doubts: Suspects,
     pub(super) clocks: Clocks,
     pub(super) handle: OnceLock<Handle>,
     pub(super) passwords: Passwords,
     pub(super) guesses: Guesses,
     pub(super) signups: Signups,
     /// Who lets users in beside their passwords, if anybody does.
-    pub(super) by_issuer: Option<ByIssuer>,
+    pub(super) by_issuer: Option<OidcLogins>,
     pub(super) touches: Touches,
-    pub(crate) unfinished: Budget,
-    pub(crate) shedding: Shedding,
+    pub unfinished: Budget,
+    pub shedding: Shedding,
     /// Whole states that are streamed to somebody: each keeps an old state of the database alive.
     pub(super) index_streams: Arc<Semaphore>,
     pub(super) stopping: AtomicBool,
@@ -84,16 +84,16 @@ pub(crate) struct Node {
 
 /// What of the configuration requests go by.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Settings {
-    pub(crate) write_routing: WriteRouting,
-    pub(crate) max_file_bytes: u64,
+pub struct Settings {
+    pub write_routing: WriteRouting,
+    pub max_file_bytes: u64,
     pub(crate) heartbeat: Duration,
     /// Between two complete inventories of a file server.
     pub(crate) inventory: Duration,
     /// How long a file server may be silent before all nodes are asked about it.
     pub(crate) dead_after: Duration,
     /// For how long one that is down is waited for.
-    pub(crate) patience: Patience,
+    pub(crate) patience: GracePeriods,
     /// What file servers are to have equal parts of.
     pub(crate) level_by: LevelBy,
     /// The percent of its capacity above which a file server is full.
@@ -143,14 +143,14 @@ pub(crate) struct ReplicationSettings {
 
 /// What requests count.
 pub(crate) struct Counters {
-    pub(crate) answered: Answered,
+    pub(crate) answered: RequestMetrics,
     /// Bytes of files that came from users, and went to them.
     pub(crate) received: Counter,
     pub(crate) sent: Counter,
     pub(crate) fallovers: Counter,
     pub(crate) orphans: Counter,
     pub(crate) damaged_copies: Counter,
-    pub(crate) upkeep: UpkeepGauges,
+    pub(crate) upkeep: MaintenanceGauges,
     pub(crate) refusals: RefusalGauges,
     pub(crate) step_downs: StepDowns,
 }
@@ -158,7 +158,7 @@ pub(crate) struct Counters {
 impl Counters {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self {
-            answered: Answered::new(metrics),
+            answered: RequestMetrics::new(metrics),
             received: metrics.counter("ringmaster_received_bytes_total", "Bytes of files that came from users"),
             sent: metrics.counter("ringmaster_sent_bytes_total", "Bytes of files that users have asked for"),
             fallovers: metrics.counter("ringmaster_read_fallovers_total", "Reads that went on from another copy"),
@@ -168,7 +168,7 @@ impl Counters {
             ),
             damaged_copies: metrics
                 .counter("ringmaster_damaged_copies_total", "Copies that this node has reported as damaged or missing"),
-            upkeep: UpkeepGauges::new(metrics),
+            upkeep: MaintenanceGauges::new(metrics),
             refusals: RefusalGauges::new(metrics),
             step_downs: StepDowns::new(metrics),
         }
@@ -182,7 +182,7 @@ impl Node {
     }
 
     /// The key from which follows what users have. See [`Secrets::is_open`].
-    pub(crate) fn data_key(&self) -> ClusterSecret {
+    pub fn data_key(&self) -> ClusterSecret {
         self.secrets.data_key()
     }
 
@@ -197,17 +197,17 @@ impl Node {
     }
 
     /// Where users reach this node, as the cluster knows it.
-    pub(crate) fn url(&self) -> Option<String> {
+    pub fn url(&self) -> Option<String> {
         self.handle().url_of(self.node_id)
     }
 
     /// The urls of all members, as users reach them.
-    pub(crate) fn urls_of_members(&self) -> Vec<String> {
+    pub fn urls_of_members(&self) -> Vec<String> {
         self.handle().status().members.into_iter().map(|member| member.url).collect()
     }
 
     /// Where users reach the leader, if that is another node.
-    pub(crate) fn leader_elsewhere(&self) -> Option<String> {
+    pub fn leader_elsewhere(&self) -> Option<String> {
         let leader = self.handle().leader().filter(|leader| *leader != self.handle().node_id())?;
         self.handle().url_of(leader)
     }
@@ -218,7 +218,7 @@ impl Node {
     }
 
     /// `took` is the time to the head of the answer.
-    pub(crate) fn count(&self, asked: Asked, status: u16, took: Duration) {
+    pub fn count(&self, asked: Asked, status: u16, took: Duration) {
         self.counters.answered.count(asked, status, took);
     }
 

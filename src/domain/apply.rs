@@ -12,17 +12,17 @@
 //! after it has begun to change rows, and a rejection still changes nothing but the clock and the operation's own row.
 
 use super::change::Change;
+use super::injected_bug::{InjectedBug, is_injected};
 use super::overlay::Overlay;
-use super::plant::{Plant, planted};
 use super::proposal::{Proposal, Stamped};
+use super::row_cache::Seen;
 use super::rows::Done;
-use super::seen::Seen;
 use super::stop::{Stop, reject, require, settle};
 use super::tables::{self, Ending};
 use super::terms::Operation;
 use super::{
-    Answer, ClusterTime, Command, Fault, Outcome, ReadStore, Rejection, RejectionKind, Scoped, Store, audit,
-    remembered, restored, rules,
+    ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection, RejectionKind, Scoped, Store, audit,
+    idempotency, restored, rules,
 };
 
 /// The furthest end of a node's name from now: 60 days. Eyeballed. A node counts on while nothing is written, but a new
@@ -37,11 +37,11 @@ const FURTHEST_MS: u64 = 60 * 24 * 60 * 60 * 1000;
 ///
 /// # Errors
 /// A fault stops the process.
-pub fn apply(store: &mut dyn Store, index: u64, stamped: &Stamped) -> Result<Answer, Fault> {
+pub fn apply(store: &mut dyn Store, index: u64, stamped: &Stamped) -> Result<CommandResult, Fault> {
     apply_entry(store, stamped).map_err(|fault| Fault(format!("log entry {index}: {}", fault.0)))
 }
 
-fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<Answer, Fault> {
+fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult, Fault> {
     let before = tables::cluster_time(store)?;
     let now = before.max(stamped.at);
     if now != before {
@@ -56,7 +56,7 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<Answer, Fault
             Err(refused) => return Ok(Err(refused)),
         },
     };
-    let operation = operation.as_ref().map(|operation| (operation, remembered::name(*key, &operation.id)));
+    let operation = operation.as_ref().map(|operation| (operation, idempotency::name(*key, &operation.id)));
     if let Some((operation, name)) = &operation
         && let Some(answer) = known_answer(store, (operation, name), command, now)?
     {
@@ -104,7 +104,7 @@ fn known_answer(
     (operation, name): (&Operation, &str),
     command: &Command,
     now: ClusterTime,
-) -> Result<Option<Answer>, Fault> {
+) -> Result<Option<CommandResult>, Fault> {
     if operation.id.is_empty() || operation.id.len() > 255 {
         let detail = "the Idempotency-Key is empty or too long: use 1 to 255 bytes";
         return Ok(Some(Err(Rejection { kind: RejectionKind::InvalidRequest, detail: detail.to_owned() })));
@@ -116,16 +116,16 @@ fn known_answer(
         None => tables::operation(store, operation.user, name)?,
         // What has run out is deleted without a look back, so nothing may be put there any more.
         Some(until) if until <= now || until > now.plus_ms(FURTHEST_MS) => {
-            return Ok(Some(Err(remembered::forgotten())));
+            return Ok(Some(Err(idempotency::forgotten())));
         }
         Some(until) => tables::retry(store, until, operation.user, name.to_owned())?,
     };
     Ok(match done {
         None => None,
         Some(done) if done.fingerprint == operation.fingerprint => {
-            Some(remembered::answer(store, operation.user, &done, command)?)
+            Some(idempotency::answer(store, operation.user, &done, command)?)
         }
-        Some(_) => Some(Err(remembered::reused())),
+        Some(_) => Some(Err(idempotency::reused())),
     })
 }
 
@@ -137,14 +137,14 @@ fn remember(
     store: &mut dyn Store,
     (operation, name): (&Operation, String),
     command: &Command,
-    answer: &Answer,
+    answer: &CommandResult,
     expires_at: ClusterTime,
 ) -> Result<(), Fault> {
     let passes = answer.as_ref().is_err_and(|rejection| !rejection.kind.is_final());
-    if passes || planted(Plant::LostOperationRecord) {
+    if passes || is_injected(InjectedBug::LostOperationRecord) {
         return Ok(());
     }
-    let kept = remembered::keep(answer, operation.user, command);
+    let kept = idempotency::keep(answer, operation.user, command);
     let done = Done { fingerprint: operation.fingerprint, expires_at, kept };
     if operation.until.is_some() {
         return tables::put_retry(store, operation.user, name, &done);

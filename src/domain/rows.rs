@@ -4,14 +4,14 @@ mod accounts;
 mod audit;
 mod contents;
 mod groups;
+mod idempotency;
+mod maintenance;
 mod member_keys;
 mod parts;
 mod properties;
-mod remembered;
 mod retention;
 mod secrets;
 mod servers;
-mod upkeep;
 mod uploads;
 mod versions;
 
@@ -19,22 +19,22 @@ pub use accounts::*;
 pub use audit::*;
 pub use contents::*;
 pub use groups::*;
+pub use idempotency::*;
+pub use maintenance::*;
 pub use member_keys::*;
 pub use parts::*;
 pub use properties::*;
-pub use remembered::*;
 pub use retention::*;
 pub use secrets::*;
 pub use servers::*;
-pub use upkeep::*;
 pub use uploads::*;
 pub use versions::*;
 
-use super::answer::Access;
 use super::record::declare::{choice, record, single};
+use super::response::Access;
 use super::{
-    Answer, BlobId, ClusterId, ClusterTime, ContentId, Depth, Fence, FileId, FilePath, LockSeed, Permission, Replica,
-    ServerId, Sha256, UserId, Version, WallTime,
+    BlobId, ClusterId, ClusterTime, CommandResult, ContentId, Depth, Fence, FileId, FilePath, LockSeed, Permission,
+    Replica, ServerId, Sha256, UserId, Version, WallTime,
 };
 
 /// The parent of a user's root directory: there is none.

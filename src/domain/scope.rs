@@ -4,7 +4,7 @@
 //! judge everybody's rights. So whatever is added here is within the bounds without a word of its own. Each handler could
 //! compare paths instead; the next one would forget to.
 
-use super::answer::Access;
+use super::response::Access;
 use super::store::Row;
 use super::{AccessKey, Fault, FileId, Permission, ReadStore, Table, UserId};
 

@@ -3,7 +3,7 @@
 //! Two implementations: RocksDB (in `consensus`) and a `BTreeMap` (in `domain`, for tests, models and
 //! simulation). Every range read is bounded by its caller, so that no query can hold a million rows in memory.
 
-use std::fmt;
+pub use ringmaster_types::Fault;
 
 use super::Scope;
 use super::record::{Payload, Value, Wire, Writer, bad};
@@ -167,19 +167,6 @@ impl Value for Table {
         Self::named(name).ok_or_else(|| bad("table"))
     }
 }
-
-/// The storage, or what is stored, is broken. Never an answer to a user: during `apply` it stops the process,
-/// because a replica that goes on without a change that the others made has parted from them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault(pub String);
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "storage fault: {}", self.0)
-    }
-}
-
-impl std::error::Error for Fault {}
 
 /// A key and its value.
 pub type Row = (Vec<u8>, Vec<u8>);

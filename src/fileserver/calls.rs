@@ -6,12 +6,12 @@ use reqwest::{Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::domain::PublicKey;
-use crate::protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
-use crate::protocol::join::{JoinAnswer, JoinRequest};
-use crate::protocol::problem::Problem;
-use crate::protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
-use crate::trust::{self, Credentials, Expected, Members};
+use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
+use ringmaster_protocol::join::{JoinAnswer, JoinRequest};
+use ringmaster_protocol::problem::Problem;
+use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
+use ringmaster_trust::{Credentials, Expected, Members};
+use ringmaster_types::PublicKey;
 
 /// An answer that comes later is of no use: the next heartbeat is on its way.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -104,5 +104,5 @@ async fn read(mut response: Response) -> Result<Vec<u8>, CallError> {
 }
 
 fn chain(error: &reqwest::Error) -> String {
-    if error.is_timeout() { "no answer in time".to_owned() } else { trust::why(error) }
+    if error.is_timeout() { "no answer in time".to_owned() } else { ringmaster_trust::why(error) }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::pace::Pace;
 use super::store::{CopyRecord, Reader, Store, StoreError};
 use super::transfer::{IntakeError, blocking};
-use crate::domain::{BlobId, CopyId};
+use ringmaster_types::{BlobId, CopyId};
 
 /// Reads every chunk of a copy, as the disk has it, against its checksum: the copy `wanted`, or whichever is there.
 ///

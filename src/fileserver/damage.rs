@@ -7,9 +7,9 @@ use super::metrics::Metrics;
 use super::report::Reporter;
 use super::store::{Damage, Store};
 use super::transfer::blocking;
-use crate::clock::SharedClock;
-use crate::protocol::blob::InventoryItem;
-use crate::protocol::inventory::InventoryReport;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::blob::InventoryItem;
+use ringmaster_protocol::inventory::InventoryReport;
 
 /// Reports for as long as it is polled. What waits to be reported is kept, within bounds, by the store.
 pub(super) async fn report_damage(

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 
-use crate::clock::SharedClock;
-use crate::domain::{ClusterId, Incarnation, ServerId, ServerUuid};
-use crate::local;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::local;
+use ringmaster_types::{ClusterId, Incarnation, ServerId, ServerUuid};
 
 const IDENTITY: &str = "server.json";
 const LOCK: &str = "lock";
@@ -335,7 +335,7 @@ fn write(dir: &Path, record: &Record) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bent::try_bytes;
+    use ringmaster_testkit::fuzz::try_bytes;
 
     #[test]
     fn a_second_power_cut_takes_nothing_from_what_the_first_has_put_in_doubt() {

@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::crash_verification::CrashVerification;
 use super::metrics::Metrics;
 use super::report::Reporter;
 use super::store::{Listed, Store};
 use super::transfer::ask;
-use super::vouching::Vouching;
-use crate::clock::SharedClock;
-use crate::domain::{BlobId, CopySum, Epoch, ServerId};
-use crate::protocol::blob::{InventoryCopy, InventoryItem, MAX_INVENTORY_ITEMS};
-use crate::protocol::inventory::{InventoryReport, InventorySum};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::blob::{InventoryCopy, InventoryItem, MAX_INVENTORY_ITEMS};
+use ringmaster_protocol::inventory::{InventoryReport, InventorySum};
+use ringmaster_types::{BlobId, CopySum, Epoch, ServerId};
 
 /// What the log calls it where the disk does not give something.
 const WHAT: &str = "the inventory";
@@ -32,7 +32,7 @@ pub(super) struct Inventory {
     metrics: Arc<Metrics>,
     clock: SharedClock,
     reporter: Reporter,
-    vouching: Vouching,
+    vouching: CrashVerification,
 }
 
 impl Inventory {
@@ -41,7 +41,7 @@ impl Inventory {
         metrics: Arc<Metrics>,
         clock: SharedClock,
         reporter: Reporter,
-        vouching: Vouching,
+        vouching: CrashVerification,
     ) -> Self {
         Self { store, metrics, clock, reporter, vouching }
     }

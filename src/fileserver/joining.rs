@@ -20,13 +20,13 @@ use tokio::sync::watch;
 use super::calls::{CallError, Calls};
 use super::transfer::blocking;
 use super::view::View;
-use crate::clock::SharedClock;
-use crate::domain::{PublicKey, ServerUuid};
-use crate::listener::Handshake;
-use crate::protocol::join::{JoinAnswer, JoinRequest, SignedToken};
-use crate::protocol::key_ring::MOST_KEYS;
-use crate::protocol::signature::SigningKey;
-use crate::trust::{Credentials, LIFETIME_MS};
+use ringmaster_listener::Handshake;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::join::{JoinAnswer, JoinRequest, SignedToken};
+use ringmaster_protocol::key_ring::MOST_KEYS;
+use ringmaster_protocol::signature::SigningKey;
+use ringmaster_trust::{Credentials, LIFETIME_MS};
+use ringmaster_types::{PublicKey, ServerUuid};
 
 const FILE: &str = "credentials.json";
 const FORMAT: u32 = 2;
@@ -296,7 +296,7 @@ fn write(path: &Path, record: &Record) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bent::try_bytes;
+    use ringmaster_testkit::fuzz::try_bytes;
 
     #[test]
     fn credentials_json_that_is_bent() {

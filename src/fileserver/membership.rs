@@ -26,10 +26,10 @@ use super::metrics::Metrics;
 use super::store::{Store, Usage};
 use super::transfer::blocking;
 use super::view::View;
-use crate::clock::SharedClock;
-use crate::domain::{ClusterId, Epoch, ServerId};
-use crate::protocol::api::ServerState;
-use crate::protocol::registration::{HeartbeatAnswer, RegisterAnswer, RegisterRequest};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::ServerState;
+use ringmaster_protocol::registration::{HeartbeatAnswer, RegisterAnswer, RegisterRequest};
+use ringmaster_types::{ClusterId, Epoch, ServerId};
 
 /// A directory has 3 to 7 nodes; whatever claims more is wrong.
 const MAX_NODES: usize = 32;

@@ -14,8 +14,8 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
 use super::store::{Store, StoreError};
-use crate::listener::Counts;
-use crate::protocol::registration::ScrubPass;
+use ringmaster_listener::Counts;
+use ringmaster_protocol::registration::ScrubPass;
 
 type Level = Gauge<u64, AtomicU64>;
 

@@ -6,8 +6,8 @@ use tokio::sync::watch;
 
 use super::calls::{CallError, Calls};
 use super::view::View;
-use crate::domain::{Epoch, ServerId};
-use crate::protocol::inventory::{InventoryAnswer, InventoryReport, InventorySum};
+use ringmaster_protocol::inventory::{InventoryAnswer, InventoryReport, InventorySum};
+use ringmaster_types::{Epoch, ServerId};
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);

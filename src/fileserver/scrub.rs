@@ -22,9 +22,9 @@ use super::metrics::Metrics;
 use super::pace::Pace;
 use super::store::{Store, StoreError, Swept};
 use super::transfer::{IntakeError, ask, blocking};
-use crate::clock::SharedClock;
-use crate::domain::BlobId;
-use crate::protocol::registration::ScrubPass;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::registration::ScrubPass;
+use ringmaster_types::BlobId;
 
 /// While there is anything to read it is read at least this fast, in bytes per second: the last blob of a small store
 /// need not wait for a week.

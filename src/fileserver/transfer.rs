@@ -18,7 +18,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::{JoinHandle, block_in_place};
 
 use super::store::{Block, CopyRecord, NewCopy, Reader, Store, StoreError, Stored, Writer};
-use crate::domain::{BlobId, Sha256};
+use ringmaster_types::{BlobId, Sha256};
 
 /// See the module's description.
 const PIECE_BYTES: usize = 1024 * 1024;
@@ -344,9 +344,9 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::clock::SharedClock;
-    use crate::domain::CopyId;
-    use crate::fileserver::store::Room;
+    use crate::store::Room;
+    use ringmaster_platform::clock::SharedClock;
+    use ringmaster_types::CopyId;
 
     #[test]
     fn work_that_hangs_holds_up_no_other_task_however_much_of_it_there_is() {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::domain::{ClusterId, Epoch, PublicKey, ServerId};
-use crate::protocol::registration::{DEFAULT_INVENTORY_MS, ServerEntry};
+use ringmaster_protocol::registration::{DEFAULT_INVENTORY_MS, ServerEntry};
+use ringmaster_types::{ClusterId, Epoch, PublicKey, ServerId};
 
 #[derive(Clone, Debug)]
 pub(super) struct View {

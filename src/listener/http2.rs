@@ -24,8 +24,8 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use super::MOST_AT_ONCE;
-use super::arriving::{Arriving, Leaving};
-use super::gate::Lease;
+use super::admission::Lease;
+use super::body::{Arriving, Leaving};
 use super::pace::Paced;
 
 /// Requests in hand on one connection. A browser opens some tens.

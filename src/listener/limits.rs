@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::descriptors;
-use crate::config::{Connections, FileServerConfig};
+use ringmaster_config::{Connections, FileServerConfig};
 
 /// A body may be that much behind its slowest rate: what a network takes to start, or to lose a few packets.
 const SLACK: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ pub struct Limits {
 
 /// What a listener is for, which decides its part of the descriptors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     /// The users' port of a directory node.
     Users,
     /// The port of a directory node for the others.
@@ -60,7 +60,7 @@ impl Limits {
     }
 
     /// What is configured, and for the rest what the descriptors of this process allow.
-    pub(crate) fn new(purpose: Purpose, configured: &Connections) -> Self {
+    pub fn new(purpose: Purpose, configured: &Connections) -> Self {
         let mut limits = Self::for_descriptors(purpose, descriptors::allowed());
         if let Some(most) = configured.max {
             limits = Self::of_total(usize::try_from(most).unwrap_or(usize::MAX));

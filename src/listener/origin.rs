@@ -16,19 +16,19 @@ const MOST_HOPS: usize = 32;
 
 /// Where a request comes from. It is among the extensions of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Origin {
+pub struct Origin {
     /// Of the client, or of the last hop that is known.
-    pub(crate) address: IpAddr,
+    pub address: IpAddr,
     /// What the client spoke to the first proxy, where one has told.
-    pub(crate) https: Option<bool>,
+    pub https: Option<bool>,
 }
 
 /// The proxies whose word is believed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Proxies(Vec<IpNet>);
+pub struct Proxies(Vec<IpNet>);
 
 impl Proxies {
-    pub(crate) fn new(trusted: &[IpNet]) -> Self {
+    pub fn new(trusted: &[IpNet]) -> Self {
         Self(trusted.to_vec())
     }
 
@@ -117,7 +117,7 @@ fn address(text: &str) -> Option<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bent::try_bytes;
+    use ringmaster_testkit::fuzz::try_bytes;
 
     fn proxies() -> Proxies {
         Proxies::new(&["10.0.0.0/8".parse().expect("a net"), "fd00::1/128".parse().expect("a net")])

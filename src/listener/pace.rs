@@ -8,8 +8,8 @@ use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
-use super::gate::Lease;
-use super::refusal::Refusal;
+use super::admission::Lease;
+use super::rejection::Refusal;
 
 /// Fails a read that waits too long for a head, and a write that has made no progress for too long. Without the second a
 /// client that stops reading in mid-download would hold its file and its memory for as long as it likes; TCP itself is

@@ -2,7 +2,7 @@
 
 use http::Request;
 
-use super::gate::{Block, Lease};
+use super::admission::{Block, Lease};
 
 impl Lease {
     /// Puts into a request's extensions whose connection it comes by and where it comes from. The connection of a proxy is

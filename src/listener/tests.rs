@@ -7,7 +7,7 @@ use http_body_util::{BodyExt, Full};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
-use crate::domain::UserId;
+use ringmaster_types::UserId;
 
 const SOON: Duration = Duration::from_secs(20);
 
@@ -259,7 +259,7 @@ async fn a_proxys_connection_is_whoevers_request_it_carries() {
     assert_eq!(ask(&mut all[3], "/", "203.0.113.1").await, Some(200));
 
     // A user's request makes it the user's, the next one of somebody unknown a stranger's again.
-    let count = |what| gate.counts().open.get_or_create(&counts::Of { listener: "test", what }).get();
+    let count = |what| gate.counts().open.get_or_create(&metrics::Of { listener: "test", what }).get();
     let strangers = count("stranger");
     assert_eq!(ask(&mut all[1], "/user/1", "203.0.113.1").await, Some(200));
     assert_eq!((count("user"), count("stranger")), (1, strangers - 1));

@@ -10,16 +10,16 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::gate::Lease;
-use super::refusal::Refusal;
-use crate::trust::Proven;
+use super::admission::Lease;
+use super::rejection::Refusal;
+use ringmaster_trust::Proven;
 
 /// For who spoke plain HTTP to read why that is none.
 const FAREWELL: Duration = Duration::from_secs(1);
 
 /// What a listener shows and asks for, as of now: each handshake asks anew, so that certificates are exchanged without
 /// anybody noticing.
-pub(crate) type Handshake = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
+pub type Handshake = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
 
 /// Tells who speaks plain HTTP here to speak TLS, and ends the connection: a handshake would break it off without a word.
 /// Of TLS no first byte is a letter.

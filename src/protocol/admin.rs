@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::accounts::SignupMode;
 use super::api::FileAtRisk;
 use super::join::SignedToken;
-use crate::domain::ServerUuid;
+use ringmaster_types::ServerUuid;
 
 /// What the whole cluster goes by. `GET /admin/policy`, and the answer to a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

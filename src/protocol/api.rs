@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::domain::WallTime;
+use ringmaster_types::WallTime;
 
 /// The request header that names an operation.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";

@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256};
+use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256};
 
 /// The header with the ids of the requests on whose behalf copies and parts are sent or asked for, in their order, with a comma
 /// between two. One that is empty is not known.
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn batches_that_are_bent() {
         let valid = [write(&[copy(1, b"one"), copy(2, b""), copy(3, b"three")])];
-        crate::bent::try_bytes(&valid, |bytes| {
+        ringmaster_testkit::fuzz::try_bytes(&valid, |bytes| {
             if let Some(copies) = read(Bytes::copy_from_slice(bytes)) {
                 assert_eq!(write(&copies), bytes);
             }
@@ -245,7 +245,7 @@ mod tests {
         let copies = [(BlobId(1), CopyId(2)), (BlobId(3), CopyId(0))];
         assert_eq!(read_deletions(&write_deletions(&copies)).as_deref(), Some(&copies[..]));
         assert_eq!(read_deletions(&write_deletions(&[(BlobId(1), CopyId(2)); MAX_COPIES + 1])), None);
-        crate::bent::try_bytes(&[write_deletions(&copies)], |bytes| {
+        ringmaster_testkit::fuzz::try_bytes(&[write_deletions(&copies)], |bytes| {
             if let Some(copies) = read_deletions(bytes) {
                 assert_eq!(write_deletions(&copies), bytes);
             }
@@ -259,7 +259,7 @@ mod tests {
         assert_eq!(read_parts(&write_parts(&parts)).as_deref(), Some(&parts[..]));
         assert_eq!(read_parts(&write_parts(&[part(1, 5, 5)])), None);
         assert_eq!(read_parts(&write_parts(&[part(1, 0, MAX_COPY_BYTES + 1)])), None);
-        crate::bent::try_bytes(&[write_parts(&parts)], |bytes| {
+        ringmaster_testkit::fuzz::try_bytes(&[write_parts(&parts)], |bytes| {
             if let Some(parts) = read_parts(bytes) {
                 assert_eq!(write_parts(&parts), bytes);
             }
@@ -273,6 +273,6 @@ mod tests {
         };
         let answer = write_answer(&head, &[Bytes::from_static(b"abc")]).expect("it can be written");
         assert_eq!(read_answer(answer.clone()), Some((head, Bytes::from_static(b"abc"))));
-        crate::bent::try_bytes(&[answer], |bytes| _ = read_answer(Bytes::copy_from_slice(bytes)));
+        ringmaster_testkit::fuzz::try_bytes(&[answer], |bytes| _ = read_answer(Bytes::copy_from_slice(bytes)));
     }
 }

@@ -16,7 +16,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256};
+use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256};
 
 /// Headers of the answers to `GET` and `HEAD`: who answers, and with which copy.
 pub mod headers {

@@ -11,7 +11,7 @@
 //! is what it may, on this connection, and no clock is asked. What it gives to another file server, which is to fetch a copy,
 //! it signs, with an end. File servers can check that and never make it.
 //!
-//! Both sides go by agreed time (`directory/timekeeping.rs`), so nothing is added to the end. What a file server was told of
+//! Both sides go by agreed time (`directory/health/timekeeping.rs`), so nothing is added to the end. What a file server was told of
 //! that time is late by the way of the answer, a second at the most, and two nodes find it a quarter of a second apart: by so
 //! much more may a permission live.
 
@@ -19,7 +19,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::signature::{SIGNATURE_BYTES, SigningKey, verify};
-use crate::domain::{BlobId, ClusterId, Epoch, PublicKey, ServerId};
+use ringmaster_types::{BlobId, ClusterId, Epoch, PublicKey, ServerId};
 
 /// What is signed begins with it, so that a signature for anything else is none for a capability.
 const LABEL: &[u8] = b"ringmaster capability\0";

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{ClusterId, Epoch, ServerId};
+use ringmaster_types::{ClusterId, Epoch, ServerId};
 
 /// The largest answer that is read, in bytes: what listens at an address may be anything.
 pub const MAX_HEALTH_BYTES: usize = 4096;

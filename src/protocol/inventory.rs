@@ -10,7 +10,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::blob::InventoryItem;
-use crate::domain::{BlobId, Epoch, ServerId};
+use ringmaster_types::{BlobId, Epoch, ServerId};
 
 /// Body of `POST /inventory`. A server of another epoch than the directory knows is refused and registers again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

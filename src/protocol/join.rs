@@ -15,7 +15,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
 use super::secret::ClusterSecret;
-use crate::domain::{PublicKey, ServerUuid, TokenId};
+use ringmaster_types::{PublicKey, ServerUuid, TokenId};
 
 /// The largest body of `POST /join`, in bytes.
 pub const MAX_JOIN_BYTES: usize = 8 * 1024;

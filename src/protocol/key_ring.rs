@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 
 use super::secret::ClusterSecret;
-use crate::domain::SecretId;
-use crate::local;
+use ringmaster_platform::local;
+use ringmaster_types::SecretId;
 
 /// Keys that are believed at once: two while the secret is changed, one more where that was begun anew.
 pub const MOST_KEYS: usize = 4;

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::sharing::SharePermission;
-use crate::domain::AccessKey;
+use ringmaster_types::AccessKey;
 
 /// Both halves of a key as a link has them, in base64url.
 pub fn link_of(access_key: AccessKey, secret_key: &str) -> String {

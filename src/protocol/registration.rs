@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::api::ServerState;
-use crate::domain::{ClusterId, Epoch, Incarnation, PublicKey, ServerId, ServerUuid};
+use ringmaster_types::{ClusterId, Epoch, Incarnation, PublicKey, ServerId, ServerUuid};
 
 /// Body of `POST /register`. Its sender shows the certificate of that server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

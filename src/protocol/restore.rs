@@ -5,8 +5,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 
-use crate::domain::SecretId;
-use crate::domain::rows::WrappedKey;
+use ringmaster_types::SecretId;
+use ringmaster_types::WrappedKey;
 
 /// `GET /restore`: whether a cluster can be restored, is being restored, or was.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

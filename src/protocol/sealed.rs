@@ -10,8 +10,8 @@ use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 use super::key_ring::KeyRing;
 use super::secret::ClusterSecret;
-use crate::domain::AccessKey;
-use crate::domain::rows::WrappedKey;
+use ringmaster_types::AccessKey;
+use ringmaster_types::WrappedKey;
 
 /// Random bytes that each sealing takes.
 pub const SEAL_BYTES: usize = NONCE_LEN;

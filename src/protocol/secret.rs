@@ -11,7 +11,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use ring::hkdf::{HKDF_SHA256, Salt};
 use subtle::ConstantTimeEq;
 
-use crate::domain::SecretId;
+use ringmaster_types::SecretId;
 
 /// 256 bits, written as 64 hexadecimal digits in a file.
 #[derive(Clone)]
@@ -37,7 +37,7 @@ impl ClusterSecret {
     }
 
     /// As it is written.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         hex::encode(self.0)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 
-use crate::domain::PublicKey;
+use ringmaster_types::PublicKey;
 
 /// Bytes of a signature.
 pub const SIGNATURE_BYTES: usize = 64;

@@ -8,8 +8,8 @@ use super::join::{JoinAnswer, JoinRequest, SignedToken};
 use super::secret::ClusterSecret;
 use super::{accounts, admin, api, blob, groups, health, inventory, keys, problem, properties, registration, restore};
 use super::{retention, setup, sharing, uploads, versions};
-use crate::bent::{try_bytes, try_text};
-use crate::domain::{BlobId, FilePath};
+use ringmaster_testkit::fuzz::{try_bytes, try_text};
+use ringmaster_types::{BlobId, FilePath};
 
 /// Reads one kind of message, and says whether it is one. What is written of it is read as the same again.
 type Reader = fn(&[u8]) -> bool;
@@ -180,8 +180,8 @@ fn messages_that_are_bent() {
 fn texts_that_are_bent() {
     let secret = ClusterSecret::from_bytes([7; 32]);
     let token = super::join::JoinToken {
-        authority: crate::domain::PublicKey([3; 32]),
-        id: crate::domain::TokenId(9),
+        authority: ringmaster_types::PublicKey([3; 32]),
+        id: ringmaster_types::TokenId(9),
         ends_ms: 1000,
         replaces: None,
     };

@@ -31,7 +31,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::secret::ClusterSecret;
-use crate::domain::UserId;
+use ringmaster_types::UserId;
 
 /// For how long an upload's ticket holds, in milliseconds.
 pub const LIFETIME_MS: u64 = 30_000;

@@ -4,7 +4,7 @@
 //! for an hour, in which its visitor is neither asked nor counted again.
 
 use super::secret::ClusterSecret;
-use crate::domain::AccessKey;
+use ringmaster_types::AccessKey;
 
 /// The name of the cookie that has it.
 pub const COOKIE: &str = "ringmaster-link";

@@ -18,12 +18,12 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
-use super::authority::{Authority, private_key, roots, subject};
+use super::ca::{CertificateAuthority, private_key, roots, subject};
 use super::crypto::provider;
 use super::identity::{Expected, Identity, Proven};
-use crate::clock::SharedClock;
-use crate::domain::PublicKey;
-use crate::protocol::signature::SigningKey;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::signature::SigningKey;
+use ringmaster_types::PublicKey;
 
 /// One member's side of every connection between machines: TLS 1.3 alone, both sides proven, nothing resumed and nothing
 /// sent early, since both would pass by the check of who is there. A clone is the same member.
@@ -98,7 +98,7 @@ impl Credentials {
     ///
     /// # Errors
     /// When the cryptography fails.
-    pub fn issued(authority: &Authority, identity: Identity, clock: &SharedClock) -> anyhow::Result<Self> {
+    pub fn issued(authority: &CertificateAuthority, identity: Identity, clock: &SharedClock) -> anyhow::Result<Self> {
         let this = Self::new(authority.public(), clock.clone());
         this.renew(authority, identity)?;
         Ok(this)
@@ -108,7 +108,7 @@ impl Credentials {
     ///
     /// # Errors
     /// When the cryptography fails.
-    pub fn renew(&self, authority: &Authority, identity: Identity) -> anyhow::Result<()> {
+    pub fn renew(&self, authority: &CertificateAuthority, identity: Identity) -> anyhow::Result<()> {
         let (clock, seed) = (&self.0.clock, self.0.clock.random());
         let certificate = authority.issue(identity, SigningKey::from_seed(&seed).public(), clock.agreed_ms())?;
         self.show(certificate, &seed)
@@ -128,7 +128,7 @@ impl Credentials {
 
     /// Another number with each certificate that is shown, and each change of who is believed. A connection keeps what it
     /// began with.
-    pub(crate) fn generation(&self) -> u64 {
+    pub fn generation(&self) -> u64 {
         self.now().generation
     }
 

@@ -28,11 +28,7 @@ pub(crate) type Stream = TokioIo<TlsStream<TcpStream>>;
 ///
 /// # Errors
 /// One sentence, when nobody answers in time, or somebody else.
-pub(crate) async fn dial(
-    credentials: &Credentials,
-    to: Identity,
-    address: &str,
-) -> Result<(Stream, HeaderValue), String> {
+pub async fn dial(credentials: &Credentials, to: Identity, address: &str) -> Result<(Stream, HeaderValue), String> {
     let connect = async {
         let uri: Uri = address.parse()?;
         let host = HeaderValue::from_str(uri.authority().ok_or("the address names no host")?.as_str())?;

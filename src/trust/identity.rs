@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rustls_pki_types::CertificateDer;
 use webpki::EndEntityCert;
 
-use crate::domain::{NodeId, PublicKey, ServerUuid};
+use ringmaster_types::{NodeId, PublicKey, ServerUuid};
 
 /// Under which all members have their names. No resolver knows it: the names are only in certificates.
 const DOMAIN: &str = ".ringmaster.internal";
@@ -120,9 +120,9 @@ impl Expected {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bent::try_bytes;
-    use crate::protocol::secret::ClusterSecret;
-    use crate::protocol::signature::SigningKey;
+    use ringmaster_protocol::secret::ClusterSecret;
+    use ringmaster_protocol::signature::SigningKey;
+    use ringmaster_testkit::fuzz::try_bytes;
 
     #[test]
     fn each_member_has_one_name() {
@@ -146,7 +146,8 @@ mod tests {
 
     #[test]
     fn names_and_certificates_that_are_bent() {
-        let authority = super::super::Authority::new(&ClusterSecret::from_bytes([7; 32])).expect("an authority");
+        let authority =
+            super::super::CertificateAuthority::new(&ClusterSecret::from_bytes([7; 32])).expect("an authority");
         let key = SigningKey::from_seed(&[8; 32]).public();
         let identity = Identity::FileServer(ServerUuid(7));
         let certificate = authority.issue(identity, key, 1_800_000_000_000).expect("a certificate");

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use rustls_pki_types::CertificateDer;
 
-use super::authority::private_key;
+use super::ca::private_key;
 
 /// The private key with this seed.
 pub fn key(seed: &[u8; 32]) -> String {

@@ -12,7 +12,7 @@ pub fn why(error: &reqwest::Error) -> String {
 }
 
 /// As [`why`], of any error.
-pub(crate) fn causes(error: &(dyn std::error::Error + 'static)) -> String {
+pub fn causes(error: &(dyn std::error::Error + 'static)) -> String {
     let mut causes: Vec<String> = Vec::new();
     let mut next = Some(error);
     while let Some(cause) = next {

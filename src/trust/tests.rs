@@ -9,10 +9,10 @@ use tokio::sync::mpsc;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::*;
-use crate::clock::{Clock, SharedClock};
-use crate::domain::{NodeId, ServerUuid};
-use crate::protocol::secret::ClusterSecret;
-use crate::protocol::signature::SigningKey;
+use ringmaster_platform::clock::{Clock, SharedClock};
+use ringmaster_protocol::secret::ClusterSecret;
+use ringmaster_protocol::signature::SigningKey;
+use ringmaster_types::{NodeId, ServerUuid};
 
 const NOW: u64 = 1_800_000_000_000;
 const NODE: Identity = Identity::Directory(NodeId(1));
@@ -32,12 +32,18 @@ impl Clock for Fixed {
     }
 }
 
-fn authority(secret: u8) -> Authority {
-    Authority::new(&ClusterSecret::from_bytes([secret; 32])).expect("a secret makes an authority")
+fn authority(secret: u8) -> CertificateAuthority {
+    CertificateAuthority::new(&ClusterSecret::from_bytes([secret; 32])).expect("a secret makes an authority")
 }
 
 /// Somebody whose clock says `now`, with a certificate for `identity` by `signer`, who believes `believed`.
-fn member(identity: Identity, signer: &Authority, believed: &Authority, made: u64, now: u64) -> Credentials {
+fn member(
+    identity: Identity,
+    signer: &CertificateAuthority,
+    believed: &CertificateAuthority,
+    made: u64,
+    now: u64,
+) -> Credentials {
     let seed = [identity.to_string().len() as u8; 32];
     let credentials = Credentials::new(believed.public(), SharedClock::new(Fixed(now)));
     let certificate = signer.issue(identity, SigningKey::from_seed(&seed).public(), made).expect("issued");
@@ -142,7 +148,7 @@ async fn two_authorities_are_believed_until_one_has_ended() {
     assert!(!Arc::ptr_eq(&before, &meeting()), "later handshakes know whom to believe");
     assert_eq!(meet(&node, false, &server, Expected::Member(NODE)).await, Ok(Some(SERVER)));
     assert_eq!(meet(&server, false, &node, Expected::Member(SERVER)).await, Ok(Some(NODE)));
-    let proven = |signer: &Authority| {
+    let proven = |signer: &CertificateAuthority| {
         let certificate = signer.issue(SERVER, SigningKey::from_seed(&[1; 32]).public(), NOW).expect("issued");
         Proven::by(&certificate).expect("a member's")
     };

@@ -14,7 +14,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::crypto::{http, provider};
-use crate::local;
+use ringmaster_platform::local;
 
 /// What is offered in a handshake, the best first.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];

@@ -11,7 +11,7 @@ use crate::detection::{Traffic, signal, sum};
 use crate::large::from_environment;
 use crate::repair::{admin_post, brisk, fill};
 
-use crate::support::{Cluster, files_below, noise, packed_below, until};
+use ringmaster_harness::{Cluster, files_below, noise, packed_below, until};
 
 /// Nothing was copied, nothing read.
 pub(crate) async fn expect_nothing_moved(cluster: &Cluster) {
@@ -41,8 +41,7 @@ pub(crate) async fn fill_quickly(cluster: &Cluster, files: u64) {
 /// the full size.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_restart_of_all_file_servers_moves_nothing_and_fails_no_request() {
-    let setup =
-        brisk(3, 4).with("RINGMASTER__DETECTION__LONE_AFTER", "1s").with("RINGMASTER__DETECTION__OUT_AFTER", "5m");
+    let setup = brisk(3, 4).with_grace_periods("1s", "5m");
     let mut cluster = Cluster::set_up(setup).await;
     // What is written meanwhile goes to three of four, and is not to be levelled out here.
     admin_post(&cluster, "/admin/policy", json!({"rebalance_percent": 0})).await;
@@ -82,8 +81,7 @@ async fn a_rolling_restart_of_all_file_servers_moves_nothing_and_fails_no_reques
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_died_is_waited_for_and_then_replaced() {
     const WAIT: Duration = Duration::from_secs(6);
-    let setup =
-        brisk(3, 4).with("RINGMASTER__DETECTION__LONE_AFTER", "6s").with("RINGMASTER__DETECTION__OUT_AFTER", "5m");
+    let setup = brisk(3, 4).with_grace_periods("6s", "5m");
     let mut cluster = Cluster::set_up(setup).await;
     fill(&cluster, "f", 40).await;
     // Back in time: as if nothing had been.
@@ -120,9 +118,7 @@ async fn a_server_that_died_is_waited_for_and_then_replaced() {
 /// what was written last is read; the rest is not.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_there_in_a_power_cut_counts_once_its_server_vouches_for_it() {
-    let setup =
-        brisk(1, 2).with("RINGMASTER__DETECTION__LONE_AFTER", "5m").with("RINGMASTER__DETECTION__OUT_AFTER", "5m");
-    let mut cluster = Cluster::set_up(setup).await;
+    let mut cluster = Cluster::set_up(brisk(1, 2)).await;
     fill(&cluster, "f", 20).await;
     for number in 0..4 {
         let call = format!("/write?path=/large{number}");
@@ -165,7 +161,8 @@ async fn a_plan_says_what_would_be_lost_and_moved_and_does_nothing() {
     let order = cluster.get(0, "/ring").await.1["order"].clone();
     let away: Vec<u64> = order.as_array().expect("an order")[..2].iter().filter_map(Value::as_u64).collect();
     let listed = cluster.listed(&cluster.admin).await;
-    let left = |file: &crate::wholeness::Listed| file.counted.iter().filter(|id| !away.contains(id)).count();
+    let left =
+        |file: &ringmaster_harness::replicas::Listed| file.counted.iter().filter(|id| !away.contains(id)).count();
     let lost: Vec<&str> = listed.iter().filter(|file| left(file) == 0).map(|file| file.path.as_str()).collect();
     assert!(!lost.is_empty(), "neighbours share files");
 

@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, PASSWORD, Setup, User, until, write_secret};
+use ringmaster_harness::{Cluster, PASSWORD, Setup, User, until, write_secret};
 
 async fn signup(cluster: &Cluster, node: usize, name: &str, more: &Value, key: &str) -> (u16, Value) {
     let mut body = json!({"username": name, "password": PASSWORD});

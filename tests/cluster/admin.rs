@@ -4,7 +4,7 @@ use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, until};
+use ringmaster_harness::{Cluster, Setup, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_policy_is_set_by_an_admin_alone_and_within_bounds() {
@@ -89,7 +89,7 @@ async fn a_server_is_drained_taken_back_and_removed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_server_is_seen() {
-    let mut cluster = Cluster::start(3, 2).await;
+    let mut cluster = Cluster::set_up(Setup::new(3, 2).without_grace_periods()).await;
     let node = cluster.follower().await;
     let (status, written) =
         cluster.put(&cluster.admin, node, "/write?path=/a", "bytes", &[("ringmaster-routing", "forward")]).await;

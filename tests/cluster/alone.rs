@@ -9,8 +9,8 @@ use std::process::{Child, Command, Stdio};
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
-use crate::islands::{Islands, Place};
-use crate::support::{Port, until};
+use ringmaster_harness::islands::{Islands, Place};
+use ringmaster_harness::{Port, until};
 
 /// What it listens on, above its first port.
 const PORTS: [u16; 6] = [0, 1, 2, 3, 100, 103];

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::support::{Cluster, noise};
+use ringmaster_harness::{Cluster, noise};
 
 /// Sizes on both sides of what curl sends `Expect` for (1 MiB).
 const SIZES: [usize; 5] = [0, 1, 60_000, 300_000, 5_000_000];

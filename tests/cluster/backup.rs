@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use ringmaster::trust::Identity;
 
-use crate::support::{Cluster, PASSWORD, Setup, User, files_below, noise, sha256, until};
+use ringmaster_harness::{Cluster, PASSWORD, Setup, User, files_below, noise, sha256, until};
 
 /// What a run of the command line came to.
 pub(crate) struct Run {
@@ -414,7 +414,7 @@ async fn a_backup_that_breaks_off_leaves_the_last_one_and_goes_on() {
         write(&cluster, &format!("/{at}"), noise(at, 1 << 20)).await;
     }
     // No byte can be had: the index came, and nothing else.
-    cluster.servers.iter_mut().for_each(crate::support::Process::kill);
+    cluster.servers.iter_mut().for_each(ringmaster_harness::Process::kill);
     let broken = cli(&cluster, &["--timeout", "2s", "backup", text(&dir)]).await;
     assert_eq!(broken.code, Some(3), "{}", broken.err);
     assert_eq!(latest(), before);
@@ -425,7 +425,7 @@ async fn a_backup_that_breaks_off_leaves_the_last_one_and_goes_on() {
     assert_eq!(partly.code, Some(0), "{}", partly.err);
     assert_eq!(partly.out["missing"].as_array().map(Vec::len), Some(11), "{}", partly.out);
     assert!(verify(&partial).await.err.contains("11 faults"));
-    cluster.servers.iter_mut().for_each(crate::support::Process::start);
+    cluster.servers.iter_mut().for_each(ringmaster_harness::Process::start);
     cluster.wait_for_servers(2).await;
 
     // Killed once some blobs have come.

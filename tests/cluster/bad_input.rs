@@ -7,7 +7,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, Port, Process, Setup};
+use ringmaster_harness::{Cluster, Port, Process, Setup};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests() {
@@ -152,7 +152,7 @@ async fn operators() {
 
     // A corrupt log: the node says so, ends, and deletes nothing.
     let raft = cluster.nodes[0].data.join("raft");
-    let tables = crate::support::files_below(&raft);
+    let tables = ringmaster_harness::files_below(&raft);
     let log = tables
         .iter()
         .filter(|file| file.extension().is_some_and(|ending| ending == "log" || ending == "sst"))

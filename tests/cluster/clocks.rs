@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::support::{Cluster, Setup, noise, until};
+use ringmaster_harness::{Cluster, Setup, noise, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn forty_five_seconds_ahead() {

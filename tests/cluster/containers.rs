@@ -11,8 +11,8 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
-use crate::skip::skip;
-use crate::support::{Cluster, Port, Process, Setup};
+use ringmaster_harness::{Cluster, Port, Process, Setup};
+use ringmaster_testkit::skip::skip;
 
 /// The ports of a container, those that `support` expects first in its order.
 const DIRECTORY: [u16; 4] = [7400, 7402, 7401, 7500];

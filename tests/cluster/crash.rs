@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::support::{Cluster, noise, sha256, until};
+use ringmaster_harness::{Cluster, noise, sha256, until};
 
 /// What a client knows of its writes.
 #[derive(Default)]

@@ -6,8 +6,8 @@ use reqwest::{Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 
 use crate::s3::{Key, finish_among_kills, must, run};
-use crate::skip::skip;
-use crate::support::{Cluster, noise};
+use ringmaster_harness::{Cluster, noise};
+use ringmaster_testkit::skip::skip;
 
 /// Somebody who has mounted a tree at one node.
 struct Mount<'a> {

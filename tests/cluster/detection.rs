@@ -10,7 +10,7 @@ use serde_json::Value;
 use ringmaster::protocol::secret::ClusterSecret;
 
 use crate::large::from_environment;
-use crate::support::{Cluster, Process, Setup, User, join_token, noise, until, write_secret};
+use ringmaster_harness::{Cluster, Process, Setup, User, join_token, noise, until, write_secret};
 
 /// With heartbeats each 200 ms a server is declared down after little more than a second.
 pub(crate) fn quick(nodes: usize, servers: usize) -> Setup {
@@ -123,8 +123,9 @@ async fn round(http: &reqwest::Client, user: &User, url: &str, path: &str, seed:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_server_costs_one_entry_and_no_request() {
-    let mut cluster = Cluster::set_up(quick(3, 4)).await;
-    // Nothing else happens: what is entered is the death.
+    // An election or a second death would add log entries, so the timeouts are too long for a stall to cause either.
+    let setup = quick(3, 4).with("RINGMASTER__DETECTION__DEAD_AFTER", "3s").with_long_election_timeout();
+    let mut cluster = Cluster::set_up(setup).await;
     let before = cluster.metric(0, "ringmaster_raft_applied_index").await;
     let term = cluster.metric(0, "ringmaster_raft_term").await;
     let start = Instant::now();
@@ -138,14 +139,10 @@ async fn a_dead_server_costs_one_entry_and_no_request() {
         assert!(order.len() == 3 && !order.contains(&dead["server_id"]), "the ring is closed: {order:?}");
     }
     let entries = cluster.metric(0, "ringmaster_raft_applied_index").await - before;
-    let downs = sum(&cluster, "ringmaster_fileserver_down_total").await;
-    if downs == 1 && cluster.metric(0, "ringmaster_raft_term").await == term {
-        assert_eq!(entries, 1, "entries for one death");
-        assert_eq!(sum(&cluster, "ringmaster_detection_seconds_count").await, 1);
-    } else {
-        // An election has entries of its own, and so has another server that a busy machine held up.
-        println!("{entries} entries for {downs} deaths, with an election or without");
-    }
+    assert_eq!(cluster.metric(0, "ringmaster_raft_term").await, term, "the death caused an election");
+    assert_eq!(sum(&cluster, "ringmaster_fileserver_down_total").await, 1, "servers declared down");
+    assert_eq!(entries, 1, "entries for one death");
+    assert_eq!(sum(&cluster, "ringmaster_detection_seconds_count").await, 1);
     until("nobody is suspect", async || sum(&cluster, "ringmaster_fileservers_suspect").await == 0).await;
 
     cluster.servers[1].start();
@@ -166,7 +163,7 @@ async fn a_dead_server_costs_one_entry_and_no_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_hangs_is_declared_down_and_comes_back_without_a_storm() {
-    let cluster = Cluster::set_up(quick(3, 3)).await;
+    let cluster = Cluster::set_up(quick(3, 3).with_short_grace_periods()).await;
     let traffic = Traffic::start(&cluster, "hang", Duration::from_millis(250));
     traffic.goes_on(20).await;
     let before = row(&cluster, 0, 0).await;
@@ -233,7 +230,7 @@ async fn of_a_copied_disk_one_process_is_admitted() {
     assert!(copied.success());
     cluster.servers[1].start();
     cluster.wait_for_servers(2).await;
-    let ports = [(); 2].map(|()| crate::support::Port::take());
+    let ports = [(); 2].map(|()| ringmaster_harness::Port::take());
     let config = std::fs::read_to_string(&cluster.servers[1].config).expect("its configuration");
     let moves = cluster.servers[1].ports.iter().zip(&ports);
     let config = moves.fold(config, |config, (old, new)| config.replace(&old.address(), &new.address()));

@@ -8,7 +8,7 @@ use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
 use crate::backup::quick;
-use crate::support::{Cluster, noise, sha256, until, within};
+use ringmaster_harness::{Cluster, noise, sha256, until, within};
 
 pub(crate) const EXTENT: usize = 4 << 20;
 
@@ -370,7 +370,8 @@ async fn uploads_of_all_kinds_begin_and_end() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_server_that_dies_in_the_middle_costs_nothing() {
-    let mut cluster = set_up(3, 3).await;
+    let mut cluster = Cluster::set_up(quick(3, 3).with_short_grace_periods()).await;
+    small_extents(&cluster).await;
     let size = 6 * EXTENT;
     let bytes = noise(9, size);
     let (sender, receiver) = tokio::sync::mpsc::channel::<Result<Bytes, std::io::Error>>(1);

@@ -1,22 +1,32 @@
 //! Strangers with sockets: they hold connections open at every port and say nothing, or half of something, or read
 //! nothing. Nobody notices.
 
+use std::fs::File;
 use std::time::{Duration, Instant};
 
 use tokio::io::AsyncReadExt;
 
-use crate::crowd::{Crowd, Manner, addresses, unread_downloads};
-use crate::support::{Cluster, DEADLINE, Setup, noise, until};
+use ringmaster_harness::crowd::{Crowd, Manner, addresses, unread_downloads};
+use ringmaster_harness::{Cluster, DEADLINE, Setup, noise, until};
 
 /// What a login shell has, and fewer than a crowd at one port has connections.
 const DESCRIPTORS: u32 = 1024;
-/// Two floods at once would keep the processors busy.
-static ONE_AT_A_TIME: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 /// A request of a user who is alone takes milliseconds; this one waits for nothing that a flood could hold.
 const NORMAL: Duration = Duration::from_secs(10);
 
 /// How often is looked.
 const ROUNDS: usize = 3;
+
+/// Waits until no other flood runs, because two at once would saturate the processors. A file lock excludes tests in
+/// other processes as well as those in this one. Dropping the file releases it.
+async fn one_flood_at_a_time() -> File {
+    let lock = || {
+        let file = File::create(std::env::temp_dir().join("ringmaster-test-floods")).expect("a lock file");
+        file.lock().expect("it can be locked");
+        file
+    };
+    tokio::task::spawn_blocking(lock).await.expect("no panic")
+}
 
 async fn cluster_of_few_descriptors() -> Cluster {
     let mut cluster = Cluster::prepare(&Setup::new(3, 3));
@@ -86,7 +96,7 @@ async fn look(cluster: &Cluster, name: &str) -> Result<(), String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn strangers_at_every_port_are_not_noticed() {
-    let _alone = ONE_AT_A_TIME.lock().await;
+    let _alone = one_flood_at_a_time().await;
     let cluster = cluster_of_few_descriptors().await;
     for manner in Manner::ALL {
         let flood = Crowd::start(&addresses(&cluster), manner);
@@ -111,7 +121,7 @@ async fn strangers_at_every_port_are_not_noticed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_dies_among_strangers_is_replaced() {
-    let _alone = ONE_AT_A_TIME.lock().await;
+    let _alone = one_flood_at_a_time().await;
     let mut cluster = cluster_of_few_descriptors().await;
     let flood = Crowd::start(&addresses(&cluster), Manner::HalfHead);
     flood.stands().await;
@@ -135,7 +145,7 @@ const DOWNLOADS: usize = 900;
 /// One user begins nine hundred downloads and reads none of them. Another one works beside them.
 #[tokio::test(flavor = "multi_thread")]
 async fn downloads_that_nobody_reads_take_little_memory_and_are_not_noticed() {
-    let _alone = ONE_AT_A_TIME.lock().await;
+    let _alone = one_flood_at_a_time().await;
     let cluster = Cluster::start(1, 2).await;
     let (anna, ben) = (cluster.user("anna").await, cluster.user("ben").await);
     // More than all that the kernels keep of a connection.

@@ -5,14 +5,16 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::support::{Cluster, Setup};
+use crate::strace::Trace;
+use ringmaster_harness::{Cluster, Setup};
 
 const WRITERS: usize = 64;
 const ROUNDS: usize = 10;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sixty_four_writers_share_syncs() {
-    let setup = Setup::new(3, 2).with("RINGMASTER__RAFT__SYNC_DELAY", "2ms");
+    // With slow syncs the size of a batch depends on the number of writers, and not on how busy the machine is.
+    let setup = Setup::new(3, 2).with("RINGMASTER__RAFT__SYNC_DELAY", "50ms").with_long_election_timeout();
     let cluster = Arc::new(Cluster::set_up(setup).await);
     for writer in 0..WRITERS {
         let (status, answer) =
@@ -53,23 +55,27 @@ async fn sixty_four_writers_share_syncs() {
         commits as f64 / syncs as f64
     );
     assert!(commits >= (WRITERS * ROUNDS * 3) as u64);
-    // Some seven on a busy machine; what counts is that there is by no means one for each.
-    assert!(syncs * 4 <= commits, "{syncs} syncs for {commits} commits");
+    assert!(syncs * 8 <= commits, "{syncs} syncs for {commits} commits");
 }
 
-/// With each sync slowed to a quarter of a second, a write that waited for the leader's sync and then for a follower's
-/// could never be answered in less than half a second; one that waits for both at once can. The fastest of several
-/// decides, so that a busy machine cannot fail this; and the leader syncs once for each.
+/// Every `fdatasync` call of the nodes is slowed to a quarter of a second. A write that is acknowledged sooner was not
+/// synced, and one that waits for the leader's sync and then for a follower's takes half a second. The fastest of several
+/// writes is checked against both bounds, because a busy machine only makes writes slower.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_writer_waits_for_two_syncs_in_parallel() {
     const SYNC: Duration = Duration::from_millis(250);
     const WRITES: u32 = 8;
+    if !Trace::is_available() {
+        return;
+    }
     // A vote takes two such syncs, so elections must wait longer than that.
-    let setup = Setup::new(3, 2)
-        .with("RINGMASTER__RAFT__SYNC_DELAY", "250ms")
-        .with("RINGMASTER__RAFT__ELECTION_MIN", "2s")
-        .with("RINGMASTER__RAFT__ELECTION_MAX", "4s");
-    let cluster = Cluster::set_up(setup).await;
+    let setup =
+        Setup::new(3, 2).with("RINGMASTER__RAFT__ELECTION_MIN", "2s").with("RINGMASTER__RAFT__ELECTION_MAX", "4s");
+    let mut cluster = Cluster::prepare(&setup);
+    for node in &mut cluster.nodes {
+        Trace::with_delay(node, "fdatasync", SYNC);
+    }
+    cluster.open().await;
     let leader = cluster.leader().await;
     let before = cluster.metric(leader, "ringmaster_raft_log_syncs_total").await;
     let mut fastest = Duration::MAX;

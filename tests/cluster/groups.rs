@@ -5,7 +5,7 @@ use tempfile::TempDir;
 
 use crate::accounts::out;
 use crate::backup::{back_up, restore, unused};
-use crate::support::{Cluster, User, until};
+use ringmaster_harness::{Cluster, User, until};
 
 async fn members(cluster: &Cluster, user: &User, method: &str, body: Value) -> u16 {
     cluster.post(user, 0, &format!("/groups/members{method}"), &body).await.0

@@ -5,7 +5,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use crate::accounts::out;
-use crate::support::{Cluster, User};
+use ringmaster_harness::{Cluster, User};
 
 const BYTES: &[u8] = b"for some";
 

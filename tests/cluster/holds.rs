@@ -5,7 +5,7 @@ use std::time::Instant;
 use serde_json::json;
 
 use crate::backup::{quick, write};
-use crate::support::{Cluster, noise, until};
+use ringmaster_harness::{Cluster, noise, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hold_keeps_deleted_bytes_until_it_ends() {

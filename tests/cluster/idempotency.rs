@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 
-use crate::support::{Cluster, Setup, files_below, noise, until};
+use ringmaster_harness::{Cluster, Setup, files_below, noise, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_operation_has_one_effect_and_the_same_answer() {

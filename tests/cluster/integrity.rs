@@ -14,7 +14,7 @@ use serde_json::{from_value, json};
 use crate::absence::told;
 use crate::extents::{EXTENT, small_extents};
 use crate::repair::{admin_post, brisk, fill};
-use crate::support::{Cluster, Setup, files_below, noise, packed_below, sha256, trailer, until};
+use ringmaster_harness::{Cluster, Setup, files_below, noise, packed_below, sha256, trailer, until};
 
 /// The file of a file's copy on the server at a position.
 async fn copy_on_disk(cluster: &Cluster, path: &str, copy: usize) -> PathBuf {
@@ -129,7 +129,7 @@ async fn swap(cluster: &Cluster, at: usize, bytes: &[u8]) {
 /// Only the index can tell. With two servers each copy is repaired where it is.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_with_other_bytes_that_passes_its_own_checksums_is_never_served_and_is_replaced() {
-    let cluster = Cluster::start(1, 2).await;
+    let cluster = Cluster::set_up(Setup::new(1, 2).without_file_cache()).await;
     small_extents(&cluster).await;
     for at in 0..2 {
         let compared = async || told(&cluster, at, "ringmaster_fileserver_inventories_total").await >= Some(1);
@@ -179,7 +179,7 @@ fn flip_at(file: &PathBuf, byte: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn small_copies_that_share_a_file_rot_one_by_one_and_come_back_together() {
-    let mut cluster = Cluster::set_up(brisk(3, 4)).await;
+    let mut cluster = Cluster::set_up(brisk(3, 4).without_file_cache()).await;
     fill(&cluster, "f", 12).await;
     let all_are_served = async |cluster: &Cluster| {
         for number in 0..12_u64 {

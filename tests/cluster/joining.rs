@@ -11,7 +11,7 @@ use ringmaster::protocol::secret::ClusterSecret;
 use ringmaster::trust::{Authority, Identity};
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, Port, Process, join_token, until, write_secret};
+use ringmaster_harness::{Cluster, Port, Process, join_token, until, write_secret};
 
 /// A file server that nobody knows yet, with this text as its join token.
 pub(crate) fn newcomer(cluster: &Cluster, name: &str, token: &str) -> Process {

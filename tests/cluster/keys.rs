@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::accounts::out;
-use crate::support::{Cluster, PASSWORD, User, until};
+use ringmaster_harness::{Cluster, PASSWORD, User, until};
 
 /// Both halves of a key, as a program has them.
 struct Key {

@@ -7,9 +7,9 @@ use futures_util::StreamExt;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::dice::Dice;
 use crate::large::from_environment;
-use crate::support::{Cluster, Setup, files_below, noise, until};
+use ringmaster_harness::dice::Dice;
+use ringmaster_harness::{Cluster, Setup, files_below, noise, until};
 
 const BLOCK: usize = 1 << 20;
 

@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use crate::admin::out;
 use crate::backup::quick;
 use crate::extents::small_extents;
-use crate::support::{Cluster, noise};
+use ringmaster_harness::{Cluster, noise};
 
 const MIB: u64 = 1 << 20;
 /// Of each process, at any moment.

@@ -14,8 +14,8 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-use crate::member_tls;
-use crate::support::{Cluster, Setup, until};
+use ringmaster_harness::tls;
+use ringmaster_harness::{Cluster, Setup, until};
 
 /// How somebody pretends to be a member.
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +64,7 @@ impl Liar {
             counted.fetch_add(1, Ordering::SeqCst);
             StatusCode::OK
         });
-        member_tls::serve(listener, &credentials, router);
+        tls::serve(listener, &credentials, router);
         Self { requests, heard }
     }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use ringmaster::trust::Identity;
 
-use crate::support::{Cluster, User, until};
+use ringmaster_harness::{Cluster, User, until};
 
 async fn lock(cluster: &Cluster, user: &User, node: usize, body: Value) -> (u16, Value) {
     cluster.post(user, node, "/lock", &body).await
@@ -138,7 +138,7 @@ async fn the_lock_service_asks_what_a_user_may_do() {
 }
 
 /// What has run out before a lock does not keep it: hundreds of remembered operations end in the same second. (That it is
-/// so with a million of them is counted in `src/domain/plan/endings.rs`.)
+/// so with a million of them is counted in `src/domain/plan/expiry.rs`.)
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_ends_within_a_second_of_its_time_while_much_else_ends() {
     const TTL: Duration = Duration::from_secs(4);

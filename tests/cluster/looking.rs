@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 
 use crate::admin::out;
-use crate::support::{Cluster, files_below};
 use crate::verbs::at_a_terminal;
+use ringmaster_harness::{Cluster, files_below};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_are_found_and_shown_as_a_tree() {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::backup::{back_up, cli, login, quick, read_all, restore, run, text, unused, verify, write};
 use ringmaster::trust::Identity;
 
-use crate::support::{Cluster, PASSWORD, Process, files_below, noise, trailer, until, write_secret};
+use ringmaster_harness::{Cluster, PASSWORD, Process, files_below, noise, trailer, until, write_secret};
 
 /// Where a file server has these bytes.
 fn blob_of(dir: &Path, bytes: &[u8]) -> PathBuf {

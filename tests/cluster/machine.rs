@@ -18,8 +18,8 @@ use std::process::{Command, Output, Stdio};
 
 use tempfile::TempDir;
 
-use crate::skip::skip;
-use crate::support::{Cluster, DEADLINE};
+use ringmaster_harness::{Cluster, DEADLINE};
+use ringmaster_testkit::skip::skip;
 
 /// A user at a machine, in a folder of theirs.
 struct Desk {

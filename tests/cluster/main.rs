@@ -7,33 +7,26 @@ mod accounts;
 mod admin;
 mod alone;
 mod any_node;
+mod apis;
 mod backup;
 mod bad_input;
+mod cache;
 mod clocks;
 mod containers;
 mod crash;
-mod crowd;
 mod dav;
 mod detection;
-#[allow(dead_code, reason = "shared with tests/failover, which uses the rest")]
-mod dice;
-mod doors;
 mod extents;
-#[path = "../fetched/mod.rs"]
-mod fetched;
 mod floods;
+mod free_space;
 mod group_commit;
 mod groups;
 mod guests;
 mod holds;
 mod idempotency;
+mod injected_bugs;
 mod integrity;
-#[allow(dead_code, reason = "shared with tests/failover, which uses the rest")]
-mod islands;
-#[path = "../issuer/mod.rs"]
-mod issuer;
 mod joining;
-mod kept;
 mod keys;
 mod kills;
 mod large;
@@ -43,9 +36,6 @@ mod looking;
 mod lost;
 mod machine;
 mod manners;
-#[path = "../fileserver_support/tls.rs"]
-#[allow(dead_code, unreachable_pub, reason = "shared with the tests of the file server, which use the rest")]
-mod member_tls;
 mod migration;
 mod modes;
 mod monitoring;
@@ -55,7 +45,6 @@ mod page;
 mod partition;
 mod parts;
 mod placement;
-mod planted;
 mod privacy;
 mod properties;
 mod proxies;
@@ -63,7 +52,6 @@ mod reference;
 mod repair;
 mod reports;
 mod retention;
-mod room;
 mod s3;
 mod schedule;
 mod sdks;
@@ -73,19 +61,16 @@ mod services;
 mod sessions;
 mod shown;
 mod sign_in;
-#[path = "../skip/mod.rs"]
-mod skip;
-mod strangers;
+mod strace;
 mod streaming;
-#[allow(dead_code, reason = "shared with tests/failover, which uses the rest")]
-mod support;
 mod sync;
+mod syncs;
 mod tls;
 mod traced;
 mod trash;
+mod unauthenticated;
 mod unwritable;
 mod upheaval;
 mod users;
 mod verbs;
 mod versions;
-mod wholeness;

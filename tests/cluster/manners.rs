@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use ringmaster::domain::NodeId;
 use ringmaster::trust::Identity;
 
-use crate::support::{Cluster, Setup};
+use ringmaster_harness::{Cluster, Setup};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_method_that_a_call_does_not_take_is_told_which_it_does() {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::absence::expect_nothing_moved;
 use crate::repair::{brisk, expect_files, fill};
-use crate::support::{Cluster, files_below, noise, trailer, until};
+use ringmaster_harness::{Cluster, files_below, noise, trailer, until};
 
 const SMALL: usize = 60;
 const LARGE_BYTES: usize = 300_000;

@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::skip::skip;
-use crate::support::{Cluster, Setup, files_below, noise};
+use ringmaster_harness::{Cluster, Setup, files_below, noise};
+use ringmaster_testkit::skip::skip;
 
 fn mode(path: &Path) -> u32 {
     fs::metadata(path).expect("it is there").permissions().mode() & 0o777

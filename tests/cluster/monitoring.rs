@@ -11,7 +11,7 @@ use reqwest::StatusCode;
 use ringmaster::domain::NodeId;
 use ringmaster::trust::Identity;
 
-use crate::support::{Cluster, METRICS_TOKEN, Process, Setup, until, write_secret};
+use ringmaster_harness::{Cluster, METRICS_TOKEN, Process, Setup, until, write_secret};
 
 async fn get(cluster: &Cluster, url: &str, token: Option<&str>) -> (StatusCode, String) {
     let request = cluster.http.get(url);

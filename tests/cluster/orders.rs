@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::repair::brisk;
-use crate::support::{Cluster, noise, until};
+use ringmaster_harness::{Cluster, noise, until};
 
 /// What a command prints, and its exit code.
 fn run(cluster: &Cluster, command: &[&str]) -> (Option<i32>, String) {

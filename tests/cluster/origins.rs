@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::json;
 
 use crate::proxies::{Proxy, caddy, documented, haproxy, nginx, start};
-use crate::support::{Cluster, DEADLINE, PASSWORD, Setup, until};
+use ringmaster_harness::{Cluster, DEADLINE, PASSWORD, Setup, until};
 
 /// So many of one address, and no more.
 const FAILURES: u32 = 3;

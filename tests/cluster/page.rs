@@ -6,7 +6,7 @@ use std::process::Command;
 use reqwest::{Method, StatusCode, header};
 use serde_json::json;
 
-use crate::support::{Cluster, User, noise};
+use ringmaster_harness::{Cluster, User, noise};
 
 const AWAY: &str = "https://elsewhere.example";
 

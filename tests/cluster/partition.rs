@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::detection::quick;
-use crate::islands::Islands;
-use crate::support::{Cluster, noise, until};
+use ringmaster_harness::islands::Islands;
+use ringmaster_harness::{Cluster, noise, until};
 
 /// What a node's `/ring` says of the first file server.
 async fn state(cluster: &Cluster, node: usize) -> Value {

@@ -11,8 +11,8 @@ use crate::backup::{self, back_up, cli, quick, text, unused};
 
 use crate::extents::small_extents;
 use crate::large::from_environment;
-use crate::support::{Cluster, User, noise, sha256, until, within};
 use crate::upheaval::expect_clean;
+use ringmaster_harness::{Cluster, User, noise, sha256, until, within};
 
 /// Parts may be as small as this, so that ten thousand of them are no 50 GB.
 async fn small_parts(cluster: &Cluster) {
@@ -359,7 +359,9 @@ async fn what_is_wrong_with_parts_is_said() {
 /// A server that dies between the first part and the last costs nothing, and a backup has the whole.
 #[tokio::test(flavor = "multi_thread")]
 async fn pieces_survive_a_server_and_come_back_from_a_backup() {
-    let mut old = set_up(3, 3).await;
+    let mut old = Cluster::set_up(quick(3, 3).with_short_grace_periods()).await;
+    small_extents(&old).await;
+    small_parts(&old).await;
     let id = begin(&old, 0, "/kept").await;
     let mut parts = Vec::new();
     let mut wanted = Vec::new();

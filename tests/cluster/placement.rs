@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::repair::{admin_post, brisk, fill};
-use crate::support::{Cluster, Process, noise, until};
+use ringmaster_harness::{Cluster, Process, noise, until};
 
 /// Two rooms, as the operators have said: a file outlives either.
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::Cluster;
+use ringmaster_harness::Cluster;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_grant_is_the_only_door() {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::admin::{cluster_command, out};
 use crate::backup::{back_up, login, quick, restore, run, text, unused};
-use crate::support::{Cluster, User, files_below, noise, until};
+use ringmaster_harness::{Cluster, User, files_below, noise, until};
 
 fn set(path: &str, pairs: &[(&str, &str)], remove: &[&str]) -> Value {
     let set: Vec<Value> = pairs.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();

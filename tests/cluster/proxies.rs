@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use crate::support::{Cluster, Port, noise, sha256, until};
+use ringmaster_harness::{Cluster, Port, noise, sha256, until};
 
 const OPERATIONS: &str = include_str!("../../docs/OPERATIONS.md");
 /// nginx takes no more than 1 MiB with its default settings.

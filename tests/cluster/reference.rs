@@ -1,5 +1,5 @@
 //! `docs/API.md` and `docs/openapi.json` at a real cluster: the examples work as they are written, and who may make a
-//! call, and how it is answered, is as the document says. `tests/api_reference` compares them with the source.
+//! call, and how it is answered, is as the document says. `tests/docs/api_reference` compares them with the source.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use ringmaster::trust::Identity;
 
-use crate::support::{Cluster, PASSWORD, Setup};
+use ringmaster_harness::{Cluster, PASSWORD, Setup};
 
 fn page(name: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(name);

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use serde_json::json;
 
 use crate::large::from_environment;
-use crate::support::{Cluster, Setup, User, noise, sha256, until};
+use ringmaster_harness::{Cluster, Setup, User, noise, sha256, until};
 
 /// Detection, rounds and garbage in seconds rather than minutes.
 pub(crate) fn brisk(nodes: usize, servers: usize) -> Setup {
@@ -38,7 +38,7 @@ pub(crate) async fn expect_files(cluster: &Cluster, name: &str, files: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_any_single_death_everything_has_two_copies_again() {
-    let mut cluster = Cluster::set_up(brisk(3, 4)).await;
+    let mut cluster = Cluster::set_up(brisk(3, 4).with_short_grace_periods()).await;
     fill(&cluster, "f", 40).await;
     for dead in 0..4 {
         cluster.servers[dead].kill();
@@ -55,7 +55,7 @@ async fn after_any_single_death_everything_has_two_copies_again() {
 /// What the machine still holds when it returns counts as it is, however long it was away.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_returning_server_holds_counts_without_being_copied_or_read() {
-    let mut cluster = Cluster::set_up(brisk(1, 2)).await;
+    let mut cluster = Cluster::set_up(brisk(1, 2).without_grace_periods()).await;
     fill(&cluster, "f", 30).await;
     cluster.servers[0].kill();
     cluster.wait_state(0, "down").await;
@@ -76,7 +76,8 @@ async fn what_a_returning_server_holds_counts_without_being_copied_or_read() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn file_servers_whose_restart_is_announced_come_back_as_they_were() {
-    let mut cluster = Cluster::set_up(brisk(3, 3)).await;
+    // Without grace periods only the announcement can hold back repair.
+    let mut cluster = Cluster::set_up(brisk(3, 3).without_grace_periods().without_file_cache()).await;
     fill(&cluster, "f", 30).await;
     let disks = cluster.blobs_on_disks();
     let leader = cluster.leader().await;
@@ -111,7 +112,7 @@ async fn file_servers_whose_restart_is_announced_come_back_as_they_were() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_return_in_the_middle_of_the_repair_of_its_own_death_neither_loses_nor_doubles() {
-    let setup = brisk(3, 4).with("RINGMASTER__REPLICATION__BANDWIDTH", "300KiB");
+    let setup = brisk(3, 4).with_short_grace_periods().with("RINGMASTER__REPLICATION__BANDWIDTH", "300KiB");
     let mut cluster = Cluster::set_up(setup).await;
     fill(&cluster, "f", 80).await;
     cluster.servers[1].kill();
@@ -129,7 +130,7 @@ async fn a_return_in_the_middle_of_the_repair_of_its_own_death_neither_loses_nor
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_neighbours_die_and_their_files_wait_for_them() {
-    let mut cluster = Cluster::set_up(brisk(3, 4)).await;
+    let mut cluster = Cluster::set_up(brisk(3, 4).with_short_grace_periods().without_file_cache()).await;
     fill(&cluster, "f", 40).await;
     let positions = cluster.positions().await;
     let order = cluster.get(0, "/ring").await.1["order"].clone();
@@ -175,7 +176,7 @@ async fn two_neighbours_die_and_their_files_wait_for_them() {
 #[tokio::test(flavor = "multi_thread")]
 async fn updates_race_with_repairs_of_the_same_files() {
     const FILES: u64 = 10;
-    let mut cluster = Cluster::set_up(brisk(3, 4)).await;
+    let mut cluster = Cluster::set_up(brisk(3, 4).without_grace_periods()).await;
     cluster.keep_nothing().await;
     fill(&cluster, "f", FILES as usize).await;
     let done = Arc::new(AtomicU64::new(0));
@@ -236,7 +237,7 @@ pub(crate) async fn admin_post(cluster: &Cluster, call: &str, body: serde_json::
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_number_of_copies_is_changed_on_a_running_cluster() {
-    let mut cluster = Cluster::set_up(brisk(3, 4)).await;
+    let mut cluster = Cluster::set_up(brisk(3, 4).with_short_grace_periods().without_file_cache()).await;
     fill(&cluster, "f", 30).await;
     for copies in [4, 1, 3, 2] {
         admin_post(&cluster, "/admin/policy", json!({"copies": copies})).await;

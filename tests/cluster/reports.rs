@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, files_below, noise, until};
+use ringmaster_harness::{Cluster, files_below, noise, until};
 
 /// A file with copies on two servers, and where its primary is.
 struct Stored {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::admin::out;
 use crate::backup::{back_up, login, quick, restore, unused};
-use crate::support::{Cluster, until};
+use ringmaster_harness::{Cluster, until};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::proxies::start_for_s3;
-use crate::support::{Cluster, Setup, User, until};
+use ringmaster_harness::{Cluster, Setup, User, until};
 
 /// Both halves of an access key.
 pub(crate) struct Key(pub(crate) String, pub(crate) String);

@@ -9,7 +9,7 @@ use crate::absence::{fill_quickly, told};
 use crate::large::from_environment;
 use crate::repair::{admin_post, brisk};
 use crate::streaming::blocks;
-use crate::support::{Cluster, DEADLINE, Setup, noise, until, within};
+use ringmaster_harness::{Cluster, DEADLINE, Setup, noise, until, within};
 
 const MIB: u64 = 1024 * 1024;
 
@@ -20,8 +20,9 @@ const MIB: u64 = 1024 * 1024;
 async fn a_large_file_in_repair_holds_up_no_small_one() {
     let mib = from_environment("RINGMASTER_TEST_REPAIR_MIB", 48);
     let bandwidth = format!("{}KiB", (2 * mib).min(24 * 1024));
-    let mut cluster =
-        Cluster::set_up(Setup::new(1, 3).with("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", bandwidth)).await;
+    let setup =
+        Setup::new(1, 3).with_short_grace_periods().with("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", bandwidth);
+    let mut cluster = Cluster::set_up(setup).await;
     // More extents than a server has lanes.
     admin_post(&cluster, "/admin/policy", json!({"extent_bytes": (mib / 4).min(64) * MIB})).await;
     let body = reqwest::Body::wrap_stream(blocks(mib as usize));
@@ -53,7 +54,7 @@ async fn a_large_file_in_repair_holds_up_no_small_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_servers_repair_at_the_same_time_each_at_its_own_rate() {
     const RATE: u64 = 512 * 1024;
-    let setup = brisk(1, 6).with("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", "512KiB");
+    let setup = brisk(1, 6).with_short_grace_periods().with("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", "512KiB");
     let mut cluster = Cluster::set_up(setup).await;
     admin_post(&cluster, "/admin/policy", json!({"rebalance_percent": 0})).await;
     for number in 0..150 {
@@ -80,10 +81,10 @@ async fn the_servers_repair_at_the_same_time_each_at_its_own_rate() {
     assert!(rate > 1.1 * RATE as f64, "no faster than one server alone: {rate:.0} bytes/s");
 }
 
-/// What idle servers then give is in the tests of `src/directory/replication/limits.rs`.
+/// What idle servers then give is in the tests of `src/directory/repair/limits.rs`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_is_idle_without_users_however_much_it_repairs() {
-    let mut cluster = Cluster::set_up(brisk(1, 3)).await;
+    let mut cluster = Cluster::set_up(brisk(1, 3).with_short_grace_periods()).await;
     cluster.keep_nothing().await;
     // Copies that share calls, and ones that have their own.
     let (mut used, sizes) = (0, [4_000, 300_000]);

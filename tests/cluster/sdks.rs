@@ -6,10 +6,10 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum, S3ConditionalPut, S
 use object_store::{ObjectStoreExt as _, RetryConfig, integration};
 use serde_json::json;
 
-use crate::fetched::{from_npm, from_pypi};
 use crate::s3::{Key, must};
-use crate::skip::skip;
-use crate::support::Cluster;
+use ringmaster_harness::Cluster;
+use ringmaster_testkit::packages::{from_npm, from_pypi};
+use ringmaster_testkit::skip::skip;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn minio_s5cmd_and_the_sdk_for_javascript() {

@@ -20,12 +20,12 @@ use crate::admin::out;
 use crate::backup::{back_up, run, text as path, unused};
 use crate::joining::{newcomer, uuid};
 use crate::s3::Key;
-use crate::support::{Cluster, DEADLINE, Setup, join_token, until, write_secret};
+use ringmaster_harness::{Cluster, DEADLINE, Setup, join_token, until, write_secret};
 
 /// Each directory node has a file of its own, as on machines of their own.
-async fn cluster(nodes: usize, servers: usize) -> Cluster {
-    let mut cluster = Cluster::prepare(&Setup::new(nodes, servers));
-    for at in 0..nodes {
+async fn cluster(setup: Setup) -> Cluster {
+    let mut cluster = Cluster::prepare(&setup);
+    for at in 0..setup.nodes {
         write_secret(&file(&cluster, at), &cluster.secret);
         let name = file(&cluster, at).to_str().expect("text").to_owned();
         cluster.nodes[at].set_environment("RINGMASTER__CLUSTER__SECRET_FILE", name);
@@ -33,7 +33,7 @@ async fn cluster(nodes: usize, servers: usize) -> Cluster {
     cluster.start_all();
     cluster.wait_ready().await;
     cluster.admin = cluster.user("admin").await;
-    cluster.wait_for_servers(servers).await;
+    cluster.wait_for_servers(setup.servers).await;
     cluster
 }
 
@@ -155,7 +155,7 @@ fn keys(cluster: &Cluster, at: usize) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
-    let mut cluster = cluster(3, 3).await;
+    let mut cluster = cluster(Setup::new(3, 3)).await;
     let old = cluster.secret.clone();
     assert_eq!(cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": "/bucket"})).await.0, 201);
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/held", "held", &[]).await.0, 201);
@@ -238,7 +238,8 @@ async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
 /// Where files are given to nodes to be read alone: the new key below, then above, then alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn it_is_changed_by_hand_with_three_edits_of_each_file() {
-    let cluster = cluster(3, 2).await;
+    // Each read has to show that the file servers accept the keys of the moment.
+    let cluster = cluster(Setup::new(3, 2).without_file_cache()).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/f", "bytes", &[]).await.0, 201);
     assert_eq!(cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": "/bucket"})).await.0, 201);
     let key = Key::make(&cluster, &cluster.admin).await;
@@ -283,7 +284,7 @@ async fn it_is_changed_by_hand_with_three_edits_of_each_file() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_theft_the_old_one_and_all_that_followed_from_it_end() {
-    let mut cluster = cluster(3, 2).await;
+    let mut cluster = cluster(Setup::new(3, 2)).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/f", "bytes", &[]).await.0, 201);
     let key = Key::make(&cluster, &cluster.admin).await;
     let (status, invite) = cluster.post(&cluster.admin, 0, "/admin/invites", &json!({})).await;
@@ -308,7 +309,7 @@ async fn after_a_theft_the_old_one_and_all_that_followed_from_it_end() {
         let request = cluster.http.get(format!("{}/account", cluster.url(at))).basic_auth(&key.0, Some(&key.1));
         assert_eq!(request.send().await.expect("an answer").status().as_u16(), 401, "the access key has ended");
     }
-    let guest = json!({"username": "guest", "password": crate::support::PASSWORD, "invite": invite["invite"]});
+    let guest = json!({"username": "guest", "password": ringmaster_harness::PASSWORD, "invite": invite["invite"]});
     assert_eq!(cluster.post(&stolen, 0, "/signup", &guest).await.0, 403, "the invitation has ended");
     let code = json!({"username": "eve", "password": reset["code"], "new_password": "a good new password"});
     assert_eq!(cluster.post(&stolen, 0, "/login", &code).await.0, 401, "the one-time code has ended");

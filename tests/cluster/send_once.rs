@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 
 use reqwest::StatusCode;
 
-use crate::support::{Cluster, noise};
+use ringmaster_harness::{Cluster, noise};
 
 /// Less and more than 64 KiB, which some servers read before they answer, and more than 1 MiB, from which curl waits for
 /// a word first.

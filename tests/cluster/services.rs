@@ -6,8 +6,8 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
 use std::process::Command;
 
-use crate::skip::skip;
-use crate::support::{Cluster, DEADLINE, Process, Setup};
+use ringmaster_harness::{Cluster, DEADLINE, Process, Setup};
+use ringmaster_testkit::skip::skip;
 
 #[test]
 fn systemd_takes_the_units_as_they_stand() {
@@ -73,10 +73,9 @@ async fn a_unit_is_started_reloaded_and_stopped_also_while_the_other_machines_ar
 #[test]
 fn what_is_installed_is_where_it_is_looked_for() {
     let (home, program) = (tempfile::tempdir().expect("a folder"), Path::new(env!("CARGO_BIN_EXE_ringmaster")));
-    let build = program.parent().and_then(Path::parent).expect("the build's folder");
     let install = |options: &[&str]| {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/install");
-        Command::new(script).args(options).env("CARGO_TARGET_DIR", build).output().expect("it starts")
+        Command::new(script).args(options).env("RINGMASTER_BIN", program).output().expect("it starts")
     };
     let prefix = home.path().join("a prefix");
     let installed = install(&["--no-build", "--prefix", &prefix.display().to_string()]);

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::accounts::out;
-use crate::support::{Cluster, PASSWORD, Setup, User};
+use ringmaster_harness::{Cluster, PASSWORD, Setup, User};
 
 const NEW: &str = "another good password";
 

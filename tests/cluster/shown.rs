@@ -3,10 +3,10 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use crate::support::Port;
+use ringmaster_harness::Port;
 
 /// Where `scripts/cluster` has its processes listen, above its base.
 const PORTS: [u16; 20] = [41, 42, 43, 141, 142, 143, 61, 62, 63, 31, 32, 33, 34, 131, 132, 133, 134, 1041, 1042, 1043];
@@ -97,12 +97,12 @@ impl Desk {
         for port in PORTS {
             script = script.replace(&format!("127.0.0.1:{}", BASE + port), &format!("127.0.0.1:{}", self.base + port));
         }
-        let built: PathBuf =
-            Path::new(env!("CARGO_BIN_EXE_ringmaster")).ancestors().skip(2).collect::<Vec<_>>()[0].into();
+        let program = ringmaster_harness::this_release();
+        let built = program.parent().expect("a folder");
         let path = std::env::var("PATH").unwrap_or_default();
         let mut bash = Command::new("bash");
         bash.args(["-c", &script]).current_dir(&folder).env("HOME", &folder).env_remove("XDG_CONFIG_HOME");
-        bash.env("PATH", format!("{}/release:{path}", built.display())).env("CARGO_TARGET_DIR", built);
+        bash.env("PATH", format!("{}:{path}", built.display())).env("RINGMASTER_BIN", &program);
         bash.env("RINGMASTER_CLUSTER_DIR", self.home.path().join("cluster"));
         bash.env("RINGMASTER_PORT_BASE", self.base.to_string());
         let ended = bash.output().expect("bash starts");

@@ -3,8 +3,8 @@
 use reqwest::redirect::Policy;
 use serde_json::{Value, json};
 
-use crate::issuer::Issuer;
-use crate::support::{Cluster, PASSWORD, Setup, User, until};
+use ringmaster_harness::identity_provider::Issuer;
+use ringmaster_harness::{Cluster, PASSWORD, Setup, User, until};
 
 /// Where a browser is sent when it has come back.
 const PAGE: &str = "/#/oidc";

@@ -8,7 +8,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::large::from_environment;
-use crate::support::{Cluster, noise, until};
+use ringmaster_harness::{Cluster, noise, until};
 
 const MIB: usize = 1 << 20;
 /// Of each process, at any moment.
@@ -152,8 +152,10 @@ async fn an_upload_goes_on_when_a_file_server_dies() {
     let mut taking = None;
     until("a file server has begun", async || {
         assert!(!upload.is_finished(), "the upload has ended before its body has");
-        taking =
-            cluster.servers.iter().position(|server| !crate::support::files_below(&server.data.join("tmp")).is_empty());
+        taking = cluster
+            .servers
+            .iter()
+            .position(|server| !ringmaster_harness::files_below(&server.data.join("tmp")).is_empty());
         taking.is_some()
     })
     .await;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::admin::{cluster_command, out};
 use crate::large::from_environment;
-use crate::support::{Cluster, files_below};
+use ringmaster_harness::{Cluster, files_below};
 
 /// `RINGMASTER_TEST_SYNCED=5000` is the full number.
 fn count() -> usize {

@@ -12,7 +12,7 @@ use ringmaster::trust::for_users;
 use serde_json::json;
 use tokio::net::TcpStream;
 
-use crate::support::{Cluster, PASSWORD, Port, Setup, noise, sha256, until, write_secret};
+use ringmaster_harness::{Cluster, PASSWORD, Port, Setup, noise, sha256, until, write_secret};
 
 /// An authority with its file.
 struct Authority {

@@ -4,7 +4,7 @@ use std::fs;
 
 use futures_util::future::join_all;
 
-use crate::support::{Cluster, Setup, noise, until};
+use ringmaster_harness::{Cluster, Setup, noise, until};
 
 /// Whether a server has something in its log about a request.
 fn told(cluster: &Cluster, server: usize, id: &str) -> bool {

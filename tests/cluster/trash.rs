@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::backup::quick;
-use crate::support::{Cluster, User, files_below, noise, until};
+use ringmaster_harness::{Cluster, User, files_below, noise, until};
 
 fn paths(trash: &Value) -> Vec<&str> {
     let entries = trash["entries"].as_array().unwrap_or_else(|| panic!("entries: {trash}"));

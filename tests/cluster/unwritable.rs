@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::detection::quick;
-use crate::support::{Cluster, noise, until};
+use ringmaster_harness::{Cluster, noise, until};
 
 /// Has the disk of a server refuse new copies: where they begin is a plain file. No right of root's passes that by.
 fn refuse(cluster: &Cluster, server: usize) {

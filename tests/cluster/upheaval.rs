@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::dice::Dice;
 use crate::repair::{brisk, fill};
-use crate::support::{Cluster, noise, until};
+use ringmaster_harness::dice::Dice;
+use ringmaster_harness::{Cluster, noise, until};
 
 /// `RINGMASTER_TEST_LEADER_KILLS=50` is the full number.
 fn kills() -> u64 {
@@ -32,7 +32,8 @@ async fn insist(cluster: &Cluster, call: &str, body: Value) {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leader_is_killed_at_random_moments_of_detection_repair_garbage_drain_and_rebalance() {
     let mut dice = Dice::of_this_run("upheaval");
-    let mut cluster = Cluster::set_up(brisk(3, 5).with("RINGMASTER__REPLICATION__BANDWIDTH", "2MiB")).await;
+    let setup = brisk(3, 5).with_short_grace_periods().with("RINGMASTER__REPLICATION__BANDWIDTH", "2MiB");
+    let mut cluster = Cluster::set_up(setup).await;
     cluster.keep_nothing().await;
     fill(&cluster, "f", 60).await;
     let mut dead: Option<usize> = None;

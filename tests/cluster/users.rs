@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::accounts::out;
-use crate::support::{Cluster, PASSWORD, User, until};
+use ringmaster_harness::{Cluster, PASSWORD, User, until};
 
 async fn login(cluster: &Cluster, node: usize, body: &Value) -> (u16, Value) {
     let answer = cluster.http.post(format!("{}/login", cluster.url(node))).json(body).send().await.expect("an answer");
@@ -181,6 +181,6 @@ async fn the_audit_tells_who_did_what() {
     let carl = cluster.user("carl").await;
     assert_eq!(cluster.get_as(&carl, 0, "/admin/audit").await.0, 403);
     // Whichever leads by then.
-    let told = |node: &crate::support::Process| node.log_text().contains("the head of the audit");
+    let told = |node: &ringmaster_harness::Process| node.log_text().contains("the head of the audit");
     until("a leader logs the head", async || cluster.nodes.iter().any(told)).await;
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::admin::{cluster_command, out};
-use crate::support::Cluster;
+use ringmaster_harness::Cluster;
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()

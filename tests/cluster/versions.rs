@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::backup::quick;
 use crate::idempotency::keyed;
-use crate::support::{Cluster, User, noise, until};
+use ringmaster_harness::{Cluster, User, noise, until};
 
 async fn read(cluster: &Cluster, user: &User, node: usize, query: &str, headers: &[(&str, &str)]) -> Response {
     let request = cluster.http.get(format!("{}/read?{query}", cluster.url(node))).bearer_auth(&user.token);

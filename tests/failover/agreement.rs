@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, Process, Setup, until};
+use ringmaster_harness::{Cluster, Process, Setup, until};
 
 /// How often the cluster is started again because an entry came in the moment in which it was killed.
 const ATTEMPTS: usize = 10;

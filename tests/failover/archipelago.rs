@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::agreement::expect_same_state;
-use crate::islands::{Islands, Place};
 use crate::members::spare_with;
-use crate::support::{Cluster, Setup, until};
 use crate::work::{Report, Work};
+use ringmaster_harness::islands::{Islands, Place};
+use ringmaster_harness::{Cluster, Setup, until};
 
 /// Longer than a node ever holds a request.
 const ANSWER: Duration = Duration::from_secs(11);
@@ -26,8 +26,13 @@ impl Archipelago {
     /// `nodes` of them form the cluster; `spares` have their island and configuration, and are not started. With spares
     /// all disks are slow, so that a change of who takes part lasts long enough for an accident in its middle.
     pub(crate) async fn rise(nodes: usize, spares: usize) -> Option<Self> {
+        Self::rise_with(Setup::new(nodes, 2), spares).await
+    }
+
+    /// Like [`Self::rise`], with the given size and settings.
+    pub(crate) async fn rise_with(setup: Setup, spares: usize) -> Option<Self> {
+        let nodes = setup.nodes;
         let islands = Islands::rise(nodes + spares)?;
-        let setup = Setup::new(nodes, 2);
         let setup = if spares > 0 { setup.with(SYNC_DELAY.0, SYNC_DELAY.1) } else { setup };
         let mut cluster = Cluster::prepare(&setup);
         for id in nodes + 1..=nodes + spares {
@@ -44,7 +49,7 @@ impl Archipelago {
         }
         cluster.wait_ready().await;
         cluster.admin = cluster.user("admin").await;
-        cluster.wait_for_servers(2).await;
+        cluster.wait_for_servers(setup.servers).await;
         Some(Self { cluster, islands })
     }
 

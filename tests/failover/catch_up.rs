@@ -13,9 +13,9 @@ use serde_json::json;
 use tokio::task::JoinHandle;
 
 use crate::agreement::{expect_same_state, expect_sound};
-use crate::dice::Dice;
-use crate::support::{Cluster, DEADLINE, Setup, files_below, until};
 use crate::work::{Work, from_environment};
+use ringmaster_harness::dice::Dice;
+use ringmaster_harness::{Cluster, DEADLINE, Setup, files_below, until};
 
 const CLIENTS: usize = 4;
 
@@ -70,7 +70,7 @@ async fn make_entries(cluster: &Cluster, count: u64) {
             tokio::spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
                     let number = NEXT.fetch_add(1, Ordering::Relaxed);
-                    let noise = hex::encode(crate::support::noise(number, 60));
+                    let noise = hex::encode(ringmaster_harness::noise(number, 60));
                     let body = json!({"path": format!("/bulk-{}/{number}-{noise}", number % 64)});
                     drop(http.post(&url).bearer_auth(&token).json(&body).send().await);
                 }

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use crate::archipelago::Archipelago;
-use crate::dice::Dice;
 use crate::members::{begin_to_add, begun, says_that_it_was_removed};
 use crate::signals::{freeze, thaw};
-use crate::support::{DEADLINE, until};
 use crate::work::{Work, from_environment};
+use ringmaster_harness::dice::Dice;
+use ringmaster_harness::{DEADLINE, until};
 
 const CLIENTS: usize = 4;
 /// In this time the news that a change is made reaches whoever asked for it.

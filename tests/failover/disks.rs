@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::skip::skip;
-use crate::support::Process;
+use ringmaster_harness::Process;
+use ringmaster_testkit::skip::skip;
 
 /// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`, on all disks named, one right after the other.
 const CUT: &str = "

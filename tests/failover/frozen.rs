@@ -6,8 +6,8 @@ use serde_json::json;
 
 use crate::disks::Disks;
 use crate::signals::{freeze, thaw};
-use crate::support::{Cluster, Setup, until};
 use crate::work::{Work, from_environment};
+use ringmaster_harness::{Cluster, Setup, until};
 
 const CLIENTS: usize = 8;
 const FROZEN: Duration = Duration::from_secs(10);

@@ -9,8 +9,8 @@ use tokio::task::JoinHandle;
 
 use crate::agreement::expect_sound;
 use crate::disks::Disks;
-use crate::support::{Cluster, Setup, until, within};
 use crate::work::Work;
+use ringmaster_harness::{Cluster, Setup, until, within};
 
 const CLIENTS: usize = 4;
 /// The node whose disk it is, by its position.

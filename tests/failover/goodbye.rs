@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use crate::signals::terminate;
-use crate::support::{Cluster, files_below, noise, until};
+use ringmaster_harness::{Cluster, files_below, noise, until};
 
 const PIECE: usize = 1 << 20;
 

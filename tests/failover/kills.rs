@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::support::Cluster;
 use crate::work::{Work, from_environment};
+use ringmaster_harness::Cluster;
 
 const CLIENTS: usize = 8;
 const KILLS: u64 = 6;

@@ -7,15 +7,12 @@ mod agreement;
 mod archipelago;
 mod catch_up;
 mod changes;
-#[path = "../cluster/dice.rs"]
-mod dice;
 mod disks;
 mod frozen;
 mod full_disk;
 mod goodbye;
 mod history;
-#[path = "../cluster/islands.rs"]
-mod islands;
+mod injected_bugs;
 mod kills;
 mod members;
 mod membership;
@@ -23,20 +20,11 @@ mod moments;
 mod moved;
 mod partitions;
 mod planned;
-mod planted;
 mod power;
+mod rollback;
 mod signals;
-#[path = "../skip/mod.rs"]
-mod skip;
 mod slow_disk;
-#[path = "../cluster/support.rs"]
-#[allow(dead_code, reason = "shared with tests/cluster, which uses the rest")]
-mod support;
 mod traces;
 mod unwritable;
 mod upgrade;
-mod went_back;
-#[path = "../cluster/wholeness.rs"]
-#[allow(dead_code, reason = "shared with tests/cluster, which uses the rest")]
-mod wholeness;
 mod work;

@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use tokio::task::JoinHandle;
 
-use crate::support::{Cluster, Port, Process, until};
+use ringmaster_harness::{Cluster, Port, Process, RESERVE, until};
 
 /// Where the other directory nodes reach it.
 fn peer_url(node: &Process) -> String {
@@ -31,7 +31,7 @@ pub(crate) fn spare_with(cluster: &mut Cluster, id: usize, environment: Vec<(&'s
         .collect();
     let text = format!(
         "[node]\nid = {id}\ndata_dir = \"directory-{id}\"\nlisten = \"{}\"\nadvertise = \"{}\"\npeer_listen = \"{}\"\n\
-         peer_advertise = \"{}\"\n[storage]\nreserve = \"1MiB\"\nfile_cache = 0\n[metrics]\nlisten = \"{}\"\n[cluster]\nname = \"test\"\njoin = true\nsecret_file = \"cluster.secret\"\n{known}",
+         peer_advertise = \"{}\"\n[storage]\nreserve = \"{RESERVE}\"\n[metrics]\nlisten = \"{}\"\n[cluster]\nname = \"test\"\njoin = true\nsecret_file = \"cluster.secret\"\n{known}",
         http.address(),
         http.url(),
         peer.address(),

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::members::{add, in_background, remove, says_that_it_was_removed, spare};
-use crate::support::{Cluster, until};
 use crate::work::{Work, from_environment};
+use ringmaster_harness::{Cluster, until};
 
 /// At this number of clients the outages are judged too.
 const FULL: u64 = 32;

@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, until};
+use ringmaster_harness::{Cluster, until};
 
 /// Looks at what was acknowledged, through one node. That has no older state, and may have no answer: then it is asked
 /// again.

@@ -6,7 +6,7 @@ use std::fs;
 use serde_json::json;
 
 use crate::members::in_background;
-use crate::support::{Cluster, Port, noise, until};
+use ringmaster_harness::{Cluster, Port, noise, until};
 
 /// What of a node's addresses moves.
 #[derive(Clone, Copy)]
@@ -48,7 +48,7 @@ async fn everybody_knows(cluster: &Cluster) {
     for at in (0..cluster.nodes.len()).filter(|at| cluster.nodes[*at].is_started()) {
         until(&format!("node {} knows all addresses", at + 1), async || {
             let nodes = cluster.get(at, "/cluster").await.1["nodes"].as_array().cloned().unwrap_or_default();
-            let right = |(node, known): (&crate::support::Process, &serde_json::Value)| {
+            let right = |(node, known): (&ringmaster_harness::Process, &serde_json::Value)| {
                 known["url"] == node.url && known["peer"] == node.ports[1].member_url() && known["reachable"] == true
             };
             nodes.len() == cluster.nodes.len() && cluster.nodes.iter().zip(&nodes).all(right)

@@ -3,22 +3,33 @@
 use std::time::{Duration, Instant};
 
 use crate::archipelago::Archipelago;
-use crate::islands::Place;
 use crate::work::{Work, from_environment};
+use ringmaster_harness::Setup;
+use ringmaster_harness::islands::Place;
 
 const CLIENTS: usize = 6;
 /// `RINGMASTER_TEST_PARTITIONS` says otherwise.
 const PARTITIONS: u64 = 4;
 /// The number of partitions at which all outages of this file are judged too.
 const FULL: u64 = 5;
-/// A machine that is busy enough holds an election of its own now and then: a cut that met one is made again.
-const ATTEMPTS: usize = 4;
-/// Several times as long as a node waits before it wants to be elected.
-const SEVERAL_ELECTIONS: Duration = Duration::from_secs(2);
+/// The default `raft.election_max`.
+const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 const LASTS: Duration = Duration::from_secs(3);
 
 fn partitions() -> u64 {
     from_environment("RINGMASTER_TEST_PARTITIONS").unwrap_or(PARTITIONS)
+}
+
+/// Whether this is a full-size run, which checks the length of outages and needs an otherwise idle machine.
+fn is_full_size() -> bool {
+    partitions() >= FULL
+}
+
+/// A cluster for tests that assert that the leader stays. Its election timeout is long, so that a stall of a busy machine
+/// causes no election. A full-size run keeps the default, on which the limits for outages are based.
+async fn with_stable_leader(nodes: usize) -> Option<Archipelago> {
+    let setup = Setup::new(nodes, 2);
+    Archipelago::rise_with(if is_full_size() { setup } else { setup.with_long_election_timeout() }, 0).await
 }
 
 /// One cut under load.
@@ -37,20 +48,12 @@ impl Cut {
         Self { label, minority, make: |realm, _, minority| realm.strand(minority), is_complete: true }
     }
 
-    /// Makes the cut, looks at both sides while it lasts, heals it. Where the leader is in the minority another one is
-    /// elected, and else nobody.
+    /// Makes the cut, checks both sides while it lasts, and heals it. There has to be an election if the leader is in
+    /// the minority, and none otherwise; that case needs a cluster from [`with_stable_leader`].
     async fn happen(&self, realm: &Archipelago, work: &Work) {
-        for attempt in 0..ATTEMPTS {
-            if self.happens(realm, work, attempt).await {
-                return;
-            }
-            println!("{}: leadership has moved for another reason, or for this one: once more", self.label);
-        }
-        panic!("{}: leadership has moved {ATTEMPTS} times, a node that is cut off deposes others", self.label);
-    }
-
-    /// Whether leadership did what it should.
-    async fn happens(&self, realm: &Archipelago, work: &Work, attempt: usize) -> bool {
+        let isolates_leader = self.minority.contains(&0);
+        let is_default = isolates_leader || is_full_size();
+        let several_elections = 4 * if is_default { DEFAULT_ELECTION_TIMEOUT } else { Setup::LONG_ELECTION_TIMEOUT };
         let (cluster, label) = (&realm.cluster, self.label);
         work.goes_on().await;
         let leader = cluster.leader().await;
@@ -65,9 +68,9 @@ impl Cut {
         realm.wait_ready(&minority, false).await;
         let (alone, terms) = (Instant::now(), terms(realm, &minority).await);
         realm.wait_ready(&majority, true).await;
-        let slowest = realm.nothing_from(&minority, &majority, &format!("{label}-{attempt}")).await;
+        let slowest = realm.nothing_from(&minority, &majority, label).await;
         work.goes_on().await;
-        while alone.elapsed() < SEVERAL_ELECTIONS {
+        while alone.elapsed() < several_elections {
             work.goes_on().await;
         }
         let next = realm.leader_of(&majority).await;
@@ -91,7 +94,7 @@ impl Cut {
         );
         let after = cluster.leader().await;
         let has_moved = cluster.metric(after, "ringmaster_raft_term").await > term;
-        has_moved == self.minority.contains(&0)
+        assert_eq!(has_moved, isolates_leader, "{label}: whether there was an election");
     }
 }
 
@@ -105,7 +108,7 @@ async fn terms(realm: &Archipelago, nodes: &[usize]) -> Vec<u64> {
 
 async fn end_well(realm: Archipelago, work: Work, label: &str) {
     let report = realm.end_well(work, label).await;
-    if partitions() >= FULL {
+    if is_full_size() {
         report.expect_outages(Duration::from_secs(1), Duration::from_secs(2));
     }
 }
@@ -115,9 +118,15 @@ async fn a_leader_in_a_minority_acknowledges_nothing_and_the_majority_goes_on() 
     let Some(realm) = Archipelago::rise(3, 0).await else { return };
     let work = Work::begin(&realm.cluster, CLIENTS).await;
     Cut::complete("leader alone", &[0]).happen(&realm, &work).await;
-    // A follower alone disturbs nobody, neither before nor after it is back.
+    end_well(realm, work, "an isolated leader of three nodes").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_isolated_follower_causes_no_election_even_when_it_returns() {
+    let Some(realm) = with_stable_leader(3).await else { return };
+    let work = Work::begin(&realm.cluster, CLIENTS).await;
     Cut::complete("follower alone", &[1]).happen(&realm, &work).await;
-    end_well(realm, work, "minorities of three nodes").await;
+    end_well(realm, work, "an isolated follower of three nodes").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,7 +141,7 @@ async fn a_leader_that_is_unheard_or_deaf_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_that_the_leader_alone_cannot_reach_deposes_nobody() {
-    let Some(realm) = Archipelago::rise(3, 0).await else { return };
+    let Some(realm) = with_stable_leader(3).await else { return };
     let work = Work::begin(&realm.cluster, CLIENTS).await;
     let cut = |label, make| Cut { label, minority: &[1], make, is_complete: false };
     let both = cut("both ways", |realm, leader, follower| {
@@ -152,28 +161,20 @@ async fn a_follower_that_the_leader_alone_cannot_reach_deposes_nobody() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_the_clients_cannot_reach_serves_them_through_the_others() {
-    let Some(realm) = Archipelago::rise(3, 0).await else { return };
+    let Some(realm) = with_stable_leader(3).await else { return };
     let work = Work::begin(&realm.cluster, CLIENTS).await;
-    let mut stayed = false;
-    for _ in 0..ATTEMPTS {
+    work.goes_on().await;
+    let leader = realm.cluster.leader().await;
+    let others = realm.all_but(&[leader]);
+    work.mark();
+    realm.islands.cut(Place::Mainland, Place::Island(leader));
+    for _ in 0..3 {
         work.goes_on().await;
-        let leader = realm.cluster.leader().await;
-        let others = realm.all_but(&[leader]);
-        work.mark();
-        realm.islands.cut(Place::Mainland, Place::Island(leader));
-        for _ in 0..3 {
-            work.goes_on().await;
-            assert!(!realm.is_ready(leader).await, "nothing comes through the cut");
-        }
-        // It is cut off from clients alone.
-        stayed = realm.leader_of(&others).await == leader;
-        realm.islands.heal();
-        realm.wait_ready(&[leader], true).await;
-        if stayed {
-            break;
-        }
+        assert!(!realm.is_ready(leader).await, "nothing comes through the cut");
     }
-    assert!(stayed, "a leader that the clients cannot reach was deposed {ATTEMPTS} times");
+    assert_eq!(realm.leader_of(&others).await, leader, "a leader that only the clients cannot reach was deposed");
+    realm.islands.heal();
+    realm.wait_ready(&[leader], true).await;
     end_well(realm, work, "clients cut off from the leader").await;
 }
 
@@ -209,6 +210,13 @@ async fn of_five_nodes_two_are_cut_off() {
     let Some(realm) = Archipelago::rise(5, 0).await else { return };
     let work = Work::begin(&realm.cluster, CLIENTS).await;
     Cut::complete("leader and follower", &[0, 1]).happen(&realm, &work).await;
+    end_well(realm, work, "an isolated leader and follower of five nodes").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_isolated_followers_of_five_nodes_cause_no_election() {
+    let Some(realm) = with_stable_leader(5).await else { return };
+    let work = Work::begin(&realm.cluster, CLIENTS).await;
     Cut::complete("two followers", &[1, 2]).happen(&realm, &work).await;
-    end_well(realm, work, "minorities of five nodes").await;
+    end_well(realm, work, "two isolated followers of five nodes").await;
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use ringmaster::client::Directory;
 
 use crate::signals::stop;
-use crate::support::Cluster;
 use crate::work::{Report, Work, from_environment};
+use ringmaster_harness::Cluster;
 
 const CLIENTS: usize = 8;
 /// The numbers at which the outages are judged too.

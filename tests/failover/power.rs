@@ -1,8 +1,8 @@
 //! The power of all machines fails at once: whatever was acknowledged is there when it is back, index and bytes.
 
 use crate::disks::Disks;
-use crate::support::{Cluster, Setup, noise, until};
 use crate::work::{Work, from_environment};
+use ringmaster_harness::{Cluster, Setup, noise, until};
 
 const NODES: usize = 3;
 const SERVERS: usize = 3;
@@ -47,6 +47,8 @@ async fn cut_again_and_again(setup: Setup) {
         for disk in &all {
             disks.remount(*disk);
         }
+        // After a reboot the boot id differs, which makes a file server verify its recent copies before they count.
+        cluster.servers.iter().for_each(|server| server.change_identity("boot", "another"));
         cluster.start_all();
         cluster.wait_ready_after("a power cut").await;
         // The account and its token were acknowledged before all else. Without them no client would get on.

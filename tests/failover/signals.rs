@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::Process;
+use ringmaster_harness::Process;
 
 fn send(process: &Process, signal: &str) {
     let sent = Command::new("kill").args([signal, &process.pid().to_string()]).status();

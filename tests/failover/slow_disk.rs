@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, Process, Setup, until, within};
 use crate::work::Work;
+use ringmaster_harness::{Cluster, Process, Setup, until, within};
 
 const CLIENTS: usize = 4;
 /// What is added to each sync, the most that is allowed. A successor's may take a quarter of it, on however busy a disk.

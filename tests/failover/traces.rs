@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::members::in_background;
 use crate::signals::{freeze, stop, thaw};
-use crate::support::{Cluster, until};
+use ringmaster_harness::{Cluster, until};
 
 async fn step_downs(cluster: &Cluster, node: usize, reason: &str) -> u64 {
     cluster.metric(node, &format!("ringmaster_raft_step_downs_total{{reason=\"{reason}\"}}")).await

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::disks::Disks;
-use crate::support::{Cluster, Setup, noise, until};
+use ringmaster_harness::{Cluster, Setup, noise, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_becomes_read_only_is_passed_by_before_anybody_writes_and_is_read() {

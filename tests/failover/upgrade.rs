@@ -8,9 +8,9 @@ use serde_json::json;
 
 use crate::members;
 use crate::signals::stop;
-use crate::skip::skip;
-use crate::support::{Cluster, this_release, until};
 use crate::work::Work;
+use ringmaster_harness::{Cluster, this_release, until};
+use ringmaster_testkit::skip::skip;
 
 const CLIENTS: usize = 8;
 

@@ -16,7 +16,7 @@ use serde_json::json;
 use tokio::task::JoinHandle;
 
 use crate::history::{Moment, NAMES, Outcome, Record, check};
-use crate::support::{Cluster, until};
+use ringmaster_harness::{Cluster, until};
 
 use self::client::Client;
 use self::guest::Guest;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::fetched::from_npm;
-use crate::skip::skip;
-use crate::support::Cluster;
+use ringmaster_harness::Cluster;
+use ringmaster_testkit::packages::from_npm;
+use ringmaster_testkit::skip::skip;
 
 /// Longer than the slowest script takes on a busy machine.
 const LIMIT: Duration = Duration::from_secs(900);

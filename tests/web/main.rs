@@ -4,20 +4,11 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests print what they saw")]
 
 mod browser;
-#[path = "../fetched/mod.rs"]
-mod fetched;
-#[path = "../issuer/mod.rs"]
-mod issuer;
-#[path = "../skip/mod.rs"]
-mod skip;
-#[path = "../cluster/support.rs"]
-#[allow(dead_code, reason = "shared with the tests of the cluster, which use the rest")]
-mod support;
 
 use std::time::Duration;
 
 use browser::Script;
-use support::{Cluster, Setup, until};
+use ringmaster_harness::{Cluster, Setup, until};
 
 /// A person makes the first account, and does with files what one does.
 #[tokio::test(flavor = "multi_thread")]
@@ -39,7 +30,7 @@ async fn the_page_outlives_its_nodes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_ring_shows_what_happens() {
     let Some(script) = Script::find("ring.mjs") else { return };
-    let cluster = without_accounts(3, 4).await;
+    let cluster = start(fast_detection(3, 4).with_short_grace_periods()).await;
     script.run(cluster, ask).await;
 }
 
@@ -63,7 +54,7 @@ async fn guests_and_strangers_are_asked_first() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_logs_in_by_the_issuer() {
     let Some(script) = Script::find("issuer.mjs") else { return };
-    let issuer = issuer::Issuer::start();
+    let issuer = ringmaster_harness::identity_provider::Issuer::start();
     issuer.lets_in("1", "ann", serde_json::json!({}));
     let setup = issuer.environment().into_iter().fold(Setup::new(3, 0), |setup, (key, value)| setup.with(key, value));
     let mut cluster = Cluster::prepare(&setup);
@@ -83,16 +74,24 @@ async fn one_logs_in_by_the_issuer() {
 #[test]
 fn the_page_says_the_same_in_each_language() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/web/words.mjs");
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/src/doors/web/page");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/src/api/web/page");
     let told = std::process::Command::new("node").args([script, page]).output().expect("node starts");
     assert!(told.status.success(), "{}", String::from_utf8_lossy(&told.stderr));
 }
 
-/// The first account is the page's to make.
-async fn without_accounts(nodes: usize, servers: usize) -> Cluster {
-    let setup = Setup::new(nodes, servers)
+/// Declares servers down and looks for missing copies sooner than by default.
+fn fast_detection(nodes: usize, servers: usize) -> Setup {
+    Setup::new(nodes, servers)
         .with("RINGMASTER__DETECTION__DEAD_AFTER", "3s")
-        .with("RINGMASTER__REPLICATION__INTERVAL", "1s");
+        .with("RINGMASTER__REPLICATION__INTERVAL", "1s")
+}
+
+async fn without_accounts(nodes: usize, servers: usize) -> Cluster {
+    start(fast_detection(nodes, servers)).await
+}
+
+/// Starts a cluster without accounts: the script creates the first one on the page.
+async fn start(setup: Setup) -> Cluster {
     let mut cluster = Cluster::prepare(&setup);
     cluster.start_all();
     cluster.wait_ready().await;

@@ -1,14 +1,14 @@
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::Table;
-use crate::protocol::accounts::{Audit, AuditQuery};
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::Table;
+use ringmaster_protocol::accounts::{Audit, AuditQuery};
 
 /// List who did what to what, from where: the oldest first
 ///
 /// Accounts, rights, locks of others, deletions and operators' calls. Each row has the hash of the one before; the leader
 /// logs the newest each hour.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// Begin with the row of this number
     #[arg(long, value_name = "NUMBER")]
     from: Option<u64>,

@@ -7,16 +7,16 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde::Serialize;
 
-use crate::backup::{Fetched, FileFault, Folder, Index, NamedExtent, Swept, extents, file_sha256, name_faults};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::lost;
-use crate::cli::output::Output;
-use crate::cli::progress::Progress;
-use crate::cli::session::{LEAVE_TIMEOUT, Session, parse_duration};
-use crate::client::Directory;
-use crate::clock::SharedClock;
-use crate::protocol::admin::Hold;
-use crate::protocol::problem::Code;
+use crate::error::{CliError, Exit};
+use crate::lost;
+use crate::output::Output;
+use crate::progress::Progress;
+use crate::session::{LEAVE_TIMEOUT, Session, parse_duration};
+use ringmaster_backup::{Fetched, FileFault, Folder, Index, NamedExtent, Swept, extents, file_sha256, name_faults};
+use ringmaster_client::Directory;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::admin::Hold;
+use ringmaster_protocol::problem::Code;
 
 /// Back up the whole cluster into a folder, while it runs
 ///
@@ -25,7 +25,7 @@ use crate::protocol::problem::Code;
 /// changed. A backup that breaks off leaves the ones before it as they were; the same command goes on with it. Only an
 /// admin can do it. Whoever can read the folder can read everybody's files.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// The folder; one for each cluster
     dir: PathBuf,
     /// Read the bytes that the folder has already, too, and fetch again what is damaged

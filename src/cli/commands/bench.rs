@@ -7,21 +7,21 @@ use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
 use serde::Serialize;
 
-use crate::cli::error::CliError;
-use crate::cli::output::Output;
-use crate::cli::session::{LEAVE_TIMEOUT, Session, parse_duration};
-use crate::cli::table::{Table, human_size};
-use crate::client::{ClientError, Directory, ReadOptions, Source, WriteOptions};
-use crate::clock::SharedClock;
-use crate::protocol::api::{Delete, FileName, Mkdir};
-use crate::protocol::problem::Code;
+use crate::error::CliError;
+use crate::output::Output;
+use crate::session::{LEAVE_TIMEOUT, Session, parse_duration};
+use crate::table::{Table, human_size};
+use ringmaster_client::{ClientError, Directory, ReadOptions, Source, WriteOptions};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::{Delete, FileName, Mkdir};
+use ringmaster_protocol::problem::Code;
 
 /// Measure how many requests a second the cluster answers, and how long each takes
 ///
 /// Makes directories, writes, looks up and reads small files, and writes and reads a large one, in a new directory at your root
 /// that is deleted for good at the end. Run it on a machine that is none of the cluster's: it takes as much of the processor as a node.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// Requests at the same time; each number is measured by itself
     #[arg(long, value_name = "N,…", value_delimiter = ',', default_value = "1,16,64", value_parser = clap::value_parser!(u32).range(1..=1024))]
     at_once: Vec<u32>,

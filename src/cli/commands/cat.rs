@@ -1,20 +1,21 @@
 use std::io::ErrorKind as Io;
 use std::os::fd::AsFd;
 
-use crate::cli::error::CliError;
-use crate::cli::range::Range;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::client::{ClientError, Directory, ErrorKind, ReadOptions};
+use crate::error::CliError;
+use crate::range::{self, read_options};
+use crate::remote::Remote;
+use crate::session::Session;
+use ringmaster_client::{ClientError, Directory, ErrorKind, ReadOptions};
+use ringmaster_protocol::range::ByteRange;
 
 /// Write files to standard output
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(required = true, value_name = "REMOTE")]
     files: Vec<Remote>,
     /// Only these bytes of each: 0-499 for the first 500, 500- for all after them, -500 for the last 500
-    #[arg(long, value_name = "RANGE", allow_hyphen_values = true)]
-    range: Option<Range>,
+    #[arg(long, value_name = "RANGE", allow_hyphen_values = true, value_parser = range::parse)]
+    range: Option<ByteRange>,
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
@@ -39,8 +40,8 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
 }
 
 /// A part counted from the end is one of the version whose end that is.
-async fn part(directory: &Directory, file: &Remote, range: Range) -> Result<ReadOptions, ClientError> {
-    let Range::Last(_) = range else { return Ok(range.of(0, None)) };
+async fn part(directory: &Directory, file: &Remote, range: ByteRange) -> Result<ReadOptions, ClientError> {
+    let ByteRange::Last(_) = range else { return Ok(read_options(range, 0, None)) };
     let head = directory.read_head(&file.name()).await?;
-    Ok(range.of(head.size.unwrap_or_default(), head.etag))
+    Ok(read_options(range, head.size.unwrap_or_default(), head.etag))
 }

@@ -3,12 +3,12 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::secret::{self, SecretArgs};
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::clock::SharedClock;
-use crate::protocol::secret::ClusterSecret;
-use crate::protocol::signature::SigningKey;
-use crate::trust::{Authority, Identity, Issued, UsersAuthority, pem};
+use crate::error::CliError;
+use crate::session::Session;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::secret::ClusterSecret;
+use ringmaster_protocol::signature::SigningKey;
+use ringmaster_trust::{CertificateAuthority, Identity, Issued, UsersCa, pem};
 
 /// Make a certificate: for a node to show users, for the lock service, or for an operator's own calls
 ///
@@ -16,7 +16,7 @@ use crate::trust::{Authority, Identity, Issued, UsersAuthority, pem};
 /// cluster secret is. That of a node holds for a year, and clients have to be given `authority.pem`, which is the same for all
 /// nodes; the others hold for 30 days. Make another one before that, in a new folder.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// Whose it is
     #[arg(long, value_enum)]
     role: Role,
@@ -74,14 +74,14 @@ struct Made {
 }
 
 fn of_node(secret: &ClusterSecret, hosts: &[String]) -> Result<Made, CliError> {
-    let authority = UsersAuthority::new(secret)?;
+    let authority = UsersCa::new(secret)?;
     let Issued { certificate, key } = authority.issue(hosts, SharedClock::system().wall_ms())?;
     let name = hosts.join(", ");
     Ok(Made { key, certificate, authority: authority.certificate(), whose: name.clone(), name })
 }
 
 fn of_member(secret: &ClusterSecret, identity: Identity) -> Result<Made, CliError> {
-    let (authority, clock) = (Authority::new(secret)?, SharedClock::system());
+    let (authority, clock) = (CertificateAuthority::new(secret)?, SharedClock::system());
     let seed = clock.random();
     let certificate = authority.issue(identity, SigningKey::from_seed(&seed).public(), clock.wall_ms())?;
     Ok(Made {

@@ -1,21 +1,21 @@
 use std::time::Duration;
 
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::Output;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, human_size, or_dash};
-use crate::client::ClientError;
-use crate::protocol::admin::{AddMember, MemberProgress, MemberStage, RemoveMember, SetAddress};
-use crate::protocol::api::{Cluster, NodeInfo, NodeRole, NodeRoom, SecretChange};
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use crate::session::Session;
+use crate::table::{Table, human_size, or_dash};
+use ringmaster_client::ClientError;
+use ringmaster_protocol::admin::{AddMember, MemberProgress, MemberStage, RemoveMember, SetAddress};
+use ringmaster_protocol::api::{Cluster, NodeInfo, NodeRole, NodeRoom, SecretChange};
 
 /// What a node says in its log, too.
-const WRONG_CLOCK_MS: u64 = crate::clock::WRONG_MS;
+const WRONG_CLOCK_MS: u64 = ringmaster_platform::clock::WRONG_MS;
 
 /// Between two looks at a change that takes longer.
 const PAUSE: Duration = Duration::from_millis(300);
 
 #[derive(Debug, clap::Subcommand)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// Show the directory nodes and who leads
     Status,
     /// Take in a directory node that waits for it, and follow it until it votes

@@ -1,15 +1,15 @@
 use clap::CommandFactory as _;
 use clap_complete::Shell;
 
-use crate::cli::Cli;
-use crate::cli::session::Session;
+use crate::Cli;
+use crate::session::Session;
 
 /// Print what has a shell complete the commands of this program
 ///
 /// For bash: `ringmaster completions bash > ~/.local/share/bash-completion/completions/ringmaster`; for zsh into a file
 /// `_ringmaster` on its `fpath`, for fish into `~/.config/fish/completions/ringmaster.fish`.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     shell: Shell,
 }
 

@@ -3,14 +3,14 @@ use std::pin::Pin;
 use futures_util::stream::{self, Stream, StreamExt};
 
 use super::Tally;
-use crate::cli::error::CliError;
-use crate::cli::remote::{Place, Remote};
-use crate::cli::session::Session;
-use crate::client::{ClientError, Directory};
-use crate::protocol::api::{FileName, Kind, Mkdir, PermissionName, Stat};
-use crate::protocol::problem::Code;
-use crate::protocol::properties::SetProperties;
-use crate::protocol::versions::Copy;
+use crate::error::CliError;
+use crate::remote::{Place, Remote};
+use crate::session::Session;
+use ringmaster_client::{ClientError, Directory};
+use ringmaster_protocol::api::{FileName, Kind, Mkdir, PermissionName, Stat};
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::properties::SetProperties;
+use ringmaster_protocol::versions::Copy;
 
 /// How many files of a tree are copied at once.
 const PARALLEL: usize = 4;
@@ -20,7 +20,7 @@ const PARALLEL: usize = 4;
 /// No byte is moved, whatever the size: both files name the same content, and each goes its own way from then on. Properties
 /// are copied with them. Where TO is a directory, FROM is copied into it under its own name. Nothing is ever overwritten.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     from: Remote,
     to: Remote,
     /// Copy a directory with all that is in it, file by file

@@ -1,13 +1,13 @@
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, human_size};
-use crate::protocol::versions::Usage;
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::{Table, human_size};
+use ringmaster_protocol::versions::Usage;
 
 /// Show how much you have, and may have
 ///
 /// Older versions of files and what is in the trash count, each with its full size.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {}
+pub(crate) struct Args {}
 
 pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
     let usage = session.directory()?.usage().await?;

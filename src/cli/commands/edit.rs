@@ -3,14 +3,14 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::get::blocking;
-use crate::backup::file_sha256;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::Output;
-use crate::cli::remote::{Place, Remote};
-use crate::cli::session::{LEAVE_TIMEOUT, Session};
-use crate::client::{Directory, ReadOptions, Source, UpdateOptions};
-use crate::domain::Sha256;
-use crate::protocol::api::{FileName, Kind, Stat};
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use crate::remote::{Place, Remote};
+use crate::session::{LEAVE_TIMEOUT, Session};
+use ringmaster_backup::file_sha256;
+use ringmaster_client::{Directory, ReadOptions, Source, UpdateOptions};
+use ringmaster_domain::Sha256;
+use ringmaster_protocol::api::{FileName, Kind, Stat};
 
 /// For how long the lock holds, should this program end without a word.
 const LOCK: Duration = Duration::from_secs(5 * 60);
@@ -22,7 +22,7 @@ const EDITOR: &str = "vi";
 /// The editor is that of VISUAL, else of EDITOR, else vi. A file that you leave as it was is not stored. Should storing it fail,
 /// what you wrote is kept on this machine, and the error says where.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(value_name = "REMOTE")]
     file: Remote,
 }

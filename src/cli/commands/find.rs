@@ -6,19 +6,19 @@ use glob::Pattern;
 
 use super::Tally;
 use super::ls::whole_name;
-use crate::cli::below::Below;
-use crate::cli::error::CliError;
-use crate::cli::remote::{Place, Remote, changed_at};
-use crate::cli::session::{Session, parse_duration};
-use crate::cli::table::read_size;
-use crate::clock::SharedClock;
-use crate::protocol::api::{Kind, Stat};
+use crate::below::Below;
+use crate::error::CliError;
+use crate::remote::{Place, Remote, changed_at};
+use crate::session::{Session, parse_duration};
+use crate::table::read_size;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::{Kind, Stat};
 
 /// Find files and directories by what they are called and are
 ///
 /// Prints what is below PATH and answers to all that is asked, one a line, as the other commands take it.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(default_value = "/")]
     path: Remote,
     /// Names like this one: * ? [a-z]

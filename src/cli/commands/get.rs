@@ -7,15 +7,15 @@ use indicatif::ProgressBar;
 use serde::Serialize;
 
 use super::Tally;
-use crate::backup::file_sha256;
-use crate::cli::bars::Bars;
-use crate::cli::destination::{Destination, Named, in_the_way};
-use crate::cli::error::CliError;
-use crate::cli::remote::{Place, Remote};
-use crate::cli::session::Session;
-use crate::client::{ClientError, Directory, ReadOptions, etag};
-use crate::local::{self, Kind as LocalKind};
-use crate::protocol::api::{FileName, Kind, Stat};
+use crate::bars::Bars;
+use crate::destination::{Destination, Named, in_the_way};
+use crate::error::CliError;
+use crate::remote::{Place, Remote};
+use crate::session::Session;
+use ringmaster_backup::file_sha256;
+use ringmaster_client::{ClientError, Directory, ReadOptions, etag};
+use ringmaster_platform::local::{self, Kind as LocalKind};
+use ringmaster_protocol::api::{FileName, Kind, Stat};
 
 /// Fetch a file
 ///
@@ -25,7 +25,7 @@ use crate::protocol::api::{FileName, Kind, Stat};
 /// With -f a file keeps its owner and mode, a link stays and what it leads to is replaced, and a device or a pipe is
 /// written into. docs/CLI.md has the whole table.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     remote: Remote,
     /// Where to; the working directory where it is left out
     #[arg(default_value = ".")]

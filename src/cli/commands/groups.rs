@@ -1,14 +1,14 @@
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::Table;
-use crate::client::{Directory, Page};
-use crate::protocol::groups::{GroupMembers, Groups, RemoveGroupMember, SetGroupMember};
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::Table;
+use ringmaster_client::{Directory, Page};
+use ringmaster_protocol::groups::{GroupMembers, Groups, RemoveGroupMember, SetGroupMember};
 
 /// List the groups that you are in, or change them; `ringmaster share FILE GROUP` shares with all members
 ///
 /// Admins make and remove groups. Who manages a group, and every admin, says who is in it.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// List every group of the cluster (admins)
     #[arg(long)]
     all: bool,

@@ -1,15 +1,15 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, or_dash};
-use crate::client::Page;
-use crate::protocol::versions::{RestoreVersion, Versions};
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use crate::table::{Table, or_dash};
+use ringmaster_client::Page;
+use ringmaster_protocol::versions::{RestoreVersion, Versions};
 
 /// List the versions of a file, or bring one back
 ///
 /// An older version is fetched with `ringmaster get --version N`.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(value_name = "REMOTE")]
     file: Remote,
     /// Make this version the next one; what is there now becomes an older version

@@ -1,12 +1,12 @@
 use std::time::Duration;
 
-use crate::cli::error::CliError;
-use crate::cli::session::{Session, parse_duration};
-use crate::cli::table::Table;
-use crate::protocol::accounts::Invites;
+use crate::error::CliError;
+use crate::session::{Session, parse_duration};
+use crate::table::Table;
+use ringmaster_protocol::accounts::Invites;
 
 #[derive(Debug, clap::Subcommand)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// Make one, and print it: nobody sees it again
     Make {
         /// For how long it holds, one minute to 30 days

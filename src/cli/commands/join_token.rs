@@ -4,14 +4,14 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::secret::SecretArgs;
-use crate::cli::error::CliError;
-use crate::cli::session::{Session, parse_duration};
-use crate::clock::SharedClock;
-use crate::domain::{ServerUuid, TokenId};
-use crate::protocol::admin::JoinTokenAsked;
-use crate::protocol::api;
-use crate::protocol::join::{JoinToken, SignedToken};
-use crate::trust::Authority;
+use crate::error::CliError;
+use crate::session::{Session, parse_duration};
+use ringmaster_domain::{ServerUuid, TokenId};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::admin::JoinTokenAsked;
+use ringmaster_protocol::api;
+use ringmaster_protocol::join::{JoinToken, SignedToken};
+use ringmaster_trust::CertificateAuthority;
 
 /// Make a token with which one new file server joins the cluster
 ///
@@ -19,7 +19,7 @@ use crate::trust::Authority;
 /// into a file that only the file server's user can read, and name that file in its `cluster.join_token_file`; once the
 /// server has joined, the file may be deleted.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     secret: SecretArgs,
     /// How long the token holds, up to 30 days
@@ -54,9 +54,9 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
             let secret = ring.first();
             let clock = SharedClock::system();
             let ends_ms = clock.wall_ms().saturating_add(ttl_ms);
-            let authority = Authority::new(secret)?.public();
+            let authority = CertificateAuthority::new(secret)?.public();
             let token = JoinToken { authority, id: TokenId(clock.random_u128()), ends_ms, replaces: args.replace };
-            (token.sign(secret), api::time(crate::domain::WallTime(ends_ms)))
+            (token.sign(secret), api::time(ringmaster_domain::WallTime(ends_ms)))
         }
         None => {
             let asked = JoinTokenAsked { ttl_ms: Some(ttl_ms), replace: args.replace };

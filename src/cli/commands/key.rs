@@ -1,17 +1,17 @@
 use std::time::Duration;
 
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::{Session, parse_duration};
-use crate::cli::table::Table;
-use crate::clock::SharedClock;
-use crate::domain::WallTime;
-use crate::protocol::api::{FileName, time};
-use crate::protocol::keys::{KeyInfo, Keys, MakeKey};
-use crate::protocol::sharing::SharePermission;
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::{Session, parse_duration};
+use crate::table::Table;
+use ringmaster_domain::WallTime;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::{FileName, time};
+use ringmaster_protocol::keys::{KeyInfo, Keys, MakeKey};
+use ringmaster_protocol::sharing::SharePermission;
 
 #[derive(Debug, clap::Subcommand)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// Make one, and print both of its halves: nobody sees the secret one again
     ///
     /// It opens every door: S3 with both halves, and HTTP with the first as username and the second as password. It never

@@ -4,14 +4,14 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::secret::SecretArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::Output;
-use crate::cli::session::Session;
-use crate::clock::SharedClock;
-use crate::domain::SecretId;
-use crate::protocol::api::SecretChange;
-use crate::protocol::key_ring::KeyRing;
-use crate::protocol::secret::ClusterSecret;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use crate::session::Session;
+use ringmaster_domain::SecretId;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::SecretChange;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_protocol::secret::ClusterSecret;
 
 /// Between two looks at how far it is.
 const PAUSE: Duration = Duration::from_millis(300);
@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(300);
 /// the file of this machine alone, and you bring that file to the other directory nodes. All sessions, access keys, links and
 /// invitations end, and file servers need new join tokens. The steps are in docs/OPERATIONS.md.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// Somebody else has the secret: make another one here, and believe the old one no more
     #[arg(long)]
     stolen: bool,

@@ -1,10 +1,10 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
 
 /// Give up what somebody shared with you
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(value_name = "REMOTE")]
     file: Remote,
     /// Give it up for a group that you manage

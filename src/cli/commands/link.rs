@@ -1,12 +1,12 @@
 use std::time::Duration;
 
-use crate::cli::error::CliError;
-use crate::cli::password::new_password;
-use crate::cli::remote::Remote;
-use crate::cli::session::{Session, parse_duration};
-use crate::protocol::api::FileName;
-use crate::protocol::keys::MakeKey;
-use crate::protocol::sharing::SharePermission;
+use crate::error::CliError;
+use crate::password::new_password;
+use crate::remote::Remote;
+use crate::session::{Session, parse_duration};
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::keys::MakeKey;
+use ringmaster_protocol::sharing::SharePermission;
 
 /// As a key's name may be.
 const LONGEST_NAME: usize = 64;
@@ -16,7 +16,7 @@ const LONGEST_NAME: usize = 64;
 /// They need no account, and may look and download, not change. `ringmaster key ls` lists your links among your keys, and
 /// `ringmaster key revoke` ends one.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(value_name = "REMOTE")]
     file: Remote,
     /// For how long it holds; without this until it is revoked

@@ -1,15 +1,15 @@
 use std::time::Duration;
 
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::{Session, parse_duration};
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::{Session, parse_duration};
 
 /// Lock a file or a directory for writing, and print the lock's token
 ///
 /// While the lock holds, only who has the token can update, move or remove the file, or anything in the directory:
 /// `TOKEN=$(ringmaster lock FILE)`, `ringmaster put --lock-token $TOKEN …`, `ringmaster unlock $TOKEN`.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(value_name = "REMOTE")]
     file: Remote,
     /// How long it holds: 1s to 1h

@@ -1,10 +1,10 @@
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::Table;
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::Table;
 
 /// List your locks
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {}
+pub(crate) struct Args {}
 
 pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
     let locks = session.directory()?.locks().await?;

@@ -1,9 +1,9 @@
-use crate::cli::credentials::{CredentialsFile, Login};
-use crate::cli::error::CliError;
-use crate::cli::output::Output;
-use crate::cli::password::PasswordArgs;
-use crate::cli::session::{LEAVE_TIMEOUT, Session};
-use crate::protocol::problem::Code;
+use crate::credentials::{CredentialsFile, Login};
+use crate::error::CliError;
+use crate::output::Output;
+use crate::password::PasswordArgs;
+use crate::session::{LEAVE_TIMEOUT, Session};
+use ringmaster_protocol::problem::Code;
 
 /// Open a session, and keep it for the commands to come
 ///
@@ -11,7 +11,7 @@ use crate::protocol::problem::Code;
 /// RINGMASTER_TOKEN takes its place where it is set. With --profile NAME the login has that name, beside your others: the
 /// same option, or RINGMASTER_PROFILE, then chooses it and its nodes for any command.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     username: String,
     #[command(flatten)]
     password: PasswordArgs,

@@ -1,14 +1,14 @@
-use crate::cli::credentials::CredentialsFile;
-use crate::cli::error::CliError;
-use crate::cli::output::Output;
-use crate::cli::session::Session;
-use crate::protocol::problem::Code;
+use crate::credentials::CredentialsFile;
+use crate::error::CliError;
+use crate::output::Output;
+use crate::session::Session;
+use ringmaster_protocol::problem::Code;
 
 /// End the session
 ///
 /// That of --profile where one is named, else that of RINGMASTER_TOKEN where it is set, else the one that `login` saved.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {}
+pub(crate) struct Args {}
 
 pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;

@@ -3,18 +3,18 @@ use std::borrow::Cow;
 use clap::ArgAction;
 
 use super::stat::permission;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, human_size};
-use crate::client::{Directory, Page};
-use crate::protocol::api::{Kind, Listing, PermissionName, Stat};
-use crate::protocol::shown::shown;
+use crate::error::{CliError, Exit};
+use crate::remote::Remote;
+use crate::session::Session;
+use crate::table::{Table, human_size};
+use ringmaster_client::{Directory, Page};
+use ringmaster_protocol::api::{Kind, Listing, PermissionName, Stat};
+use ringmaster_protocol::shown::shown;
 
 /// List a directory, or all that you can reach
 #[derive(Debug, clap::Args)]
 #[command(disable_help_flag = true)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// A directory, or a file
     #[arg(value_name = "REMOTE", default_value = "/")]
     at: Remote,

@@ -2,14 +2,14 @@ use std::path::PathBuf;
 
 use clap::CommandFactory as _;
 
-use crate::cli::Cli;
-use crate::cli::error::CliError;
+use crate::Cli;
+use crate::error::CliError;
 
 /// Write the manual pages, one for each command
 ///
 /// `ringmaster manual ~/.local/share/man/man1`, then `man ringmaster-put`.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// The folder that they go into; it is made where it is missing
     #[arg(value_name = "DIR")]
     folder: PathBuf,

@@ -1,11 +1,11 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::protocol::api::Mkdir;
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use ringmaster_protocol::api::Mkdir;
 
 /// Make directories, with their missing parents
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(required = true, value_name = "REMOTE")]
     directories: Vec<Remote>,
 }

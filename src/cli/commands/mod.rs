@@ -1,4 +1,4 @@
-//! The verbs, one a file.
+//! The subcommands, one per file.
 
 mod admin_reset;
 mod audit;
@@ -42,7 +42,9 @@ mod retention;
 mod ring;
 mod rm;
 mod secret;
+#[cfg(feature = "server")]
 mod serve;
+mod server_args;
 mod sessions;
 mod setup_code;
 mod share;
@@ -137,13 +139,13 @@ pub(super) enum Command {
     Policy(policy::Command),
     SetupCode(setup_code::Args),
     AdminReset(admin_reset::Args),
-    Serve(serve::alone::Args),
+    Serve(server_args::ServeArgs),
     Completions(completions::Args),
     Manual(manual::Args),
     /// Run a directory node
-    Directory(serve::Args),
+    Directory(server_args::ConfigArgs),
     /// Run a file server
-    Fileserver(serve::Args),
+    Fileserver(server_args::ConfigArgs),
 }
 
 impl Command {
@@ -214,9 +216,14 @@ impl Command {
                 Ok(())
             }
             Self::Manual(args) => manual::run(&args),
-            Self::Serve(args) => serve::alone::run(args, session).await,
+            #[cfg(feature = "server")]
+            Self::Serve(args) => serve::standalone::run(args, session).await,
+            #[cfg(feature = "server")]
             Self::Directory(args) => serve::directory(args).await,
+            #[cfg(feature = "server")]
             Self::Fileserver(args) => serve::file_server(args).await,
+            #[cfg(not(feature = "server"))]
+            Self::Serve(_) | Self::Directory(_) | Self::Fileserver(_) => Err(CliError::client_only("run a server")),
         }
     }
 }

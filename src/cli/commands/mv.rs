@@ -1,14 +1,14 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::{Place, Remote};
-use crate::cli::session::Session;
-use crate::protocol::api::{Kind, Move};
-use crate::protocol::problem::Code;
+use crate::error::CliError;
+use crate::remote::{Place, Remote};
+use crate::session::Session;
+use ringmaster_protocol::api::{Kind, Move};
+use ringmaster_protocol::problem::Code;
 
 /// Rename or move a file or a directory
 ///
 /// Where TO is a directory, FROM is moved into it under its own name. Nothing is ever overwritten.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     from: Remote,
     to: Remote,
     /// Also what others have locked, in your own tree

@@ -1,13 +1,13 @@
-use crate::cli::error::CliError;
-use crate::cli::password::PasswordArgs;
-use crate::cli::session::Session;
-use crate::protocol::accounts::ChangePassword;
+use crate::error::CliError;
+use crate::password::PasswordArgs;
+use crate::session::Session;
+use ringmaster_protocol::accounts::ChangePassword;
 
 /// Change your password; all your other sessions end
 ///
 /// The old one is asked for at the terminal, or taken from RINGMASTER_OLD_PASSWORD.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     password: PasswordArgs,
 }

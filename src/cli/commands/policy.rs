@@ -3,14 +3,14 @@ use std::time::Duration;
 
 use humantime_serde::re::humantime;
 
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::Table;
-use crate::protocol::accounts::SignupMode;
-use crate::protocol::admin::{Policy, PolicyChange};
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::Table;
+use ringmaster_protocol::accounts::SignupMode;
+use ringmaster_protocol::admin::{Policy, PolicyChange};
 
 #[derive(Debug, clap::Subcommand)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// Show what the whole cluster goes by
     Show,
     /// Change it, for all nodes at once
@@ -41,7 +41,7 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
 
 /// One value of the policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum Setting {
+pub(crate) enum Setting {
     Copies(u32),
     GarbageLinger(u64),
     GarbageGrace(u64),

@@ -1,10 +1,10 @@
 use serde::Serialize;
 use url::Url;
 
-use crate::cli::credentials::{CredentialsFile, Login};
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::Table;
+use crate::credentials::{CredentialsFile, Login};
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::Table;
 
 /// List the logins that are kept on this machine
 ///
@@ -12,7 +12,7 @@ use crate::cli::table::Table;
 /// nodes, whatever RINGMASTER_URL and RINGMASTER_TOKEN say. It is made by `ringmaster --profile NAME --url URL login USERNAME`
 /// and goes with `ringmaster --profile NAME logout`.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {}
+pub(crate) struct Args {}
 
 /// A login without its token.
 #[derive(Serialize)]

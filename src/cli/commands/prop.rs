@@ -1,11 +1,11 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::cli::table::Table;
-use crate::protocol::properties::{Properties, Property, SetProperties};
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use crate::table::Table;
+use ringmaster_protocol::properties::{Properties, Property, SetProperties};
 
 #[derive(Debug, clap::Subcommand)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// List the properties of a file or a directory, or print one
     Get {
         #[arg(value_name = "REMOTE")]

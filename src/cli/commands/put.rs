@@ -6,15 +6,15 @@ use indicatif::ProgressBar;
 
 use super::Tally;
 use super::get::has_digest;
-use crate::cli::bars::{Bars, follows};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::Output;
-use crate::cli::remote::{Place, Remote};
-use crate::cli::session::Session;
-use crate::cli::walk::{Found, Walk};
-use crate::client::{Directory, Source, UpdateOptions, WriteOptions, etag};
-use crate::protocol::api::{FileName, Kind, Mkdir, Stat};
-use crate::protocol::problem::Code;
+use crate::bars::{Bars, follows};
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use crate::remote::{Place, Remote};
+use crate::session::Session;
+use crate::walk::{Found, Walk};
+use ringmaster_client::{Directory, Source, UpdateOptions, WriteOptions, etag};
+use ringmaster_protocol::api::{FileName, Kind, Mkdir, Stat};
+use ringmaster_protocol::problem::Code;
 
 /// Store files
 ///
@@ -26,7 +26,7 @@ use crate::protocol::problem::Code;
 /// Pipes, devices and files without a size are read to their end first. A file that is changed while it is sent is refused.
 /// docs/CLI.md has the whole table.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// What to store; - for standard input
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,

@@ -1,17 +1,17 @@
 use std::str::FromStr;
 
 use super::du;
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::read_size;
-use crate::protocol::versions::{Quota, UserInfo};
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::read_size;
+use ringmaster_protocol::versions::{Quota, UserInfo};
 
 /// Show or set how much a user may have
 ///
 /// One of the two bounds that is not given stays as it is. A bound below what the user has takes nothing away, and lets
 /// nothing more in.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     username: String,
     /// 10G, 500MB or a number of bytes; `any` for any number; `policy` for what the cluster's policy says
     #[arg(long, value_name = "SIZE")]

@@ -1,13 +1,13 @@
 use std::time::Duration;
 
-use crate::cli::error::CliError;
-use crate::cli::session::{Session, parse_duration};
+use crate::error::CliError;
+use crate::session::{Session, parse_duration};
 
 /// Have a lock hold for longer
 ///
 /// From now on, under the same token. A lock that has ended cannot be renewed: lock the file again.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// What `lock` printed
     token: String,
     /// How long it holds from now on: 1s to 1h

@@ -1,10 +1,10 @@
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, human_seconds, human_size, or_dash};
-use crate::protocol::api::{FileAtRisk, Replication, SweepName, SweepState, ToDelete};
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::{Table, human_seconds, human_size, or_dash};
+use ringmaster_protocol::api::{FileAtRisk, Replication, SweepName, SweepState, ToDelete};
 
 #[derive(Debug, clap::Subcommand)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// Show what is being copied and what waits for it
     Status,
 }

@@ -1,3 +1,5 @@
+//! The `restore` command: fills a new cluster from a backup.
+
 mod keys;
 mod rows;
 
@@ -13,17 +15,19 @@ use self::keys::{LeftKey, Secrets};
 use self::rows::{Counts, LeftOut, read_rows};
 use super::backup::blocking;
 use super::secret::{OperatorArgs, strangers_hint};
-use crate::backup::{ADVICE, FileFault, Folder, Index, Named, NamedContent, Seen, contents, name_faults, verify_index};
-use crate::cli::error::CliError;
-use crate::cli::lost;
-use crate::cli::output::Output;
-use crate::cli::progress::Progress;
-use crate::cli::session::Session;
-use crate::client::{Directory, Source};
-use crate::domain::{ContentId, Sha256, Table, query, restored};
-use crate::protocol::key_ring::KeyRing;
-use crate::protocol::problem::Code;
-use crate::protocol::restore::{Came, Done, Row, Rows, State, Status};
+use crate::error::CliError;
+use crate::lost;
+use crate::output::Output;
+use crate::progress::Progress;
+use crate::session::Session;
+use ringmaster_backup::{
+    ADVICE, FileFault, Folder, Index, Named, NamedContent, Seen, contents, name_faults, verify_index,
+};
+use ringmaster_client::{Directory, Source};
+use ringmaster_domain::{ContentId, Sha256, Table, query, restored};
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::restore::{Came, Done, Row, Rows, State, Status};
 
 /// Make a new cluster from a backup
 ///
@@ -34,7 +38,7 @@ use crate::protocol::restore::{Came, Done, Row, Rows, State, Status};
 /// sent. Until all of it is there the cluster answers everybody else with 503; run the same command again after it broke
 /// off.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// The folder with the backup
     dir: PathBuf,
     /// Those of the new cluster

@@ -1,11 +1,11 @@
 use std::str::FromStr;
 
 use super::policy::{parse_time, shown_time};
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, or_dash};
-use crate::protocol::retention::{OwnRetention, Retention, Retentions, SetRetention};
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use crate::table::{Table, or_dash};
+use ringmaster_protocol::retention::{OwnRetention, Retention, Retentions, SetRetention};
 
 /// Show or set how long a directory keeps what is below it
 ///
@@ -13,7 +13,7 @@ use crate::protocol::retention::{OwnRetention, Retention, Retentions, SetRetenti
 /// else by the cluster's policy. What is kept already keeps the time that it has. Without DIR, the directories of your tree
 /// are listed that have values of their own.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(value_name = "DIR")]
     directory: Option<Remote>,
     /// How many older versions of a file an update keeps; 0 for none; `inherit` for what is said further up

@@ -1,15 +1,15 @@
 use std::time::Duration;
 
 use super::replication::{at_risk, summary};
-use crate::cli::error::CliError;
-use crate::cli::output::Output;
-use crate::cli::session::{Session, parse_duration};
-use crate::cli::table::{Table, human_size, or_dash};
-use crate::protocol::admin::{Drain, Restart, RingPlan, Scrubbing};
-use crate::protocol::api::{Replication, Ring, ServerInfo, ServerState};
+use crate::error::CliError;
+use crate::output::Output;
+use crate::session::{Session, parse_duration};
+use crate::table::{Table, human_size, or_dash};
+use ringmaster_protocol::admin::{Drain, Restart, RingPlan, Scrubbing};
+use ringmaster_protocol::api::{Replication, Ring, ServerInfo, ServerState};
 
 #[derive(Debug, clap::Subcommand)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// Show the file servers, who backs up whom, and what lacks copies
     Status,
     /// Empty a file server, so that it can be switched off
@@ -112,7 +112,7 @@ fn planned(plan: &RingPlan) -> String {
     text + &format!("{} in {} copies would be made on the others{room}\n", human_size(plan.bytes), plan.copies)
 }
 
-fn about(server: u64, error: crate::client::ClientError) -> CliError {
+fn about(server: u64, error: ringmaster_client::ClientError) -> CliError {
     CliError::from(error).about(format!("file server {server}"))
 }
 

@@ -1,12 +1,12 @@
 use super::Tally;
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::protocol::api::Delete;
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use ringmaster_protocol::api::Delete;
 
 /// Remove files and directories
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(required = true, value_name = "REMOTE")]
     files: Vec<Remote>,
     /// Remove directories with all that is in them

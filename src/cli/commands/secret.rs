@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use url::Url;
 
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::client::{ClientError, Directory, ErrorKind};
-use crate::config::{self, DirectoryConfig};
-use crate::protocol::key_ring::KeyRing;
+use crate::error::CliError;
+use crate::session::Session;
+use ringmaster_client::{ClientError, Directory, ErrorKind};
+use ringmaster_config::DirectoryConfig;
+use ringmaster_protocol::key_ring::KeyRing;
 
 /// Where the cluster secret is.
 #[derive(Debug, clap::Args)]
@@ -87,7 +87,7 @@ pub(super) fn strangers_hint(error: ClientError) -> CliError {
 }
 
 fn load(path: &Path) -> Result<DirectoryConfig, CliError> {
-    DirectoryConfig::load(path, config::environment(), &[])
+    DirectoryConfig::load(path, ringmaster_config::environment(), &[])
         .map_err(|error| CliError::usage(format!("{} is not right:\n  {}", path.display(), error.lines().join("\n  "))))
 }
 

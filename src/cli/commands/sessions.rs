@@ -1,12 +1,12 @@
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::Table;
-use crate::protocol::accounts::{EndSessions, Sessions};
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::Table;
+use ringmaster_protocol::accounts::{EndSessions, Sessions};
 
 /// List your sessions, or end some
 #[derive(Debug, clap::Args)]
 #[group(multiple = false)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// End this one
     #[arg(long, value_name = "ID")]
     end: Option<String>,

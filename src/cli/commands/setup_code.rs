@@ -1,15 +1,15 @@
 use std::path::PathBuf;
 
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::protocol::key_ring::KeyRing;
-use crate::protocol::setup::SetupCode;
+use crate::error::CliError;
+use crate::session::Session;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_protocol::setup::SetupCode;
 
 /// Print the setup code of a cluster, which its first account is made with
 ///
 /// It follows from the cluster secret, and asks no node. Once there is an account it is worth nothing.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// The file with the cluster secret
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,

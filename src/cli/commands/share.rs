@@ -1,13 +1,13 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::protocol::sharing::{Share, SharePermission};
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use ringmaster_protocol::sharing::{Share, SharePermission};
 
 /// Let another user, or all members of a group, read a file or a directory, or change it
 ///
 /// They find it as YOU:/PATH, and in `ringmaster ls -a`.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(value_name = "REMOTE")]
     file: Remote,
     /// A user, or a group

@@ -1,19 +1,19 @@
-use crate::cli::commands::ls::whole_name;
-use crate::cli::commands::stat::permission;
-use crate::cli::error::CliError;
-use crate::cli::output::Output;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, human_size};
-use crate::client::Page;
-use crate::protocol::accounts::SetAccount;
-use crate::protocol::api::{Kind, Listing};
-use crate::protocol::sharing::{AnswerShare, SharePermission, Shares, WaitingShares};
-use crate::protocol::shown::shown;
+use crate::commands::ls::whole_name;
+use crate::commands::stat::permission;
+use crate::error::CliError;
+use crate::output::Output;
+use crate::remote::Remote;
+use crate::session::Session;
+use crate::table::{Table, human_size};
+use ringmaster_client::Page;
+use ringmaster_protocol::accounts::SetAccount;
+use ringmaster_protocol::api::{Kind, Listing};
+use ringmaster_protocol::sharing::{AnswerShare, SharePermission, Shares, WaitingShares};
+use ringmaster_protocol::shown::shown;
 
 /// List what others share with you, or who has access to something of yours
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// What is yours: with whom it, or a directory that it is in, is shared
     #[arg(value_name = "REMOTE")]
     file: Option<Remote>,

@@ -1,18 +1,18 @@
 use std::path::PathBuf;
 
-use crate::cli::error::CliError;
-use crate::cli::password::PasswordArgs;
-use crate::cli::session::Session;
-use crate::protocol::accounts::Signup;
-use crate::protocol::key_ring::KeyRing;
-use crate::protocol::setup::SetupCode;
+use crate::error::CliError;
+use crate::password::PasswordArgs;
+use crate::session::Session;
+use ringmaster_protocol::accounts::Signup;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_protocol::setup::SetupCode;
 
 /// Make an account
 ///
 /// The first one of a cluster is its admin's. It takes the setup code, which each directory node shows in its log until
 /// then, or the cluster secret that the code follows from.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     username: String,
     #[command(flatten)]
     password: PasswordArgs,

@@ -1,12 +1,12 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::cli::table::Table;
-use crate::protocol::api::{Kind, PermissionName, ReplicaRole, Stat};
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use crate::table::Table;
+use ringmaster_protocol::api::{Kind, PermissionName, ReplicaRole, Stat};
 
 /// Show all that is known about a file or a directory
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(required = true, value_name = "REMOTE")]
     files: Vec<Remote>,
 }

@@ -16,20 +16,20 @@ use serde::Serialize;
 
 use super::get::{blocking, cannot_make, make_directory as make_folder};
 use super::{Tally, put};
-use crate::backup::Seen;
-use crate::cli::error::CliError;
-use crate::cli::output::Output;
-use crate::cli::progress::Progress;
-use crate::cli::remote::{Place, Remote};
-use crate::cli::replacement::is_on_its_way;
-use crate::cli::session::Session;
-use crate::client::Directory;
-use crate::local;
-use crate::protocol::api::{Delete, FileName, Kind, PermissionName, Stat};
-use crate::protocol::problem::Code;
+use crate::error::CliError;
+use crate::output::Output;
+use crate::progress::Progress;
+use crate::remote::{Place, Remote};
+use crate::replacement::is_on_its_way;
+use crate::session::Session;
 use carry::Carrier;
 use exclude::Exclude;
 use report::{Action, Change, Summary};
+use ringmaster_backup::Seen;
+use ringmaster_client::Directory;
+use ringmaster_platform::local;
+use ringmaster_protocol::api::{Delete, FileName, Kind, PermissionName, Stat};
+use ringmaster_protocol::problem::Code;
 use side::{Named, Side, What};
 use trees::{At, Pair, Step, Trees};
 
@@ -41,7 +41,7 @@ use trees::{At, Pair, Step, Trees};
 /// All that is in FROM comes to be in TO. Files of the same size and time are passed over, and those that differ in their time
 /// alone are compared by their checksums. Links and devices are passed over. Break it off when you like: the same command goes on.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     from: Named,
     to: Named,
     /// Delete what is in TO and not in FROM, at the end, where all else went well. In the cluster it goes to the trash

@@ -1,13 +1,13 @@
 use std::io::{BufRead, IsTerminal, stdin};
 use std::str::FromStr;
 
-use crate::cli::error::CliError;
-use crate::cli::output::Output;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, or_dash};
-use crate::client::{Directory, Page};
-use crate::domain::FilePath;
-use crate::protocol::versions::{Emptied, RestoreTrashed, Trash};
+use crate::error::CliError;
+use crate::output::Output;
+use crate::session::Session;
+use crate::table::{Table, or_dash};
+use ringmaster_client::{Directory, Page};
+use ringmaster_domain::FilePath;
+use ringmaster_protocol::versions::{Emptied, RestoreTrashed, Trash};
 
 /// List what was deleted, bring it back, or give it up
 ///
@@ -15,7 +15,7 @@ use crate::protocol::versions::{Emptied, RestoreTrashed, Trash};
 /// first.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     action: Option<Action>,
 }

@@ -2,15 +2,15 @@ use std::num::NonZeroUsize;
 
 use super::Tally;
 use super::ls::{last_name, whole_name};
-use crate::cli::below::Below;
-use crate::cli::error::CliError;
-use crate::cli::remote::{Place, Remote};
-use crate::cli::session::Session;
-use crate::protocol::api::{Kind, Stat};
+use crate::below::Below;
+use crate::error::CliError;
+use crate::remote::{Place, Remote};
+use crate::session::Session;
+use ringmaster_protocol::api::{Kind, Stat};
 
 /// Show a directory with all that is below it
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(default_value = "/")]
     path: Remote,
     /// How far down: 1 for what is in PATH itself

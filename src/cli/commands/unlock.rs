@@ -1,10 +1,10 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
 
 /// End a lock
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// What `lock` printed
     #[arg(required_unless_present = "break_lock")]
     token: Option<String>,

@@ -1,11 +1,11 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::protocol::sharing::Unshare;
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use ringmaster_protocol::sharing::Unshare;
 
 /// Take back what `share` gave
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[arg(value_name = "REMOTE")]
     file: Remote,
     /// A user, or a group

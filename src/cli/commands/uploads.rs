@@ -1,10 +1,10 @@
-use crate::cli::error::CliError;
-use crate::cli::remote::Remote;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, or_dash};
-use crate::client::Directory;
-use crate::protocol::api::FileName;
-use crate::protocol::uploads::{Finish, UploadInfo, Uploads};
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use crate::table::{Table, or_dash};
+use ringmaster_client::Directory;
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::uploads::{Finish, UploadInfo, Uploads};
 
 /// List the uploads that you have begun, make a file of one, or give it up
 ///
@@ -12,7 +12,7 @@ use crate::protocol::uploads::{Finish, UploadInfo, Uploads};
 /// it. It counts as yours meanwhile.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     action: Option<Action>,
 }

@@ -1,13 +1,13 @@
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::cli::table::{Table, human_size};
-use crate::client::{Directory, Page};
-use crate::protocol::accounts::{RemoveUser, SetUser, UserCode};
-use crate::protocol::versions::{UserInfo, Users};
+use crate::error::CliError;
+use crate::session::Session;
+use crate::table::{Table, human_size};
+use ringmaster_client::{Directory, Page};
+use ringmaster_protocol::accounts::{RemoveUser, SetUser, UserCode};
+use ringmaster_protocol::versions::{UserInfo, Users};
 
 /// List the accounts, with how much each has and may have, or change them
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     command: Option<Command>,
 }

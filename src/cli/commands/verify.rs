@@ -3,19 +3,18 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::backup::blocking;
-use crate::backup::{ADVICE, Folder, Index, Named, Verified, verify_index};
-use crate::cli::error::CliError;
-use crate::cli::lost;
-use crate::cli::progress::Progress;
-use crate::cli::session::Session;
-use crate::consensus::{Inspection, inspect};
+use crate::error::CliError;
+use crate::lost;
+use crate::progress::Progress;
+use crate::session::Session;
+use ringmaster_backup::{ADVICE, Folder, Index, Named, Verified, verify_index};
 
 /// Check a backup, or the data directory of a directory node that does not run
 ///
 /// Of a backup every index and the bytes of every file are read and compared with their checksums. A file that is damaged
 /// or missing is named by its owner and path; the first hundred of each backup, with --json the first 10,000.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
+pub(crate) struct Args {
     /// The folder of a backup, or a node's data_dir
     dir: PathBuf,
 }
@@ -41,6 +40,16 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     if Folder::is_one(&args.dir) {
         return backup(&args.dir, session).await;
     }
+    #[cfg(not(feature = "server"))]
+    return Err(CliError::client_only(&format!("verify {}: it is not a backup", args.dir.display())));
+    #[cfg(feature = "server")]
+    data_folder(args, session).await
+}
+
+#[cfg(feature = "server")]
+async fn data_folder(args: Args, session: &Session) -> Result<(), CliError> {
+    use ringmaster_consensus::{Inspection, inspect};
+
     let dir = args.dir.clone();
     let Inspection { applied_index, state_sha256, rows, violations } = blocking(move || inspect(&dir)).await?;
     let violations: Vec<String> =

@@ -5,12 +5,12 @@ use serde::Serialize;
 
 use super::replication::summary;
 use super::ring::{picture, state};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::session::Session;
-use crate::client::Directory;
-use crate::clock::SharedClock;
-use crate::domain::WallTime;
-use crate::protocol::api::{self, Replication, Ring};
+use crate::error::{CliError, Exit};
+use crate::session::Session;
+use ringmaster_client::Directory;
+use ringmaster_domain::WallTime;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::{self, Replication, Ring};
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ const CLEAR_BELOW: &str = "\x1b[J";
 ///
 /// In a terminal a picture that is drawn anew each second; else a line for each change.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {}
+pub(crate) struct Args {}
 
 #[derive(Serialize)]
 struct Seen {

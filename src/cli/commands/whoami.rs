@@ -1,14 +1,14 @@
 use serde::Serialize;
 
-use crate::cli::error::CliError;
-use crate::cli::session::Session;
-use crate::protocol::api::FileName;
+use crate::error::CliError;
+use crate::session::Session;
+use ringmaster_protocol::api::FileName;
 
 /// Print the name that you are logged in under
 ///
 /// The cluster is asked: a session that has ended is no login.
 #[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {}
+pub(crate) struct Args {}
 
 #[derive(Serialize)]
 struct Caller {

@@ -1,7 +1,7 @@
 //! The blob calls over HTTP. Each call mints its own capability.
 
-mod answer;
 mod batches;
+mod response;
 mod streams;
 mod turns;
 
@@ -13,19 +13,19 @@ use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::{FutureExt, StreamExt};
 use reqwest::{Method as HttpMethod, RequestBuilder, Response, StatusCode, header};
 
-use self::answer::{Receiver, failure, read_json, unreachable};
 use self::batches::Batches;
+use self::response::{Receiver, failure, read_json, unreachable};
 use self::turns::Turns;
 use super::{BlobError, Blobs, Body, CopyOrder, OpenCopy, PutCopy, ServerAddress, StoredCopy};
-use crate::client::request_id;
-use crate::clock::SharedClock;
-use crate::domain::{BlobId, ClusterId, CopyId, ServerId};
-use crate::protocol::api::REQUEST_ID;
-use crate::protocol::batch::{BACKGROUND, BatchedCopy, MAX_COPY_BYTES, Part};
-use crate::protocol::blob::{CopyRequest, InventoryPage, InventoryQuery, Receipt, VerifyQuery};
-use crate::protocol::capability::{Capability, Method};
-use crate::protocol::signature::SigningKey;
-use crate::trust::{Credentials, Identity, Members, Pool};
+use crate::request_id;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::REQUEST_ID;
+use ringmaster_protocol::batch::{BACKGROUND, BatchedCopy, MAX_COPY_BYTES, Part};
+use ringmaster_protocol::blob::{CopyRequest, InventoryPage, InventoryQuery, Receipt, VerifyQuery};
+use ringmaster_protocol::capability::{Capability, Method};
+use ringmaster_protocol::signature::SigningKey;
+use ringmaster_trust::{Credentials, Identity, Members, Pool};
+use ringmaster_types::{BlobId, ClusterId, CopyId, ServerId};
 
 /// A file server is on the same network: one that has not answered a SYN and its first repetition is not there.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

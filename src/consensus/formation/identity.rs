@@ -12,8 +12,8 @@ use super::super::acknowledged::Acknowledged;
 use super::super::files;
 use super::super::options::Member;
 use super::super::transport::KnownCluster;
-use crate::domain::{ClusterId, NodeId, Schema};
-use crate::local;
+use ringmaster_domain::{ClusterId, NodeId, Schema};
+use ringmaster_platform::local;
 
 const IDENTITY: &str = "node.json";
 /// What a file server keeps in its data directory.

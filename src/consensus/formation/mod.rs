@@ -1,4 +1,4 @@
-//! How a cluster comes to be, once, from empty disks.
+//! Cluster formation: how nodes with empty disks become a cluster, exactly once.
 //!
 //! The first member (the one with the lowest id) waits until every other listed member says that its disk is empty too.
 //! Then it makes the cluster's id, writes it down, tells it to each of the others, who write it down before they
@@ -23,7 +23,7 @@ pub(crate) use self::identity::Space;
 pub(crate) use self::identity::{DataDir, Formed, Home, Identity, MemberFile, OwnIdentity};
 use super::options::Member;
 use super::transport::{Call, CallError, Peers, Target, decode, encode};
-use crate::domain::{ClusterId, NodeId, Schema};
+use ringmaster_domain::{ClusterId, NodeId, Schema};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const PAUSE: Duration = Duration::from_millis(200);

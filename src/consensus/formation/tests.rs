@@ -58,7 +58,7 @@ fn node_json_that_is_bent() {
     data.save(&accept(&identity(), form(7)).unwrap()).unwrap();
     let path = dir.path().join("node.json");
     let valid = std::fs::read(&path).unwrap();
-    crate::bent::try_bytes(&[&valid], |bytes| {
+    ringmaster_testkit::fuzz::try_bytes(&[&valid], |bytes| {
         std::fs::write(&path, bytes).unwrap();
         if let Ok(read) = data.identity(NodeId(2), "c") {
             data.save(&read).unwrap();

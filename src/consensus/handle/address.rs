@@ -22,7 +22,7 @@ use super::RaftNode;
 use super::leaders::Leader;
 use super::membership::{Task, membership, refused};
 use super::node::Node;
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// How often the log says what a node without a leader waits for.

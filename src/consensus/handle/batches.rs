@@ -19,8 +19,8 @@ use super::RaftNode;
 use super::node::Node;
 use super::propose::MAX_PROPOSAL_BYTES;
 use super::submission::{ProposeOutcome, Submission};
-use crate::domain::proposal::MAX_ROWS;
-use crate::domain::{ClusterTime, Schema, WallTime};
+use ringmaster_domain::proposal::MAX_ROWS;
+use ringmaster_domain::{ClusterTime, Schema, WallTime};
 
 /// For how long one entry without an answer keeps back the next. Several at once would hold less each, and all that an entry costs
 /// three nodes is paid for each. But what takes longer waits for a disk, and does nothing meanwhile.
@@ -32,13 +32,13 @@ const MAX_PROPOSALS: usize = 256;
 const MAX_BYTES: usize = MAX_PROPOSAL_BYTES;
 
 /// What becomes of a proposal that is in an entry.
-type Answer = oneshot::Sender<ProposeOutcome>;
+type CommandResult = oneshot::Sender<ProposeOutcome>;
 
 /// Proposals that go into one entry.
 #[derive(Default)]
 struct Batch {
     proposals: Vec<Submission>,
-    answers: Vec<Answer>,
+    answers: Vec<CommandResult>,
     rows: usize,
     bytes: usize,
     schema: Schema,
@@ -178,7 +178,7 @@ pub(super) async fn submit_all(node: Arc<Node>, raft: RaftNode, queue: mpsc::Rec
 }
 
 /// Tells each caller what became of the entry that its proposal is in.
-fn tell(answers: Vec<Answer>, written: ClientWriteResult<TypeConfig>) {
+fn tell(answers: Vec<CommandResult>, written: ClientWriteResult<TypeConfig>) {
     match written {
         Ok(response) => {
             for (answer, told) in answers.into_iter().zip(response.data) {
@@ -195,7 +195,7 @@ fn tell(answers: Vec<Answer>, written: ClientWriteResult<TypeConfig>) {
     }
 }
 
-fn tell_all(answers: Vec<Answer>, outcome: &ProposeOutcome) {
+fn tell_all(answers: Vec<CommandResult>, outcome: &ProposeOutcome) {
     for answer in answers {
         drop(answer.send(outcome.clone()));
     }

@@ -13,12 +13,12 @@ use super::super::status::{MemberStatus, Metrics, Role, Room, Status};
 use super::super::transport::{Call, decode, encode};
 use super::super::types::LogId;
 use super::RaftNode;
+use super::free_space;
 use super::growth::{Grown, SinceSnapshot};
 use super::node::Node;
-use super::room;
+use super::peer_status::{PeerStatus, REACHABLE};
 use super::step_down::StepDown;
-use super::words::{PeerStatus, REACHABLE};
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_millis(900);
@@ -203,7 +203,7 @@ pub(super) async fn run(node: Arc<Node>, raft: RaftNode) {
         interval
     };
     let (mut questions, mut looks) = (every(INTERVAL), every(node.settings.tuning.heartbeat));
-    let mut upkeep = Upkeep {
+    let mut upkeep = Maintenance {
         since_snapshot: SinceSnapshot::default(),
         step_down: StepDown::default(),
         disk: Room::Ample,
@@ -239,7 +239,7 @@ pub(super) async fn run(node: Arc<Node>, raft: RaftNode) {
 }
 
 /// What is looked after once a second.
-struct Upkeep {
+struct Maintenance {
     since_snapshot: SinceSnapshot,
     step_down: StepDown,
     /// What was last said of the disk.
@@ -248,11 +248,11 @@ struct Upkeep {
     reminded: Option<tokio::time::Instant>,
 }
 
-impl Upkeep {
+impl Maintenance {
     async fn once_a_second(&mut self, node: &Arc<Node>, raft: &RaftNode) {
-        room::measure(node);
-        self.disk = room::tell(node, self.disk);
-        room::judge(node);
+        free_space::measure(node);
+        self.disk = free_space::tell(node, self.disk);
+        free_space::judge(node);
         ask_all(node);
         node.settle_membership(raft);
         node.settle_schema(raft);

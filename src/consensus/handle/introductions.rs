@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::super::acknowledged::Acknowledged;
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// Who has told this node what it remembers of it.
 #[derive(Debug)]

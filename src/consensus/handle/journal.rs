@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::time::Instant;
 
 use super::super::status::StepDownReason;
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// What was last seen, and the counts.
 #[derive(Debug, Default)]

@@ -24,7 +24,7 @@ use super::super::published::Published;
 use super::super::transport::Target;
 use super::super::types::TypeConfig;
 use super::RaftNode;
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// For how long the leader must be seen as lost before anybody is told. A process that stood still for a second finds
 /// all news old when it goes on, and the new ones a moment later.

@@ -15,7 +15,7 @@ use super::super::types::{Blob, Callback, LeaderId};
 use super::RaftNode;
 use super::node::Node;
 use super::submission::Leadership;
-use crate::domain::{ClusterTime, Schema, WallTime};
+use ringmaster_domain::{ClusterTime, Schema, WallTime};
 
 /// A new cluster's first command may take this long, and is proposed again after this.
 const SET_UP_TIMEOUT: Duration = Duration::from_secs(2);

@@ -28,7 +28,7 @@ use super::changes::ChangeState;
 use super::leaders::Leader;
 use super::node::Node;
 use super::transfer;
-use crate::domain::{NodeId, Schema};
+use ringmaster_domain::{NodeId, Schema};
 
 /// How long an answer waits for the end of a change before it says how far it is.
 const PATIENCE: Duration = Duration::from_millis(800);

@@ -1,8 +1,9 @@
-//! The one thing that the floors above hold of consensus.
+//! The interface of a running Raft node to the layers above: proposals, reads, status and membership changes.
 
 mod address;
 mod batches;
 mod changes;
+mod free_space;
 mod gossip;
 mod growth;
 mod introductions;
@@ -11,11 +12,11 @@ mod leaders;
 mod leadership;
 mod membership;
 mod node;
+mod peer_status;
 mod propose;
 mod read;
 mod read_rounds;
-mod recall;
-mod room;
+mod rollback;
 mod schema;
 mod serve;
 mod slots;
@@ -24,7 +25,6 @@ mod step_down;
 mod submission;
 mod succession;
 mod transfer;
-mod words;
 
 use std::sync::Arc;
 
@@ -49,10 +49,9 @@ use super::state::StateDb;
 use super::status::{AskError, Metrics, PeerService, ProposeError, ReadError, Status};
 use super::tasks::Tasks;
 use super::types::TypeConfig;
-use crate::domain::{Answer, ClusterId, ClusterTime, Fault, NodeId, Proposal, ReadStore, decode_answer};
-use crate::rocks;
-use crate::rocks::Backlog;
-use crate::telemetry::Histogram;
+use ringmaster_domain::{ClusterId, ClusterTime, CommandResult, Fault, NodeId, Proposal, ReadStore, decode_answer};
+use ringmaster_rocks::Backlog;
+use ringmaster_telemetry::Histogram;
 
 pub(crate) use self::start::{Start, start};
 
@@ -92,7 +91,8 @@ impl Handle {
     /// When the data directory is in use, of another node, role or cluster, or damaged. The message says what to do.
     pub async fn start(options: Options, service: Arc<dyn PeerService>) -> anyhow::Result<Self> {
         let machine = Arc::new(Replicated { policy: options.policy.clone() });
-        let shared = rocks::Shared::with_cache(usize::try_from(options.tuning.cache_bytes).unwrap_or(usize::MAX));
+        let shared =
+            ringmaster_rocks::Shared::with_cache(usize::try_from(options.tuning.cache_bytes).unwrap_or(usize::MAX));
         Self::start_with(options, service, machine, Arc::new(OnDisk::new(shared))).await
     }
 
@@ -119,7 +119,7 @@ impl Handle {
     /// # Errors
     /// See [`ProposeError`]. It takes no longer than `Tuning::propose_deadline`, and ends early where this node has known
     /// no leader for longer than an election takes.
-    pub fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Answer, ProposeError>> {
+    pub fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<CommandResult, ProposeError>> {
         async move {
             let repeatable = proposal.operation.is_some() || proposal.command.is_repeatable();
             let schema = self.node.storage.state.applied().schema;

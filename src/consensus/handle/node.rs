@@ -21,11 +21,11 @@ use super::changes::MembershipChanges;
 use super::introductions::Introductions;
 use super::journal::Journal;
 use super::leaders::LeaderView;
+use super::peer_status::Words;
 use super::read_rounds::ReadRounds;
 use super::submission::Submissions;
-use super::words::Words;
-use crate::domain::NodeId;
-use crate::telemetry::Histogram;
+use ringmaster_domain::NodeId;
+use ringmaster_telemetry::Histogram;
 
 /// A node. Its tasks and its handles share it. It only holds together: each part owns what it is about.
 pub(crate) struct Node {

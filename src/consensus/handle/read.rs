@@ -21,7 +21,7 @@ use super::RaftNode;
 use super::leaders::Leader;
 use super::node::Node;
 use super::read_rounds::{MAX_WAITING, ReadWaiter};
-use crate::domain::plant::{Plant, planted};
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -30,7 +30,7 @@ impl Node {
     pub(crate) async fn catch_up(&self) -> Result<u64, ReadError> {
         let deadline = Instant::now() + self.settings.tuning.read_deadline;
         self.reads.count_read();
-        if planted(Plant::ReadWithoutReadIndex) {
+        if is_injected(InjectedBug::ReadWithoutReadIndex) {
             return Ok(0);
         }
         let late = |reason: String| ReadError::NoLeader(reason);

@@ -13,7 +13,7 @@ use super::RaftNode;
 use super::membership::{Task, is_joint, membership, refused};
 use super::node::Node;
 use super::submission::ProposeOutcome;
-use crate::domain::{NodeId, Schema};
+use ringmaster_domain::{NodeId, Schema};
 
 impl Node {
     /// Begins the rise to the next schema where all members know it. Called again and again on the leader.

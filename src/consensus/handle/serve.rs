@@ -17,10 +17,10 @@ use super::super::transport::{Arrived, Call, Finish, Inbound, Introduction, deco
 use super::super::types::{Blob, TypeConfig, Vote};
 use super::leaders::Leader;
 use super::node::Node;
+use super::peer_status::PeerStatus;
 use super::propose::ProposeReply;
-use super::words::PeerStatus;
 use super::{RaftNode, gossip};
-use crate::domain::{NodeId, Schema};
+use ringmaster_domain::{NodeId, Schema};
 
 impl Node {
     fn hello(&self) -> Hello {

@@ -28,13 +28,13 @@ use super::introductions::Introductions;
 use super::journal::Journal;
 use super::leaders::LeaderView;
 use super::node::{Board, Node};
+use super::peer_status::Words;
 use super::read_rounds::{ReadRounds, ReadWaiter};
 use super::serve::Gate;
 use super::submission::{Submission, Submissions};
-use super::words::Words;
-use super::{Handle, RaftNode, batches, gossip, leadership, read, recall};
-use crate::domain::{ClusterId, Schema};
-use crate::telemetry::{Histogram, exponential_buckets};
+use super::{Handle, RaftNode, batches, gossip, leadership, read, rollback};
+use ringmaster_domain::{ClusterId, Schema};
+use ringmaster_telemetry::{Histogram, exponential_buckets};
 
 /// How often a node that waits for others says so in its log.
 const REMIND: Duration = Duration::from_secs(10);
@@ -166,11 +166,11 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
         peers: Arc::clone(&node.environment.peers),
     };
     // It may wait for long, and is seen meanwhile.
-    super::room::measure(&node);
+    super::free_space::measure(&node);
     node.publish_status();
     wait_for_cluster(&node, &forming).await?;
     // It has no vote and acknowledges nothing before.
-    if !recall::may_take_part(&node).await {
+    if !rollback::may_take_part(&node).await {
         return Ok(());
     }
     let raft = open_raft(&node).await?;

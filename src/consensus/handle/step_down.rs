@@ -18,7 +18,7 @@ use super::super::status::StepDownReason;
 use super::RaftNode;
 use super::node::Node;
 use super::transfer;
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// For how many looks in a row, a second apart, it must crawl. Eyeballed: a burst of write-back is over by then.
 const LOOKS: u32 = 3;

@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::super::published::Published;
 use super::super::types::LeaderId;
-use crate::domain::{Admitted, ClusterTime};
+use ringmaster_domain::{Admitted, ClusterTime};
 
 /// Proposals that wait to be taken. Their callers wait with them, so this is also a limit on callers.
 const MAX_WAITING: usize = 4096;

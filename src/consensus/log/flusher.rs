@@ -27,8 +27,7 @@ use super::super::stopper::Stopper;
 use super::super::types::IoFlushed;
 use super::medium::Syncs;
 use super::pace::{Pace, SyncPace};
-use crate::domain::plant::{Plant, planted};
-use crate::telemetry::Histogram;
+use ringmaster_telemetry::Histogram;
 
 pub(super) struct Flusher {
     shared: Arc<Shared>,
@@ -182,9 +181,9 @@ struct SyncRounds {
 }
 
 impl SyncRounds {
-    /// Whether this round is synced at all, and since when.
+    /// Starts timing a sync. Returns false after a failed sync, which is never retried.
     fn begin(&self) -> bool {
-        let synced = self.failure.is_none() && !planted(Plant::NoLogSync);
+        let synced = self.failure.is_none();
         if synced {
             self.shared.pace.begin(Instant::now());
         }

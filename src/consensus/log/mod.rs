@@ -1,4 +1,4 @@
-//! The Raft log on disk: entries, the vote, and the marks of what is purged and committed.
+//! The Raft log on disk: its entries, the vote, and the purged and committed positions.
 //!
 //! An append goes to RocksDB's write-ahead log without a sync and returns; the entries can be read from then on, so
 //! openraft sends them to followers while this node's own disk still works. One thread syncs for everybody, see
@@ -45,10 +45,9 @@ use super::records::{self, AcknowledgedRecord, EntryRecord, LogIdRecord, Recolle
 use super::stopper::Stopper;
 use super::tasks::Tasks;
 use super::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
-use crate::domain::NodeId;
-use crate::domain::record::Message;
-use crate::rocks;
-use crate::telemetry::Histogram;
+use ringmaster_domain::NodeId;
+use ringmaster_telemetry::Histogram;
+use ringmaster_types::record::Message;
 
 /// What the log is opened with.
 pub(crate) struct LogOptions {
@@ -117,7 +116,7 @@ impl LogStore {
     ///
     /// # Errors
     /// As [`Self::on`], and when RocksDB cannot be opened.
-    pub(crate) fn open(shared: &rocks::Shared, options: LogOptions) -> anyhow::Result<Self> {
+    pub(crate) fn open(shared: &ringmaster_rocks::Shared, options: LogOptions) -> anyhow::Result<Self> {
         let damage = Damage::of(&options);
         let medium =
             OnDisk::open(shared, &options.dir).map_err(|error| anyhow::anyhow!(damage.explain_open(&error)))?;

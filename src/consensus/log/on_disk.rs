@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
 use super::medium::{Batch, Look, Mark, Medium, Step, Syncs};
-use crate::rocks;
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 const ENTRIES: &str = "entries";
 const MARKS: &str = "marks";
@@ -22,9 +22,9 @@ const WRITE_BUFFERS: usize = 32 << 20;
 pub(super) struct OnDisk(DB);
 
 impl OnDisk {
-    pub(super) fn open(shared: &rocks::Shared, dir: &Path) -> Result<Self, rocksdb::Error> {
+    pub(super) fn open(shared: &ringmaster_rocks::Shared, dir: &Path) -> Result<Self, rocksdb::Error> {
         let mut database = shared.database(WRITE_BUFFERS);
-        rocks::refuse_damaged_wal(&mut database);
+        ringmaster_rocks::refuse_damaged_wal(&mut database);
         let mut families = vec![ColumnFamilyDescriptor::new("default", shared.column_family(1 << 20))];
         for (name, write_buffer) in [(ENTRIES, WRITE_BUFFERS / 4), (MARKS, 1 << 20)] {
             families.push(ColumnFamilyDescriptor::new(name, shared.column_family(write_buffer)));
@@ -60,7 +60,7 @@ impl Medium for OnDisk {
                 Step::SetMark(mark, record) => rows.put_cf(marks, mark.key(), record),
             }
         }
-        self.0.write_opt(rows, &rocks::unsynced()).map_err(|error| error.to_string())
+        self.0.write_opt(rows, &ringmaster_rocks::unsynced()).map_err(|error| error.to_string())
     }
 
     fn mark(&self, mark: Mark) -> Result<Option<Vec<u8>>, String> {
@@ -95,13 +95,14 @@ impl Medium for OnDisk {
     }
 
     fn background_errors(&self) -> u64 {
-        rocks::background_errors(&self.0)
+        ringmaster_rocks::background_errors(&self.0)
     }
 
     fn syncs(self: Arc<Self>) -> Syncs {
         let dir = self.0.path().display().to_string();
         Syncs::Blocking(Box::new(move || {
-            self.0.flush_wal(true).map_err(|error| format!("cannot sync the Raft log in {dir}: {error}"))
+            let sync = !is_injected(InjectedBug::NoLogSync);
+            self.0.flush_wal(sync).map_err(|error| format!("cannot sync the Raft log in {dir}: {error}"))
         }))
     }
 }

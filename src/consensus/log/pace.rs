@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::telemetry::{Histogram, exponential_buckets};
+use ringmaster_telemetry::{Histogram, exponential_buckets};
 
 /// What counts as "of late".
 const WINDOW: Duration = Duration::from_secs(10);

@@ -23,7 +23,6 @@ use super::in_memory::MemoryDisk;
 use super::medium::{Batch, Medium};
 use super::on_disk::OnDisk;
 use super::{LogOptions, LogStore};
-use crate::rocks;
 
 /// Where a test's log lies: it is opened there again and again.
 trait Home: Send + Sync + 'static {
@@ -58,12 +57,12 @@ impl Home for Disk {
     }
 
     fn open_with(&self, options: LogOptions) -> anyhow::Result<LogStore> {
-        LogStore::open(&rocks::Shared::new(), options)
+        LogStore::open(&ringmaster_rocks::Shared::new(), options)
     }
 
     fn tamper(&self, log: LogStore, index: u64, change: impl FnOnce(Vec<u8>) -> Option<Vec<u8>>) {
         drop(log);
-        let medium = OnDisk::open(&rocks::Shared::new(), self.dir()).unwrap();
+        let medium = OnDisk::open(&ringmaster_rocks::Shared::new(), self.dir()).unwrap();
         let mut batch = Batch::default();
         match change(medium.get(index)) {
             Some(record) => batch.put(index, record),
@@ -75,11 +74,11 @@ impl Home for Disk {
     fn put_back(&self, index: u64, record: Vec<u8>) {
         let mut batch = Batch::default();
         batch.put(index, record);
-        OnDisk::open(&rocks::Shared::new(), self.dir()).unwrap().write(batch).unwrap();
+        OnDisk::open(&ringmaster_rocks::Shared::new(), self.dir()).unwrap().write(batch).unwrap();
     }
 
     fn state(dir: &Path) -> StateStore {
-        StateStore::open(&rocks::Shared::new(), dir.join("state"), 1, &*shared_machine()).unwrap()
+        StateStore::open(&ringmaster_rocks::Shared::new(), dir.join("state"), 1, &*shared_machine()).unwrap()
     }
 }
 
@@ -150,7 +149,7 @@ fn options(dir: &Path) -> LogOptions {
 }
 
 fn open(dir: &Path) -> anyhow::Result<LogStore> {
-    LogStore::open(&rocks::Shared::new(), options(dir))
+    LogStore::open(&ringmaster_rocks::Shared::new(), options(dir))
 }
 
 struct SuiteOver<H>(PhantomData<H>);
@@ -326,7 +325,7 @@ async fn a_flipped_bit_in_the_write_ahead_log_is_an_error() {
 }
 
 #[tokio::test]
-async fn a_torn_last_write_is_no_error() {
+async fn a_last_record_that_is_cut_short_is_dropped() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path()).unwrap();
     fill(&mut log, 0..50).await;
@@ -344,7 +343,7 @@ async fn a_flipped_bit_in_a_table_file_is_an_error() {
     let mut log = open(dir.path()).unwrap();
     fill(&mut log, 0..200).await;
     drop(log);
-    OnDisk::open(&rocks::Shared::new(), dir.path()).unwrap().flush();
+    OnDisk::open(&ringmaster_rocks::Shared::new(), dir.path()).unwrap().flush();
     let path = largest(dir.path(), ".sst");
     flip(&path, 5000);
     assert_explains(&open(dir.path()).err().unwrap(), dir.path());

@@ -1,4 +1,4 @@
-//! What Raft replicates, as consensus sees it: bytes in, bytes out, over a [`Store`].
+//! The interface between Raft and the state machine: commands and results as bytes, applied to a [`Store`].
 //!
 //! The trait keeps openraft and RocksDB on one side and the meaning of commands on the other.
 
@@ -8,7 +8,7 @@ pub(crate) mod tests;
 
 pub(crate) use self::replicated::Replicated;
 
-use crate::domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, WallTime};
+use ringmaster_domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, WallTime};
 
 /// A replicated state machine. Every node that applies the same entries comes to the same rows and answers.
 pub(crate) trait Machine: Send + Sync + 'static {

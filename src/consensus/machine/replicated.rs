@@ -1,13 +1,13 @@
 //! The state machine of `domain` behind the bytes that consensus carries.
 
 use super::Machine;
-use crate::clock::SharedClock;
-use crate::domain::plant::{Plant, planted};
-use crate::domain::terms::Policy;
-use crate::domain::{
-    self, Admitted, ClusterId, ClusterTime, Command, Fault, LogEntry, Proposal, ReadStore, Schema, Store, WallTime,
-    apply, command, encode_answer, query,
+use ringmaster_domain::terms::Policy;
+use ringmaster_domain::{
+    Admitted, ClusterId, ClusterTime, Command, Fault, LogEntry, Proposal, ReadStore, Schema, Store, WallTime, apply,
+    command, encode_answer, query,
 };
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 pub(crate) struct Replicated {
     /// The policy of a cluster that is set up by this node.
@@ -16,7 +16,7 @@ pub(crate) struct Replicated {
 
 impl Machine for Replicated {
     fn admit(&self, proposal: &[u8], schema: Schema) -> Result<Admitted, Fault> {
-        domain::admit(proposal, schema)
+        ringmaster_domain::admit(proposal, schema)
     }
 
     fn stamp(
@@ -26,11 +26,11 @@ impl Machine for Replicated {
         proposals: &mut dyn Iterator<Item = &[u8]>,
         schema: Schema,
     ) -> Result<Vec<u8>, Fault> {
-        domain::stamp(at, wall, proposals, schema)
+        ringmaster_domain::stamp(at, wall, proposals, schema)
     }
 
     fn check_frame(&self, entry: &[u8]) -> Result<(), Fault> {
-        domain::check_frame(entry)
+        ringmaster_domain::check_frame(entry)
     }
 
     fn newest(&self) -> Schema {
@@ -48,7 +48,7 @@ impl Machine for Replicated {
 
     fn apply(&self, store: &mut dyn Store, index: u64, entry: &[u8]) -> Result<Vec<Vec<u8>>, Fault> {
         let mut entry = LogEntry::decode(entry)?;
-        if planted(Plant::WallClockInApply) {
+        if is_injected(InjectedBug::WallClockInApply) {
             entry.wall = WallTime(SharedClock::system().wall_ms());
         }
         entry.into_stamped().map(|stamped| Ok(encode_answer(&apply(store, index, &stamped)?))).collect()

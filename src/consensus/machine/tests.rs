@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Machine;
-use crate::domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
+use ringmaster_domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
 
 const TIME: &[u8] = b"time";
 const CLUSTER: &[u8] = b"cluster";

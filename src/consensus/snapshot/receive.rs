@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::super::files;
 use super::super::types::Blob;
 use super::{DATABASE, INCOMING, SnapshotFiles, Snapshots, covered_index};
-use crate::local;
+use ringmaster_platform::local;
 
 /// More files than a database of a hundred million rows has; a limit against nonsense.
 const MAX_FILES: usize = 100_000;

@@ -14,9 +14,9 @@ use super::super::files;
 use super::super::machine::Machine;
 use super::StateStore;
 use super::medium::{Change, Medium, Pace, Rows, Walk};
-use crate::domain::store::Row;
-use crate::domain::{Fault, MemoryStore, ReadStore, Scope, Store, Table};
-use crate::rocks::Backlog;
+use ringmaster_domain::store::Row;
+use ringmaster_domain::{Fault, MemoryStore, ReadStore, Scope, Store, Table};
+use ringmaster_rocks::Backlog;
 
 const FILE: &str = "rows";
 

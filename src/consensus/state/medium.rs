@@ -6,8 +6,8 @@
 
 use std::path::Path;
 
-use crate::domain::{Fault, ReadStore, Table};
-use crate::rocks::Backlog;
+use ringmaster_domain::{Fault, ReadStore, Table};
+use ringmaster_rocks::Backlog;
 
 /// A row to be put, or deleted where there is no value.
 pub(super) type Change = (Table, Vec<u8>, Option<Vec<u8>>);

@@ -1,7 +1,6 @@
-//! The state that is replicated, and its replacement as a whole when a snapshot is installed. What it lies on is behind
-//! `medium`.
+//! Stores the replicated state, and replaces it when a snapshot is installed. `medium` abstracts the storage engine.
 
-mod held;
+mod cache;
 #[cfg(test)]
 pub(crate) mod in_memory;
 mod medium;
@@ -14,7 +13,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use self::held::{BesideHeld, Held};
+use self::cache::{BesideHeld, Held};
 pub(crate) use self::medium::Pace;
 use self::medium::{Change, Medium, Rows, Walk};
 use self::on_disk::OnDisk;
@@ -22,11 +21,11 @@ use super::machine::Machine;
 use super::published::Published;
 use super::records::{self, AppliedRecord, UsedRecord};
 use super::types::{LogId, StoredMembership};
-use crate::domain::plant::{Plant, planted};
-use crate::domain::store::Row;
-use crate::domain::{ClusterTime, Fault, ReadStore, Schema, Scope, Table};
-use crate::hashing::Hasher;
-use crate::rocks::{self, Backlog};
+use ringmaster_domain::store::Row;
+use ringmaster_domain::{ClusterTime, Fault, ReadStore, Schema, Scope, Table};
+use ringmaster_platform::hashing::Hasher;
+use ringmaster_rocks::Backlog;
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 /// Keys of `Table::Meta` that start with `raft.` are ours; the state machine does not touch them.
 const APPLIED_KEY: &[u8] = b"raft.applied";
@@ -94,7 +93,7 @@ impl StateStore {
     /// # Errors
     /// When it cannot be opened or is damaged.
     pub(crate) fn open(
-        shared: &rocks::Shared,
+        shared: &ringmaster_rocks::Shared,
         root: PathBuf,
         node_id: u64,
         machine: &dyn Machine,
@@ -116,7 +115,7 @@ impl StateStore {
     ///
     /// # Errors
     /// When there is none, or it cannot be read.
-    pub(crate) fn look(shared: &rocks::Shared, root: &Path) -> anyhow::Result<StateDb> {
+    pub(crate) fn look(shared: &ringmaster_rocks::Shared, root: &Path) -> anyhow::Result<StateDb> {
         Ok(StateDb::of(on_disk::look(shared, root)?)?)
     }
 
@@ -158,7 +157,7 @@ impl StateStore {
             source.display()
         );
         let applied = db.progress(machine)?;
-        if planted(Plant::TornSnapshotInstall) {
+        if is_injected(InjectedBug::TornSnapshotInstall) {
             // As if it went row by row into the old database, the mark first, and were cut short there.
             self.db().write(std::iter::empty(), expected, None, Pace::Patient)?;
             self.set_applied(applied);

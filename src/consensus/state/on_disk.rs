@@ -21,10 +21,10 @@ use rocksdb::{ColumnFamilyDescriptor, DB, Options, WriteBatch};
 use super::super::{damage, files};
 use super::medium::{Change, Medium, Pace, Rows, Walk};
 use super::view::{Families, Latest, View};
-use crate::domain::store::Row;
-use crate::domain::{Fault, ReadStore, Scope, Table};
-use crate::listener::descriptors;
-use crate::rocks::{self, Backlog};
+use ringmaster_domain::store::Row;
+use ringmaster_domain::{Fault, ReadStore, Scope, Table};
+use ringmaster_listener::descriptors;
+use ringmaster_rocks::Backlog;
 
 /// Memtables of all tables together.
 const WRITE_BUFFERS: usize = 64 << 20;
@@ -40,21 +40,21 @@ const CURRENT: &str = "current";
 pub(super) struct OnDisk {
     root: PathBuf,
     node_id: u64,
-    shared: rocks::Shared,
+    shared: ringmaster_rocks::Shared,
     /// The current generation.
     generation: AtomicU64,
 }
 
 /// One generation of the database.
 struct Generation {
-    shared: rocks::Shared,
+    shared: ringmaster_rocks::Shared,
     dir: PathBuf,
     db: Option<DB>,
     obsolete: AtomicBool,
 }
 
 impl OnDisk {
-    pub(super) fn new(shared: &rocks::Shared, root: PathBuf, node_id: u64) -> Self {
+    pub(super) fn new(shared: &ringmaster_rocks::Shared, root: PathBuf, node_id: u64) -> Self {
         Self { root, node_id, shared: shared.clone(), generation: AtomicU64::new(0) }
     }
 
@@ -114,7 +114,7 @@ impl Medium for OnDisk {
 ///
 /// # Errors
 /// When there is none, or it cannot be read.
-pub(super) fn look(shared: &rocks::Shared, root: &Path) -> anyhow::Result<Box<dyn Rows>> {
+pub(super) fn look(shared: &ringmaster_rocks::Shared, root: &Path) -> anyhow::Result<Box<dyn Rows>> {
     let path = root.join(CURRENT);
     let text = fs::read_to_string(&path).with_context(|| {
         format!("cannot read {}, which says where the state is: is this a directory node's data_dir?", path.display())
@@ -143,12 +143,12 @@ impl ReadStore for Copied {
 }
 
 impl Generation {
-    fn of(shared: &rocks::Shared, dir: PathBuf, db: DB) -> Self {
+    fn of(shared: &ringmaster_rocks::Shared, dir: PathBuf, db: DB) -> Self {
         Self { shared: shared.clone(), dir, db: Some(db), obsolete: AtomicBool::new(false) }
     }
 
     /// Opens a database without changing anything in its directory.
-    fn to_be_read(shared: &rocks::Shared, dir: PathBuf) -> anyhow::Result<Self> {
+    fn to_be_read(shared: &ringmaster_rocks::Shared, dir: PathBuf) -> anyhow::Result<Self> {
         let (options, families) =
             (shared.state(WRITE_BUFFERS, descriptors::allowed()), families(shared).chain(strangers(shared, &dir)));
         let db = DB::open_cf_descriptors_read_only(&options, &dir, families, false)
@@ -185,7 +185,7 @@ impl Rows for Generation {
                 None => batch.delete_cf(families.of(table), key),
             }
         }
-        let mut options = rocks::unsynced();
+        let mut options = ringmaster_rocks::unsynced();
         options.set_no_slowdown(pace == Pace::AtOnce);
         db.write_opt(batch, &options)
             .map_err(|error| Fault(format!("cannot write to the state database in {}: {error}", self.dir.display())))
@@ -201,11 +201,11 @@ impl Rows for Generation {
     }
 
     fn background_errors(&self) -> u64 {
-        rocks::background_errors(self.rocks())
+        ringmaster_rocks::background_errors(self.rocks())
     }
 
     fn backlog(&self) -> Backlog {
-        rocks::backlog(self.rocks(), Table::ALL.iter().map(|table| table.name()))
+        ringmaster_rocks::backlog(self.rocks(), Table::ALL.iter().map(|table| table.name()))
     }
 
     fn place(&self) -> &Path {
@@ -241,7 +241,7 @@ impl Drop for Generation {
     }
 }
 
-fn families(shared: &rocks::Shared) -> impl Iterator<Item = ColumnFamilyDescriptor> {
+fn families(shared: &ringmaster_rocks::Shared) -> impl Iterator<Item = ColumnFamilyDescriptor> {
     let tables = Table::ALL.into_iter().map(|table| {
         let options = match table {
             Table::Repairs | Table::Garbage => shared.queue(JOB_BUFFER),
@@ -255,7 +255,7 @@ fn families(shared: &rocks::Shared) -> impl Iterator<Item = ColumnFamilyDescript
 
 /// The families of tables that this program does not know: a newer one was here before. They are opened, because RocksDB
 /// asks for it, and nobody writes them. Whether the newer one has used them says the schema.
-fn strangers(shared: &rocks::Shared, dir: &Path) -> impl Iterator<Item = ColumnFamilyDescriptor> {
+fn strangers(shared: &ringmaster_rocks::Shared, dir: &Path) -> impl Iterator<Item = ColumnFamilyDescriptor> {
     // Where there is no database yet, there are none.
     let names = DB::list_cf(&Options::default(), dir).unwrap_or_default();
     let strange = names.into_iter().filter(|name| name != "default" && Table::named(name).is_none());

@@ -10,8 +10,7 @@ use super::super::records::AppliedRecord;
 use super::super::types::{LeaderId, LogId, StoredMembership};
 use super::in_memory::MemoryTables;
 use super::{Pace, StateStore};
-use crate::domain::{ReadStore, Table};
-use crate::rocks;
+use ringmaster_domain::{ReadStore, Table};
 
 /// Where a test's state lies: it is opened there again and again.
 trait Home {
@@ -75,7 +74,7 @@ over_both_media!(
 );
 
 fn open(dir: &Path) -> StateStore {
-    StateStore::open(&rocks::Shared::new(), dir.to_owned(), 1, &Registers).unwrap()
+    StateStore::open(&ringmaster_rocks::Shared::new(), dir.to_owned(), 1, &Registers).unwrap()
 }
 
 /// A checkpoint of a state with one row, in a directory that it is given.
@@ -284,7 +283,7 @@ fn a_damaged_state_database_is_named_and_nothing_is_deleted() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()));
     std::fs::write(dir.path().join("current"), "first").unwrap();
-    let error = StateStore::open(&rocks::Shared::new(), dir.path().to_owned(), 3, &Registers).err().unwrap();
+    let error = StateStore::open(&ringmaster_rocks::Shared::new(), dir.path().to_owned(), 3, &Registers).err().unwrap();
     let text = format!("{error:#}");
     assert!(text.contains(dir.path().to_str().unwrap()) && text.contains("cluster remove 3"), "{text}");
     assert!(dir.path().join("1/CURRENT").exists());

@@ -5,9 +5,9 @@ use std::cell::Cell;
 use rocksdb::{ColumnFamily, DB, Direction, IteratorMode, ReadOptions, ReadTier, Snapshot};
 
 use super::medium::Pace;
-use crate::domain::plant::{Plant, planted};
-use crate::domain::store::Row;
-use crate::domain::{Fault, ReadStore, Scope, Table};
+use ringmaster_domain::store::Row;
+use ringmaster_domain::{Fault, ReadStore, Scope, Table};
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 /// How far a walk over the whole state reads ahead.
 const READAHEAD: usize = 2 << 20;
@@ -56,7 +56,7 @@ impl ReadStore for View<'_> {
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
-        if planted(Plant::QueryOverTwoSnapshots) {
+        if is_injected(InjectedBug::QueryOverTwoSnapshots) {
             return Latest::new(self.families.db, Pace::Patient).scan(table, from, to, limit);
         }
         let mut options = upto(to);

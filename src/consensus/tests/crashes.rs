@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::*;
-use crate::consensus::files;
+use crate::files;
 
 fn tuning() -> Tuning {
     Tuning { snapshot_after: 200, keep_log: KeepLog::NOTHING, snapshot_chunk_bytes: 1000, ..Tuning::default() }
@@ -36,7 +36,7 @@ async fn one_far_behind() -> (Cluster, u64, u64) {
         cluster.kill(id);
         // It lets go of its files a moment later.
         let data = cluster.data_dir(id);
-        until(|| crate::consensus::formation::DataDir::take(&data).ok()).await;
+        until(|| crate::formation::DataDir::take(&data).ok()).await;
     }
     (cluster, away, leader)
 }

@@ -1,9 +1,9 @@
 use super::super::formation;
 use super::*;
-use crate::consensus::transport::client::HttpPeers;
-use crate::consensus::transport::{Call, CallError, KnownCluster, Peers, Target, encode};
-use crate::domain::{ClusterId, ServerUuid};
-use crate::trust::Members;
+use crate::transport::client::HttpPeers;
+use crate::transport::{Call, CallError, KnownCluster, Peers, Target, encode};
+use ringmaster_domain::{ClusterId, ServerUuid};
+use ringmaster_trust::Members;
 
 over_both_media!(
     one_node_forms_a_cluster_alone_and_keeps_it,
@@ -205,7 +205,7 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused(on: On) {
     assert_eq!(post("1", ("2", "1"), "nonsense", &url).await, 400);
     assert_eq!(post("1", ("2", "1"), &id, &url.replace("calls", "unknown")).await, 404);
     // Who has shown no certificate, that of another cluster, or that of another role.
-    let authority = Authority::new(&ClusterSecret::from_bytes([7; 32])).unwrap();
+    let authority = CertificateAuthority::new(&ClusterSecret::from_bytes([7; 32])).unwrap();
     let clock = SharedClock::system();
     let call = async |credentials: Credentials| {
         let client = Members::new(credentials, |client| client).member(Identity::Directory(NodeId(1))).unwrap();
@@ -220,5 +220,5 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused(on: On) {
     // The other way round: whoever answers must be the node that is meant.
     let client = client(2).member(Identity::Directory(NodeId(3))).unwrap();
     let error = client.post(&url).send().await.expect_err("node 1 is at the address of node 3");
-    assert!(crate::trust::why(&error).contains("directory node 1 of this cluster answers there"), "{error:?}");
+    assert!(ringmaster_trust::why(&error).contains("directory node 1 of this cluster answers there"), "{error:?}");
 }

@@ -11,7 +11,7 @@ use super::super::formation::{Form, Hello};
 use super::super::snapshot::{Offer, Piece};
 use super::super::transport::{Finish, decode, encode};
 use super::super::types::{Blob, Entry, LeaderId, LogId, TypeConfig, Vote};
-use crate::bent::try_bytes;
+use ringmaster_testkit::fuzz::try_bytes;
 
 /// What is written of a message is read as the same.
 fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) {

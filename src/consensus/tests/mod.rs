@@ -5,15 +5,16 @@ mod crashes;
 pub(crate) mod executor;
 mod failover;
 mod forming;
+mod free_space;
 mod membership;
 mod memory;
 mod messages;
 mod reads;
-mod room;
+mod rollback;
 pub(crate) mod simulated;
 mod slots;
 mod snapshots;
-mod went_back;
+mod sockets;
 
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -29,12 +30,11 @@ use super::machine::tests::Registers;
 use super::media::{Media, OnDisk};
 use super::state::in_memory::MemoryTables;
 use super::{Handle, KeepLog, Member, Options, PeerService, ProposeError, ReadError, Status, Tuning};
-use crate::clock::SharedClock;
-use crate::domain::terms::Policy;
-use crate::domain::{Fault, NodeId, ReadStore, Table};
-use crate::protocol::secret::ClusterSecret;
-use crate::rocks;
-use crate::trust::{Authority, Credentials, Identity};
+use ringmaster_domain::terms::Policy;
+use ringmaster_domain::{Fault, NodeId, ReadStore, Table};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::secret::ClusterSecret;
+use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
 /// Far more than anything here takes, also on a machine that does much else.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -62,7 +62,7 @@ impl Kept {
 
     fn media(&self) -> Arc<dyn Media> {
         match self {
-            Self::OnDisk => Arc::new(OnDisk::new(rocks::Shared::new())),
+            Self::OnDisk => Arc::new(OnDisk::new(ringmaster_rocks::Shared::new())),
             Self::InMemory(memory) => Arc::new(memory.clone()),
         }
     }
@@ -112,7 +112,7 @@ struct Cluster {
 
 /// Those of a node of the cluster whose secret is this byte, over and over.
 fn credentials(secret: u8, node: u64) -> Credentials {
-    let authority = Authority::new(&ClusterSecret::from_bytes([secret; 32])).unwrap();
+    let authority = CertificateAuthority::new(&ClusterSecret::from_bytes([secret; 32])).unwrap();
     Credentials::issued(&authority, Identity::Directory(NodeId(node)), &SharedClock::system()).unwrap()
 }
 

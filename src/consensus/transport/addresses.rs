@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::{Call, CallError, Peers, Target};
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// Where the members are, by what the cluster has written down last. openraft's clients are made once for each member and
 /// keep the address of that moment, so they look here at each call.

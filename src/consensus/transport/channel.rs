@@ -4,6 +4,8 @@
 //! answers as they get ready (`frames`). Calls that wait together share a TLS record, a system call and a wake-up on either side.
 //! HTTP/2 gives the same, at nearly twice the processor time of HTTP/1.1 for each call.
 
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a simulation replaces this module")]
+
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -22,7 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::frames::{ANSWER, CANCEL, ENOUGH_BYTES, Frame, FrameReader, MAX_IN_HAND};
 use super::{Call, CallError, Lane, Target};
-use crate::trust::{Credentials, Identity, causes, dial};
+use ringmaster_trust::{Credentials, Identity, causes, dial};
 
 /// Where a channel is opened. The number is that of the format of its frames and their bodies.
 pub(super) const PATH: &str = "/peer/1/calls";

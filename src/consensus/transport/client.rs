@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use super::channel::Channel;
 use super::{Call, CallError, KnownCluster, Lane, MAX_BODY_BYTES, PROTOCOL, Peers, Target};
-use crate::domain::{ClusterId, NodeId};
-use crate::trust::Credentials;
+use ringmaster_domain::{ClusterId, NodeId};
+use ringmaster_trust::Credentials;
 
 pub(super) const FROM: &str = "ringmaster-from";
 pub(super) const TO: &str = "ringmaster-to";

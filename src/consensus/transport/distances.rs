@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// A round trip from here on is a distance. Eyeballed: in one room the shortest of some is below it, however busy the machines are.
 const FAR: Duration = Duration::from_millis(4);

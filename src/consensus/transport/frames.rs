@@ -74,7 +74,7 @@ impl FrameReader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bent::try_bytes;
+    use ringmaster_testkit::fuzz::try_bytes;
 
     fn read(bytes: &[u8], piece: usize) -> Result<Vec<Frame>, &'static str> {
         let (mut reader, mut frames) = (FrameReader::new(), Vec::new());

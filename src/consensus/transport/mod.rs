@@ -8,7 +8,6 @@
 //! and a snapshot would hold up both.
 
 mod addresses;
-mod answers;
 mod channel;
 pub(crate) mod client;
 mod distances;
@@ -16,6 +15,7 @@ mod frames;
 mod network;
 mod pacing;
 mod pipeline;
+mod responses;
 pub(crate) mod server;
 mod turns;
 
@@ -31,7 +31,7 @@ pub(crate) use self::distances::Distances;
 pub(crate) use self::network::{Finish, Introduction, Network, Sending};
 pub(crate) use self::pacing::Pacing;
 pub use self::server::{AnswerBody, MemberCalls};
-use crate::domain::{ClusterId, NodeId};
+use ringmaster_domain::{ClusterId, NodeId};
 
 /// The version of the calls between nodes, which each of them carries. It rises where an older node would misread a call
 /// or an answer; what such a node may pass over (a new field, a new call) needs no new version. Two neighbouring versions

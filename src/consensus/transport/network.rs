@@ -28,7 +28,7 @@ use super::super::types::{PeerNode, SnapshotMeta, TypeConfig, Vote};
 use super::pipeline::{self, Answers};
 use super::turns::{Turn, Turns};
 use super::{Call, CallError, Distances, KnownAddresses, Pacing, Peers, Target, decode, encode};
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// An append waits for the follower's disk, so it gets much longer than a heartbeat; a follower that is gone is
 /// noticed by the heartbeats.

@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::super::published::Published;
 use super::super::types::{LogId, TypeConfig};
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// For how long entries are kept from a follower that nobody waits for.
 const ENTRIES_LAG: Duration = Duration::from_millis(20);

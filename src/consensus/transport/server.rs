@@ -1,6 +1,8 @@
 //! The peer transport, answering side: who may open a channel. The port is the cluster's: file servers and other members
 //! call at it as well, and what is no call between directory nodes goes on to the floor above.
 
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a simulation replaces this module")]
+
 use std::convert::Infallible;
 use std::error::Error;
 use std::fmt;
@@ -18,13 +20,13 @@ use hyper::service::service_fn;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::answers::{Answers, Served};
 use super::channel::PATH;
 use super::client::{CLUSTER, FROM, SPOKEN, TO};
+use super::responses::{Answers, Served};
 use super::{Arrived, Call, Inbound, check_protocol};
-use crate::domain::{ClusterId, NodeId};
-use crate::listener::{self, Arriving, Gate, Handshake, Port};
-use crate::trust::{Credentials, Identity, Proven};
+use ringmaster_domain::{ClusterId, NodeId};
+use ringmaster_listener::{Arriving, Gate, Handshake, Port};
+use ringmaster_trust::{Credentials, Identity, Proven};
 
 /// What the paths of all calls between directory nodes begin with.
 const PREFIX: &str = "/peer/";
@@ -78,7 +80,12 @@ pub(crate) fn start(
     });
     // It ends with the runtime, and nothing in hand is waited for.
     let never = CancellationToken::new();
-    tokio::spawn(listener::serve(Port { listener, gate, handshake: Some(handshake) }, service, never, Duration::ZERO));
+    tokio::spawn(ringmaster_listener::serve(
+        Port { listener, gate, handshake: Some(handshake) },
+        service,
+        never,
+        Duration::ZERO,
+    ));
     Ok(())
 }
 

@@ -12,10 +12,10 @@ use tokio::time::{Instant, sleep};
 use super::client::HttpPeers;
 use super::frames::MAX_IN_HAND;
 use super::*;
-use crate::clock::SharedClock;
-use crate::listener::{Counts, Gate, Limits};
-use crate::protocol::secret::ClusterSecret;
-use crate::trust::{Authority, Credentials, Identity};
+use ringmaster_listener::{Counts, Gate, Limits};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::secret::ClusterSecret;
+use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -54,8 +54,8 @@ struct Pair {
     answering: Credentials,
 }
 
-fn authority(secret: u8) -> Authority {
-    Authority::new(&ClusterSecret::from_bytes([secret; 32])).unwrap()
+fn authority(secret: u8) -> CertificateAuthority {
+    CertificateAuthority::new(&ClusterSecret::from_bytes([secret; 32])).unwrap()
 }
 
 fn credentials(node: u64) -> Credentials {

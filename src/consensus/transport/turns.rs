@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use crate::domain::NodeId;
+use ringmaster_domain::NodeId;
 
 /// By this part of the time between two heartbeats one goes later to those who are not needed.
 const HELD: u32 = 5;

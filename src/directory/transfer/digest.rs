@@ -5,8 +5,8 @@ use sha2::Digest as _;
 use sha2::digest::common::hazmat::{SerializableState, SerializedState};
 use tokio::task::JoinHandle;
 
-use crate::domain::Sha256;
-use crate::hashing::Hasher;
+use ringmaster_domain::Sha256;
+use ringmaster_platform::hashing::Hasher;
 
 /// The largest piece that is handed on, in bytes. The time that a file server is given to take one piece decides which
 /// rate is too slow, so it should be small; each costs a wake-up of a task per server, so it should not be tiny.

@@ -19,8 +19,8 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::blobs::{BlobError, Blobs, Body, OpenCopy, ServerAddress};
-use crate::domain::{BlobId, ServerId, Sha256};
+use ringmaster_client::blobs::{BlobError, Blobs, Body, OpenCopy, ServerAddress};
+use ringmaster_domain::{BlobId, ServerId, Sha256};
 
 /// A source that gives nothing for so long, while the consumer waits, has failed.
 const STALL: Duration = Duration::from_secs(3);

@@ -1,12 +1,17 @@
-//! The data path of a directory node: bodies from clients to file servers and back, each with constant memory whatever
-//! the size of the file. Nothing here knows about Raft, paths or permissions: the caller says which blob, which servers
-//! and how many bytes.
+//! The data path: streams file contents between clients and file servers in constant memory.
+//!
+//! Start with `store_file` and `read_file`, which connect a transfer to placement and to the replicated state. The public
+//! modules below them know nothing about Raft, paths or permissions: the caller names the blob, its size and its servers.
 
+pub(crate) mod active_reads;
+pub(crate) mod blob_ids;
+pub(crate) mod cache;
 pub mod digest;
 pub mod download;
 pub mod even;
-pub(crate) mod kept;
-pub mod repeat;
+pub(crate) mod read_file;
 pub mod replay;
+pub mod retry;
+pub(crate) mod store_file;
 pub mod stretch;
 pub mod upload;

@@ -24,9 +24,9 @@ use bytes::{Bytes, BytesMut};
 use futures_util::Stream;
 
 use super::digest::{Digest, HashState, Stopping};
-use crate::client::blobs::{BlobError, Blobs, ServerAddress, StoredCopy};
-use crate::domain::{BlobId, CopyId, ServerId, Sha256};
-use crate::protocol::batch::MAX_COPY_BYTES;
+use ringmaster_client::blobs::{BlobError, Blobs, ServerAddress, StoredCopy};
+use ringmaster_domain::{BlobId, CopyId, ServerId, Sha256};
+use ringmaster_protocol::batch::MAX_COPY_BYTES;
 
 mod checked;
 mod lane;

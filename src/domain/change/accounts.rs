@@ -1,10 +1,10 @@
 //! How accounts begin, and how those end that strangers made and nobody uses.
 
 use super::Change;
-use crate::domain::rows::{Entry, EntryKind, NO_PARENT, Span, Usage, User};
-use crate::domain::stop::Stop;
-use crate::domain::tables::Counter;
-use crate::domain::{Fault, FileId, Outcome, UserId, rules, tables};
+use crate::rows::{Entry, EntryKind, NO_PARENT, Span, Usage, User};
+use crate::stop::Stop;
+use crate::tables::Counter;
+use crate::{Fault, FileId, Outcome, UserId, rules, tables};
 
 /// How long an account that a stranger made may have nothing: a week.
 const UNUSED_MS: u64 = 7 * 24 * 60 * 60 * 1000;

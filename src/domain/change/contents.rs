@@ -1,9 +1,9 @@
 //! Contents: how they come, are named, and go.
 
 use super::Change;
-use crate::domain::rows::{Content, ContentState, Dead, Extent, Layout};
-use crate::domain::stop::{Stop, astray, require};
-use crate::domain::{ContentId, Fault, FileId, RejectionKind, tables};
+use crate::rows::{Content, ContentState, Dead, Extent, Layout};
+use crate::stop::{Stop, astray, require};
+use crate::{ContentId, Fault, FileId, RejectionKind, tables};
 
 /// An extent's own row, and those of one copy.
 const LEAST_ROWS: usize = 3;

@@ -1,11 +1,11 @@
 //! Which copies an extent names, and what follows from it in `Placements`, `Garbage`, `Repairs` and the servers' counters.
 
 use super::Change;
-use crate::domain::rows::{Extent, Garbage, Placement, Recount, Repair, RepairReason, Tally};
-use crate::domain::stop::{Stop, reject};
-use crate::domain::tables::{self, MAX_COPIES};
-use crate::domain::terms::{NewContent, Receipt};
-use crate::domain::{BlobId, ClusterTime, CopyId, ExtentAt, Fault, RejectionKind, Replica, ServerId, Sha256};
+use crate::rows::{Extent, Garbage, Placement, Recount, Repair, RepairReason, Tally};
+use crate::stop::{Stop, reject};
+use crate::tables::{self, MAX_COPIES};
+use crate::terms::{NewContent, Receipt};
+use crate::{BlobId, ClusterTime, CopyId, ExtentAt, Fault, RejectionKind, Replica, ServerId, Sha256};
 
 impl Change<'_> {
     /// An extent of the copies that a commit names.

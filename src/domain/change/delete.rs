@@ -2,11 +2,11 @@
 //! at once where that is little, and else hangs among what is doomed, and is worked off by `Reap`.
 
 use super::{Change, MAX_VERSIONS_AT_ONCE};
-use crate::domain::rows::NO_PARENT;
-use crate::domain::rules::Reached;
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::{LockProof, Precondition, Replace};
-use crate::domain::{RejectionKind, UserId, rules, tables};
+use crate::rows::NO_PARENT;
+use crate::rules::Reached;
+use crate::stop::{Stop, require};
+use crate::terms::{LockProof, Precondition, Replace};
+use crate::{RejectionKind, UserId, rules, tables};
 
 /// An entry that was shared with more users than this is not removed in one go.
 const MAX_GRANTS_AT_ONCE: usize = 100;
@@ -14,12 +14,12 @@ const MAX_GRANTS_AT_ONCE: usize = 100;
 /// How an entry is to go.
 pub(crate) struct Deletion<'a> {
     /// A directory with everything in it.
-    pub(crate) recursive: bool,
+    pub recursive: bool,
     /// Past the trash.
-    pub(crate) permanently: bool,
-    pub(crate) precondition: Option<&'a Precondition>,
-    pub(crate) lock: Option<&'a LockProof>,
-    pub(crate) break_locks: bool,
+    pub permanently: bool,
+    pub precondition: Option<&'a Precondition>,
+    pub lock: Option<&'a LockProof>,
+    pub break_locks: bool,
 }
 
 impl Change<'_> {

@@ -1,13 +1,13 @@
 //! New entries.
 
 use super::Change;
-use crate::domain::answer::Access;
-use crate::domain::path::MAX_COMPONENTS;
-use crate::domain::rows::{BIN, DOOMED, Entry, EntryKind, NO_PARENT, Span, Trashed};
-use crate::domain::rules::{Describer, Spot};
-use crate::domain::stop::{Stop, astray};
-use crate::domain::tables::{Counter, keys};
-use crate::domain::{ClusterTime, Fault, FileId, FilePath, Outcome, UserId, tables};
+use crate::path::MAX_COMPONENTS;
+use crate::response::Access;
+use crate::rows::{BIN, DOOMED, Entry, EntryKind, NO_PARENT, Span, Trashed};
+use crate::rules::{Describer, Spot};
+use crate::stop::{Stop, astray};
+use crate::tables::{Counter, keys};
+use crate::{ClusterTime, Fault, FileId, FilePath, Outcome, UserId, tables};
 
 impl Change<'_> {
     /// Makes an entry, and its parents where they are missing.

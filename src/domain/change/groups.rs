@@ -1,10 +1,10 @@
 //! Who is in which group: the row of the group and that of the user say the same.
 
 use super::Change;
-use crate::domain::rows::{Group, GroupMember};
-use crate::domain::rules::HeardGroups;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Fault, FileId, GroupId, RejectionKind, UserId, rules, tables};
+use crate::rows::{Group, GroupMember};
+use crate::rules::HeardGroups;
+use crate::stop::{Stop, require};
+use crate::{Fault, FileId, GroupId, RejectionKind, UserId, rules, tables};
 
 impl Change<'_> {
     /// Takes a user into a group, or changes whether the user manages it.

@@ -1,11 +1,11 @@
 //! Locks that are taken, that are in the way of a change, and that are not any more.
 
 use super::Change;
-use crate::domain::rows::{Entry, EntryKind, Lock};
-use crate::domain::rules::{self, InTheWay, Reached, Tokens};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::terms::{LockProof, NewLock};
-use crate::domain::{Depth, Fault, Fence, FileId, RejectionKind, UserId, tables};
+use crate::rows::{Entry, EntryKind, Lock};
+use crate::rules::{self, InTheWay, Reached, Tokens};
+use crate::stop::{Stop, reject, require};
+use crate::terms::{LockProof, NewLock};
+use crate::{Depth, Fault, Fence, FileId, RejectionKind, UserId, tables};
 
 impl Change<'_> {
     /// The tokens of a change that relies on this lock, where it does on any.

@@ -1,4 +1,4 @@
-//! The steps that commands are made of: what several of them do alike, and what keeps rows together that belong together.
+//! The steps that commands share. Each step keeps related rows consistent.
 
 mod accounts;
 mod contents;

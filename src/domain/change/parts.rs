@@ -2,9 +2,9 @@
 
 use super::Change;
 use super::contents::rows_of;
-use crate::domain::rows::{Content, ContentState, Dead, Extent, Layout, Part, Parts, Pieces, Upload};
-use crate::domain::stop::{Stop, astray};
-use crate::domain::{ClusterTime, ContentId, Fault, FileId, Outcome, UserId, rules, tables};
+use crate::rows::{Content, ContentState, Dead, Extent, Layout, Part, Parts, Pieces, Upload};
+use crate::stop::{Stop, astray};
+use crate::{ClusterTime, ContentId, Fault, FileId, Outcome, UserId, rules, tables};
 
 /// Pieces or parts that one look reads.
 const LOOK: usize = 256;

@@ -1,9 +1,9 @@
 //! Properties, which go wherever their entry goes: they are under its id.
 
 use super::Change;
-use crate::domain::rows::{Entry, Property, PropertySum};
-use crate::domain::stop::Stop;
-use crate::domain::{Fault, FileId, rules, tables};
+use crate::rows::{Entry, Property, PropertySum};
+use crate::stop::Stop;
+use crate::{Fault, FileId, rules, tables};
 
 impl Change<'_> {
     /// Sets and removes properties of an entry, and writes its row where their sum changes.

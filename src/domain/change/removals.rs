@@ -9,11 +9,11 @@
 //! Removing the entries and making them anew for the heir was considered: it would lose ids, versions, grants and locks.
 
 use super::Change;
-use crate::domain::rows::{DOOMED, Entry, Lock, NO_PARENT, Removal, Retention, Usage, User};
-use crate::domain::stop::{Stop, reject};
-use crate::domain::tables::{self, keys};
-use crate::domain::terms::PathRef;
-use crate::domain::{Fault, Fence, FileId, FilePath, RejectionKind, UserId, rules};
+use crate::rows::{DOOMED, Entry, Lock, NO_PARENT, Removal, Retention, Usage, User};
+use crate::stop::{Stop, reject};
+use crate::tables::{self, keys};
+use crate::terms::PathRef;
+use crate::{Fault, Fence, FileId, FilePath, RejectionKind, UserId, rules};
 
 /// Names that one look into a directory reads.
 const LOOK: usize = 32;
@@ -139,7 +139,7 @@ impl Change<'_> {
                     tables::delete_lock(self.store, file, &lock)?;
                 }
                 // It would be found again and again.
-                _ => self.store.delete(crate::domain::Table::LocksByOwner, &keys::lock_by_owner(user, fence))?,
+                _ => self.store.delete(crate::Table::LocksByOwner, &keys::lock_by_owner(user, fence))?,
             }
             *rows = rows.saturating_add(4);
         }

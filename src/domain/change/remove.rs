@@ -1,8 +1,8 @@
 //! The end of one entry, with all the rows that are about it.
 
 use super::Change;
-use crate::domain::rows::{Entry, EntryKind};
-use crate::domain::{Fault, rules, tables};
+use crate::rows::{Entry, EntryKind};
+use crate::{Fault, rules, tables};
 
 /// Rows that the end of an entry touches, grants, properties and versions left aside: entry and name. Those of the parent's
 /// children, of usage and of servers are shared with what goes beside it.

@@ -1,8 +1,8 @@
 //! Which extents are owed a repair that no server's counters tell of.
 
 use super::Change;
-use crate::domain::rows::{Extent, Repair, RepairReason};
-use crate::domain::{ExtentAt, Fault, tables};
+use crate::rows::{Extent, Repair, RepairReason};
+use crate::{ExtentAt, Fault, tables};
 
 impl Change<'_> {
     /// An extent is owed a repair while its copies are not right for a reason that no server's counters tell: too few or too

@@ -1,11 +1,11 @@
 //! What a restore puts in, kept as whole as what users make.
 
 use super::Change;
-use crate::domain::restored::{self, GAP};
-use crate::domain::rows::{Entry, FileVersion, NO_PARENT, Restore};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::tables::{self, Counter};
-use crate::domain::{ClusterTime, ContentId, Fault, Fence, RejectionKind, Sha256, rules};
+use crate::restored::{self, GAP};
+use crate::rows::{Entry, FileVersion, NO_PARENT, Restore};
+use crate::stop::{Stop, reject, require};
+use crate::tables::{self, Counter};
+use crate::{ClusterTime, ContentId, Fault, Fence, RejectionKind, Sha256, rules};
 
 impl Change<'_> {
     pub(crate) fn is_restoring(&self) -> Result<bool, Fault> {

@@ -1,9 +1,9 @@
 //! File servers and the ring.
 
 use super::Change;
-use crate::domain::rows::Server;
-use crate::domain::stop::{Stop, reject};
-use crate::domain::{Epoch, Fault, RejectionKind, ServerId, tables};
+use crate::rows::Server;
+use crate::stop::{Stop, reject};
+use crate::{Epoch, Fault, RejectionKind, ServerId, tables};
 
 impl Change<'_> {
     /// Writes a server that may take new files now, or not, other than before. How many can is kept in a row, so that a

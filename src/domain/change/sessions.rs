@@ -1,9 +1,9 @@
 //! What acts for one user: sessions and access keys.
 
 use super::Change;
-use crate::domain::rows::Token;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Fault, Outcome, RejectionKind, Sha256, UserId, rules, tables};
+use crate::rows::Token;
+use crate::stop::{Stop, require};
+use crate::{Fault, Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
 /// Sessions that one command ends at most. Above the bound of a user, who may have had more before there was one.
 const BATCH: usize = 2 * rules::MAX_SESSIONS;

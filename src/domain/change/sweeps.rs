@@ -1,8 +1,8 @@
 //! Walks over all files: their beginning.
 
 use super::Change;
-use crate::domain::rows::{Sweep, SweepKind};
-use crate::domain::{Fault, tables};
+use crate::rows::{Sweep, SweepKind};
+use crate::{Fault, tables};
 
 impl Change<'_> {
     /// Has a walk over all files begin. One that is under way is not begun anew, or none would come to an end where servers

@@ -1,10 +1,10 @@
 //! Uploads: contents that are still being added to.
 
 use super::Change;
-use crate::domain::rows::{Content, ContentState, Layout, Parts, Run, Upload};
-use crate::domain::stop::{Stop, astray};
-use crate::domain::tables::{self, Ending};
-use crate::domain::{ContentId, Fault, FileId, Outcome, UserId, rules};
+use crate::rows::{Content, ContentState, Layout, Parts, Run, Upload};
+use crate::stop::{Stop, astray};
+use crate::tables::{self, Ending};
+use crate::{ContentId, Fault, FileId, Outcome, UserId, rules};
 
 /// An upload ends after so long, whatever is added.
 const LONGEST_MS: u64 = 7 * 24 * 60 * 60 * 1000;

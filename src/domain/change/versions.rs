@@ -1,12 +1,12 @@
 //! What becomes of what a file was.
 
 use super::Change;
-use crate::domain::answer::Access;
-use crate::domain::rows::{Entry, EntryKind, File, FileVersion, OldVersion};
-use crate::domain::rules::{Found, Reached, Retained};
-use crate::domain::stop::{Stop, astray};
-use crate::domain::terms::{NewContent, NewLock};
-use crate::domain::{ContentId, Fault, FileId, FilePath, Outcome, UserId, Version, rules, tables};
+use crate::response::Access;
+use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion};
+use crate::rules::{Found, Reached, Retained};
+use crate::stop::{Stop, astray};
+use crate::terms::{NewContent, NewLock};
+use crate::{ContentId, Fault, FileId, FilePath, Outcome, UserId, Version, rules, tables};
 
 /// Old versions that one update drops: more than one only after fewer were to be kept than before.
 const MAX_DROPPED: usize = 8;

@@ -1,10 +1,10 @@
 //! Who did what: the chain of it.
 
 use super::Report;
-use crate::domain::record::Record;
-use crate::domain::rows::AuditRow;
-use crate::domain::tables::{self, keys};
-use crate::domain::{Fault, Table, audit};
+use crate::record::Record;
+use crate::rows::AuditRow;
+use crate::tables::{self, keys};
+use crate::{Fault, Table, audit};
 
 pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     let state = tables::audit_state(report.store)?;

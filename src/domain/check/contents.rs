@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::refs::Refs;
 use super::{Report, parts};
-use crate::domain::record::Record;
-use crate::domain::rows::{Content, ContentState, Extent, Layout, Placement, Tally};
-use crate::domain::tables::{self, MAX_COPIES, keys};
-use crate::domain::{ExtentAt, Fault, ReadStore, ServerId, Table};
+use crate::record::Record;
+use crate::rows::{Content, ContentState, Extent, Layout, Placement, Tally};
+use crate::tables::{self, MAX_COPIES, keys};
+use crate::{ExtentAt, Fault, ReadStore, ServerId, Table};
 
 /// What the extents name at one server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

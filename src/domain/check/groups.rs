@@ -1,10 +1,10 @@
 //! Groups and who is in them.
 
 use super::Report;
-use crate::domain::record::Record;
-use crate::domain::rows::{Group, GroupList, Number};
-use crate::domain::tables::{self, Counter, keys};
-use crate::domain::{Fault, GroupId, Table, UserId};
+use crate::record::Record;
+use crate::rows::{Group, GroupList, Number};
+use crate::tables::{self, Counter, keys};
+use crate::{Fault, GroupId, Table, UserId};
 
 pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     let next = Counter::User.peek(report.store)?;

@@ -2,10 +2,10 @@
 
 use super::Report;
 use super::refs::Refs;
-use crate::domain::record::Record;
-use crate::domain::rows::{Content, ContentState, Layout, Part, Parts, Piece, Pieces};
-use crate::domain::tables::{self, keys};
-use crate::domain::{ContentId, Fault, ReadStore, Table};
+use crate::record::Record;
+use crate::rows::{Content, ContentState, Layout, Part, Parts, Piece, Pieces};
+use crate::tables::{self, keys};
+use crate::{ContentId, Fault, ReadStore, Table};
 
 /// Rows that are read at once.
 const PAGE: usize = 256;

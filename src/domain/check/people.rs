@@ -1,10 +1,10 @@
 //! Accounts, grants and locks.
 
 use super::Report;
-use crate::domain::record::Record;
-use crate::domain::rows::{GrantRow, Invite, Lock, Number, ProgramKey, Removal, Token, Usage, User};
-use crate::domain::tables::{self, Counter, Ending, keys};
-use crate::domain::{Fault, Fence, FileId, GroupId, Permission, Sha256, Table, UserId};
+use crate::record::Record;
+use crate::rows::{GrantRow, Invite, Lock, Number, ProgramKey, Removal, Token, Usage, User};
+use crate::tables::{self, Counter, Ending, keys};
+use crate::{Fault, Fence, FileId, GroupId, Permission, Sha256, Table, UserId};
 
 pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     accounts(report)?;

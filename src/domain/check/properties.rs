@@ -1,11 +1,11 @@
 //! Properties.
 
 use super::Report;
-use crate::domain::record::Record;
-use crate::domain::rows::{Entry, PropertySum};
-use crate::domain::stop::settle;
-use crate::domain::tables::{self, keys};
-use crate::domain::{Fault, Table, rules};
+use crate::record::Record;
+use crate::rows::{Entry, PropertySum};
+use crate::stop::settle;
+use crate::tables::{self, keys};
+use crate::{Fault, Table, rules};
 
 pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     report.each(Table::Properties, |report, store, key, _| {

@@ -1,6 +1,6 @@
 //! How often contents are named.
 
-use crate::domain::ContentId;
+use crate::ContentId;
 
 /// How often contents are said to be named. The sums are of a mix of the ids, so that a reference to one content cannot
 /// stand for one to another; a map of all contents would not fit into memory.

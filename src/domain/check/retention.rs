@@ -1,11 +1,11 @@
 //! What directories keep otherwise than the policy says.
 
 use super::Report;
-use crate::domain::record::Record;
-use crate::domain::rows::Retention;
-use crate::domain::stop::settle;
-use crate::domain::tables::{self, MAX_RETENTIONS, keys};
-use crate::domain::{Fault, FileId, Table, rules};
+use crate::record::Record;
+use crate::rows::Retention;
+use crate::stop::settle;
+use crate::tables::{self, MAX_RETENTIONS, keys};
+use crate::{Fault, FileId, Table, rules};
 
 pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     let mut rows = 0;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Report;
 use super::contents::Named;
-use crate::domain::record::Record;
-use crate::domain::rows::{Garbage, MemberKey, Server, ServerState};
-use crate::domain::tables::{self, Counter, MAX_COPIES, keys};
-use crate::domain::{Fault, ServerId, Table};
+use crate::record::Record;
+use crate::rows::{Garbage, MemberKey, Server, ServerState};
+use crate::tables::{self, Counter, MAX_COPIES, keys};
+use crate::{Fault, ServerId, Table};
 
 pub(super) fn check(report: &mut Report<'_>, held: &BTreeMap<ServerId, Named>) -> Result<(), Fault> {
     let next = Counter::Server.peek(report.store)?;

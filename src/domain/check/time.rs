@@ -1,10 +1,10 @@
 //! What ends, how far the leader's jobs have come, and what bootstrap fixed.
 
 use super::Report;
-use crate::domain::record::Record;
-use crate::domain::rows::{DOOMED, Done, Hold, Kept};
-use crate::domain::tables::{self, Class, Ending, MAX_COPIES, keys};
-use crate::domain::{Fault, HoldId, Table, UserId};
+use crate::record::Record;
+use crate::rows::{DOOMED, Done, Hold, Kept};
+use crate::tables::{self, Class, Ending, MAX_COPIES, keys};
+use crate::{Fault, HoldId, Table, UserId};
 
 pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     let store = report.store;

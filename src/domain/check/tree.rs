@@ -1,11 +1,11 @@
 //! Entries and names.
 
 use super::Report;
-use crate::domain::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
-use crate::domain::record::Record;
-use crate::domain::rows::{BIN, Children, DOOMED, Entry, EntryKind, FIRST_FILE_ID, NO_PARENT, Number, Span};
-use crate::domain::tables::{self, Counter, keys};
-use crate::domain::{Fault, FileId, FilePath, ReadStore, Table, UserId};
+use crate::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
+use crate::record::Record;
+use crate::rows::{BIN, Children, DOOMED, Entry, EntryKind, FIRST_FILE_ID, NO_PARENT, Number, Span};
+use crate::tables::{self, Counter, keys};
+use crate::{Fault, FileId, FilePath, ReadStore, Table, UserId};
 
 pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     let next = Counter::File.peek(report.store)?;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use super::refs::Refs;
 use super::{Report, parts};
-use crate::domain::record::Record;
-use crate::domain::rows::{ContentState, Pin, Upload};
-use crate::domain::tables::{self, Ending, keys};
-use crate::domain::terms::EXTENT_UNIT;
-use crate::domain::{Fault, ReadStore, Table, UserId};
+use crate::record::Record;
+use crate::rows::{ContentState, Pin, Upload};
+use crate::tables::{self, Ending, keys};
+use crate::terms::EXTENT_UNIT;
+use crate::{Fault, ReadStore, Table, UserId};
 
 /// What a user's tree and uploads come to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,12 +3,12 @@
 use super::refs::Refs;
 use super::uploads::{Sum, Sums, payer};
 use super::{Report, uploads};
-use crate::domain::attributes::Attributes;
-use crate::domain::record::Record;
-use crate::domain::rows::{BIN, Entry, FileVersion, OldVersion, Trashed, Usage};
-use crate::domain::stop::settle;
-use crate::domain::tables::{self, Ending, keys};
-use crate::domain::{Fault, FileId, ReadStore, Table, UserId, Version, rules};
+use crate::attributes::Attributes;
+use crate::record::Record;
+use crate::rows::{BIN, Entry, FileVersion, OldVersion, Trashed, Usage};
+use crate::stop::settle;
+use crate::tables::{self, Ending, keys};
+use crate::{Fault, FileId, ReadStore, Table, UserId, Version, rules};
 
 /// Answers with how often contents are named.
 pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{NO_PASSWORD, OneTimeCode, User};
-use crate::domain::stop::{Stop, astray};
-use crate::domain::{Outcome, Sha256, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{NO_PASSWORD, OneTimeCode, User};
+use crate::stop::{Stop, astray};
+use crate::{Outcome, Sha256, UserId, rules, tables};
 
 record! {
     /// A new account without a password. Its user sets one by a one-time code.

@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::domain::change::{Change, upload_outcome};
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Run, Upload};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::tables;
-use crate::domain::terms::{EXTENT_UNIT, MAX_EXTENTS_ADDED, NewExtent, Purpose};
-use crate::domain::{ContentId, ExtentAt, Fault, Outcome, RejectionKind, UserId, rules};
+use crate::change::{Change, upload_outcome};
+use crate::record::declare::record;
+use crate::rows::{Run, Upload};
+use crate::stop::{Stop, reject, require};
+use crate::tables;
+use crate::terms::{EXTENT_UNIT, MAX_EXTENTS_ADDED, NewExtent, Purpose};
+use crate::{ContentId, ExtentAt, Fault, Outcome, RejectionKind, UserId, rules};
 
 /// The most extents of one content. With the default size of an extent that is 64 TiB.
 const MAX_EXTENTS: u64 = 1 << 20;

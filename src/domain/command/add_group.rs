@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Group;
-use crate::domain::stop::{Stop, require};
-use crate::domain::tables::Counter;
-use crate::domain::{GroupId, Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Group;
+use crate::stop::{Stop, require};
+use crate::tables::Counter;
+use crate::{GroupId, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// A new group without members.

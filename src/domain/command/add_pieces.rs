@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Completing, Part, Parts, Piece, Pieces};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::tables;
-use crate::domain::terms::{MAX_PIECES_ADDED, NewPiece};
-use crate::domain::{ContentId, ExtentAt, Outcome, RejectionKind, Sha256, UserId};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{Completing, Part, Parts, Piece, Pieces};
+use crate::stop::{Stop, reject, require};
+use crate::tables;
+use crate::terms::{MAX_PIECES_ADDED, NewPiece};
+use crate::{ContentId, ExtentAt, Outcome, RejectionKind, Sha256, UserId};
 
 /// A command touches about a thousand rows.
 const MAX_ROWS: usize = 900;

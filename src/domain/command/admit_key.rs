@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{MemberKey, UsedToken};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::tables::{self, MAX_MEMBER_KEYS};
-use crate::domain::{Outcome, PublicKey, RejectionKind, ServerUuid, TokenId};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{MemberKey, UsedToken};
+use crate::stop::{Stop, reject, require};
+use crate::tables::{self, MAX_MEMBER_KEYS};
+use crate::{Outcome, PublicKey, RejectionKind, ServerUuid, TokenId};
 
 /// Join tokens that one file server may use up and that have not ended.
 const MAX_TOKENS: usize = 16;

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Sweep, SweepKind};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::terms::MAX_COPIES_LISTED;
-use crate::domain::{ClusterTime, ExtentAt, Outcome, RejectionKind, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{Sweep, SweepKind};
+use crate::stop::{Stop, reject, require};
+use crate::terms::MAX_COPIES_LISTED;
+use crate::{ClusterTime, ExtentAt, Outcome, RejectionKind, tables};
 
 record! {
     /// A part of a walk is done: all files up to `through` were looked at, by the walk that began at `since`. What could

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Grant;
-use crate::domain::stop::{Stop, reject};
-use crate::domain::{FileId, Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Grant;
+use crate::stop::{Stop, reject};
+use crate::{FileId, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// A user accepts what a stranger has shared, or declines it.

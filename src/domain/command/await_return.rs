@@ -1,12 +1,12 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::ServerState;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{ClusterTime, Outcome, RejectionKind, ServerId};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::ServerState;
+use crate::stop::{Stop, require};
+use crate::{ClusterTime, Outcome, RejectionKind, ServerId};
 
 /// A day: whoever stays away for longer is not restarting.
-pub(crate) const MAX_AWAITED_MS: u64 = 24 * 60 * 60 * 1000;
+pub const MAX_AWAITED_MS: u64 = 24 * 60 * 60 * 1000;
 
 record! {
     /// Announces that a file server goes and comes back soon: until then its copies are not made elsewhere. Again is no harm.

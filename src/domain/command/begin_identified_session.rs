@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::{Change, Login};
-use crate::domain::record::declare::record;
-use crate::domain::rows::Identity;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, Sha256, rules};
+use crate::change::{Change, Login};
+use crate::record::declare::record;
+use crate::rows::Identity;
+use crate::stop::Stop;
+use crate::{Outcome, Sha256, rules};
 
 record! {
     /// A login by the word of an issuer, which a node has verified.

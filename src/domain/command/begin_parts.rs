@@ -1,12 +1,12 @@
 use super::begin_upload::{allow, count_begun};
 use super::{Act, Schema};
-use crate::domain::attributes::{Attributes, joined};
-use crate::domain::change::{Change, parts_outcome};
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Parts, Pieces, Upload};
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::Purpose;
-use crate::domain::{ContentId, Outcome, RejectionKind, UserId, rules, tables};
+use crate::attributes::{Attributes, joined};
+use crate::change::{Change, parts_outcome};
+use crate::record::declare::record;
+use crate::rows::{Parts, Pieces, Upload};
+use crate::stop::{Stop, require};
+use crate::terms::Purpose;
+use crate::{ContentId, Outcome, RejectionKind, UserId, rules, tables};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 

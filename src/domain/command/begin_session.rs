@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::{Change, Login};
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Outcome, RejectionKind, Sha256, UserId, rules};
+use crate::change::{Change, Login};
+use crate::record::declare::record;
+use crate::stop::{Stop, require};
+use crate::{Outcome, RejectionKind, Sha256, UserId, rules};
 
 record! {
     /// A login, by a password that a node has compared.

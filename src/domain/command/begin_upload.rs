@@ -1,12 +1,12 @@
 use super::{Act, Schema};
-use crate::domain::attributes::{Attributes, joined};
-use crate::domain::change::{Change, upload_outcome};
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Content, Run, Upload};
-use crate::domain::rules::{Found, Reached};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::terms::Purpose;
-use crate::domain::{ContentId, Outcome, RejectionKind, UserId, restored, rules, tables};
+use crate::attributes::{Attributes, joined};
+use crate::change::{Change, upload_outcome};
+use crate::record::declare::record;
+use crate::rows::{Content, Run, Upload};
+use crate::rules::{Found, Reached};
+use crate::stop::{Stop, reject, require};
+use crate::terms::Purpose;
+use crate::{ContentId, Outcome, RejectionKind, UserId, restored, rules, tables};
 
 /// Uploads that a user may have begun at a time.
 const MAX_UPLOADS: u64 = 1000;
@@ -157,6 +157,6 @@ fn check_room(
 }
 
 pub(super) fn content(row: &[u8]) -> Result<Content, Stop> {
-    use crate::domain::record::Record as _;
+    use crate::record::Record as _;
     Content::from_bytes(row).map_err(restored::unreadable)
 }

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::ClusterInfo;
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::Policy;
-use crate::domain::{ClusterId, Outcome, RejectionKind, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::ClusterInfo;
+use crate::stop::{Stop, require};
+use crate::terms::Policy;
+use crate::{ClusterId, Outcome, RejectionKind, rules, tables};
 
 record! {
     /// The first command of a cluster. A second one changes nothing.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::terms::FileRef;
-use crate::domain::{Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::{Stop, reject, require};
+use crate::terms::FileRef;
+use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Ends somebody else's lock: the owner of the tree may, and an admin.

@@ -1,12 +1,12 @@
 use super::begin_upload::allow;
 use super::{Act, Schema};
-use crate::domain::attributes::{Attributes, joined};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Completing;
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::terms::{MAX_PARTS, Purpose};
-use crate::domain::{ContentId, Outcome, RejectionKind, Sha256, UserId, rules};
+use crate::attributes::{Attributes, joined};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Completing;
+use crate::stop::{Stop, reject, require};
+use crate::terms::{MAX_PARTS, Purpose};
+use crate::{ContentId, Outcome, RejectionKind, Sha256, UserId, rules};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 

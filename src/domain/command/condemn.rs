@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::{CopyAt, Outcome, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{CopyAt, Outcome, rules, tables};
 
 record! {
     /// Lists copies that no record names as garbage. The log puts this and the commit that would name a copy in order, and

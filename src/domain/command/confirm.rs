@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::{Epoch, Outcome, ServerId};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Epoch, Outcome, ServerId};
 
 record! {
     /// A file server whose machine went down without a word has compared what it holds with the records, read what it had

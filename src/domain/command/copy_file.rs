@@ -1,12 +1,12 @@
 use super::{Act, Schema};
-use crate::domain::attributes::{Attributes, Description, Tags};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::FileVersion;
-use crate::domain::rules::{Found, Reached};
-use crate::domain::stop::{Stop, reject};
-use crate::domain::terms::{FileRef, PathRef, Precondition, Replace};
-use crate::domain::{Outcome, RejectionKind, UserId, rules};
+use crate::attributes::{Attributes, Description, Tags};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::FileVersion;
+use crate::rules::{Found, Reached};
+use crate::stop::{Stop, reject};
+use crate::terms::{FileRef, PathRef, Precondition, Replace};
+use crate::{Outcome, RejectionKind, UserId, rules};
 
 record! {
     /// A file with the content and the properties of another. No byte is moved: both name the same.

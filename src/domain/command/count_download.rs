@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{LinkTerms, ProgramKey};
-use crate::domain::stop::{Stop, reject};
-use crate::domain::{AccessKey, Outcome, RejectionKind, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{LinkTerms, ProgramKey};
+use crate::stop::{Stop, reject};
+use crate::{AccessKey, Outcome, RejectionKind, rules, tables};
 
 record! {
     /// A visitor uses up one of a link's downloads. Its operation is the visitor's, so that who comes again is counted once.

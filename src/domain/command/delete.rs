@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::{Change, Deletion};
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::{FileRef, LockProof, Precondition};
-use crate::domain::{Outcome, RejectionKind, UserId, rules};
+use crate::change::{Change, Deletion};
+use crate::record::declare::record;
+use crate::stop::{Stop, require};
+use crate::terms::{FileRef, LockProof, Precondition};
+use crate::{Outcome, RejectionKind, UserId, rules};
 
 record! {
     #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::tables::{self, Ending};
-use crate::domain::{CopyAt, Outcome, rules};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::tables::{self, Ending};
+use crate::{CopyAt, Outcome, rules};
 
 record! {
     /// The bytes of these garbage rows are gone. A row outlives the bytes, so that what was sent before the deletion

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::ServerState;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, ServerId};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::ServerState;
+use crate::stop::Stop;
+use crate::{Outcome, ServerId};
 
 record! {
     /// Takes a server out of the ring, to be emptied. It leaves at once; its copies count until the job has moved them.

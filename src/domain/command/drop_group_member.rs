@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::{Stop, require};
+use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Takes a user out of a group, who loses what came by the group alone.

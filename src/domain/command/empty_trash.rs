@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, reject};
-use crate::domain::{FileId, Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::{Stop, reject};
+use crate::{FileId, Outcome, RejectionKind, UserId, rules, tables};
 
 /// Entries of one command: each is a handful of rows, whatever is below it.
 const BATCH: usize = 100;

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::User;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Outcome, RejectionKind, UserId, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::User;
+use crate::stop::{Stop, require};
+use crate::{Outcome, RejectionKind, UserId, tables};
 
 /// Accounts of one command: each may have some hundred sessions and keys.
 pub const MOST_ENDED: usize = 8;

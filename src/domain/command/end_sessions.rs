@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, Sha256, UserId};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Outcome, Sha256, UserId};
 
 record! {
     /// Ends the sessions of a user.

@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{ContentId, Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::{Stop, require};
+use crate::{ContentId, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Gives an upload up. What it has brought goes.

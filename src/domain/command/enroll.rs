@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rules;
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::Admission;
-use crate::domain::{Outcome, RejectionKind};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rules;
+use crate::stop::{Stop, require};
+use crate::terms::Admission;
+use crate::{Outcome, RejectionKind};
 
 record! {
     /// A new account with an empty tree, for whoever may make one. The first one is the cluster's admin.
@@ -28,7 +28,7 @@ impl Act for Enroll {
         rules::admit(change.store, &change.policy, &self.by)?;
         if let Admission::Invite(hash) = &self.by {
             let invite = rules::standing_invite(change.store, hash, change.now)?;
-            crate::domain::tables::delete_invite(change.store, hash, &invite)?;
+            crate::tables::delete_invite(change.store, hash, &invite)?;
         }
         let outcome = change.open_account(&self.username, &self.password_hash)?;
         let admin = matches!(outcome, Outcome::User { admin: true, .. });

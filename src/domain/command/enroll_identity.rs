@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Identity, NO_PASSWORD, User};
-use crate::domain::stop::{Stop, astray, require};
-use crate::domain::{Outcome, RejectionKind, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{Identity, NO_PASSWORD, User};
+use crate::stop::{Stop, astray, require};
+use crate::{Outcome, RejectionKind, rules, tables};
 
 record! {
     /// A new account for whoever an issuer has let in for the first time. It has no password until its user sets one.

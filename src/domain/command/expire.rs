@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::tables::{self, Class, Ending};
-use crate::domain::{Fault, Outcome, Table};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::tables::{self, Class, Ending};
+use crate::{Fault, Outcome, Table};
 
 /// The most endings of one command…
 pub(crate) const MAX_ENDINGS: u32 = 500;

@@ -1,15 +1,15 @@
 use super::begin_upload::content;
 use super::{Act, Schema};
-use crate::domain::attributes::{Attributes, joined};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Content, ContentState, Done, FileVersion, Layout, Part, Run, Upload};
-use crate::domain::rules::Found;
-use crate::domain::stop::{Stop, astray, reject, require};
-use crate::domain::tables::{self, Ending};
-use crate::domain::terms::{NewLock, Purpose};
-use crate::domain::{
-    Command, ContentId, FileId, Outcome, RejectionKind, Sha256, UserId, Version, remembered, restored, rules,
+use crate::attributes::{Attributes, joined};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{Content, ContentState, Done, FileVersion, Layout, Part, Run, Upload};
+use crate::rules::Found;
+use crate::stop::{Stop, astray, reject, require};
+use crate::tables::{self, Ending};
+use crate::terms::{NewLock, Purpose};
+use crate::{
+    Command, ContentId, FileId, Outcome, RejectionKind, Sha256, UserId, Version, idempotency, restored, rules,
 };
 
 record! {
@@ -130,9 +130,9 @@ impl FinishUpload {
     /// Whoever completes an upload in parts again hears the same for as long as any outcome is remembered.
     fn remember(&self, change: &mut Change<'_>, upload: &Upload, outcome: Outcome) -> Result<Outcome, Stop> {
         if let Some(completing) = upload.parts.and_then(|parts| parts.completing) {
-            let (user, id) = (self.user, remembered::completion(self.upload_id));
+            let (user, id) = (self.user, idempotency::completion(self.upload_id));
             let answer = Ok(outcome.clone());
-            let kept = remembered::keep(&answer, user, &Command::FinishUpload(self.clone()));
+            let kept = idempotency::keep(&answer, user, &Command::FinishUpload(self.clone()));
             let expires_at = change.now.plus_ms(change.policy.operation_ttl_ms);
             let done = Done { fingerprint: completing.digest, expires_at, kept };
             tables::put_operation(change.store, user, &id, &done)?;

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Rotation;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Outcome, RejectionKind, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Rotation;
+use crate::stop::{Stop, require};
+use crate::{Outcome, RejectionKind, tables};
 
 record! {
     /// The leader says how far the change of the cluster secret is.

@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Outcome, tables};
 
 /// A command touches about a thousand rows; one step of it a hundred at the most.
 const MAX_ROWS: u32 = 800;

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Identity, User};
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Outcome, RejectionKind, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{Identity, User};
+use crate::stop::{Stop, require};
+use crate::{Outcome, RejectionKind, rules, tables};
 
 record! {
     /// What an issuer says of a user's rights and groups. What an admin here has said stays, whatever the issuer says.

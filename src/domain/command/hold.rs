@@ -3,11 +3,11 @@
 //! It is the row that counts, not its time: it goes by an applied `Expire` alone, as a lock does.
 
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows;
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::{HoldId, Outcome, RejectionKind, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows;
+use crate::stop::{Stop, reject, require};
+use crate::{HoldId, Outcome, RejectionKind, tables};
 
 /// How long one may be asked for at once. An hour bounds what a backup that died costs in space.
 const TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=3_600_000;

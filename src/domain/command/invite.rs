@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Invite;
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::SignupMode;
-use crate::domain::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Invite;
+use crate::stop::{Stop, require};
+use crate::terms::SignupMode;
+use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
 /// Invitations that may stand at once: each is given to one person, and ends within weeks.
 const MAX_INVITES: usize = 256;

@@ -2,13 +2,13 @@
 //! feature `next-schema`, with which the test of upgrades builds its second release.
 
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::Record;
-use crate::domain::record::declare::{record, single};
-use crate::domain::stop::{Stop, require};
-use crate::domain::tables::{self, keys};
-use crate::domain::terms::FileRef;
-use crate::domain::{FileId, Outcome, ReadStore, RejectionKind, Table, UserId, rules};
+use crate::change::Change;
+use crate::record::Record;
+use crate::record::declare::{record, single};
+use crate::stop::{Stop, require};
+use crate::tables::{self, keys};
+use crate::terms::FileRef;
+use crate::{FileId, Outcome, ReadStore, RejectionKind, Table, UserId, rules};
 
 record! {
     /// A word on an entry.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Identity, User};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::{Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{Identity, User};
+use crate::stop::{Stop, reject, require};
+use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Has an issuer let the user in from now on, too.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::terms::{FileRef, NewLock};
-use crate::domain::{Outcome, UserId, rules};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::terms::{FileRef, NewLock};
+use crate::{Outcome, UserId, rules};
 
 record! {
     /// An exclusive lease on a file or a directory for writing, with a fence of its own.

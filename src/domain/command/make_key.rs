@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{LinkTerms, ProgramKey};
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::FileRef;
-use crate::domain::{AccessKey, Outcome, Permission, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{LinkTerms, ProgramKey};
+use crate::stop::{Stop, require};
+use crate::terms::FileRef;
+use crate::{AccessKey, Outcome, Permission, RejectionKind, UserId, rules, tables};
 
 record! {
     /// A key by which a program acts for its user, within bounds.

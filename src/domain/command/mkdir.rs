@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{EntryKind, Retention, Span};
-use crate::domain::rules::Found;
-use crate::domain::stop::Stop;
-use crate::domain::terms::PathRef;
-use crate::domain::{Outcome, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{EntryKind, Retention, Span};
+use crate::rules::Found;
+use crate::stop::Stop;
+use crate::terms::PathRef;
+use crate::{Outcome, UserId, rules, tables};
 
 record! {
     /// A new directory, with its missing parents. One that was only made for what is in it becomes one that was asked for.

@@ -1,12 +1,12 @@
-//! The commands: what goes through the Raft log. Each has a file of its own, with its form and what it does, and a line
-//! in the list below. A command's meaning never changes once it was released: add a new one.
+//! The commands of the Raft log. Each has a file with its encoding and its effect, and a line in the list below. The
+//! meaning of a released command never changes: add a new one instead.
 
 use super::Fault;
 use std::fmt;
 
-use super::answer::Outcome;
 use super::change::Change;
 use super::record::{Choice, Fields, Schema, Value, Writer, bad, write_present};
+use super::response::Outcome;
 use super::stop::Stop;
 
 /// What a command is. Each does bounded work (at most about a thousand rows), because the whole cluster waits while one
@@ -112,7 +112,7 @@ macro_rules! commands {
     };
 }
 
-pub(crate) use await_return::MAX_AWAITED_MS;
+pub use await_return::MAX_AWAITED_MS;
 pub use end_credentials::MOST_ENDED;
 pub(crate) use expire::MAX_ENDINGS;
 #[cfg(feature = "next-schema")]

@@ -1,13 +1,13 @@
 //! One row of `Names` goes, one comes, and the entry's own changes, whatever is below it.
 
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::NO_PARENT;
-use crate::domain::rules::{Found, Receiver};
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
-use crate::domain::{Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::NO_PARENT;
+use crate::rules::{Found, Receiver};
+use crate::stop::{Stop, require};
+use crate::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
+use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Another place or name for an entry, which is locked no more then; what was shared stays shared, under its new path.

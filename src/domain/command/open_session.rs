@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Token;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Token;
+use crate::stop::{Stop, require};
+use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
 record! {
     /// A login, as nodes proposed it before they told from where it came: they propose `BeginSession`.

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{ContentState, Layout, Pin};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::tables::{self, MAX_PINS};
-use crate::domain::{ContentId, Outcome, RejectionKind, UserId};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{ContentState, Layout, Pin};
+use crate::stop::{Stop, reject, require};
+use crate::tables::{self, MAX_PINS};
+use crate::{ContentId, Outcome, RejectionKind, UserId};
 
 /// Pins that one user may have at a time.
 const MAX_OF_USER: usize = 256;

@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::domain::attributes::joined;
-use crate::domain::change::{Change, parts_outcome};
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Content, Part};
-use crate::domain::stop::Stop;
-use crate::domain::terms::NewContent;
-use crate::domain::{ContentId, Outcome, UserId, rules, tables};
+use crate::attributes::joined;
+use crate::change::{Change, parts_outcome};
+use crate::record::declare::record;
+use crate::rows::{Content, Part};
+use crate::stop::Stop;
+use crate::terms::NewContent;
+use crate::{ContentId, Outcome, UserId, rules, tables};
 
 record! {
     /// A part of an upload, in one extent; one of the same number that came before goes. The same one again is fine. A larger

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::record::{Payload, Value, Wire, Writer};
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Fault, Outcome, RejectionKind, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::record::{Payload, Value, Wire, Writer};
+use crate::stop::{Stop, require};
+use crate::{Fault, Outcome, RejectionKind, tables};
 
 record! {
     /// From here on the cluster uses the commands, fields and tables of the next schema. The leader proposes it when all

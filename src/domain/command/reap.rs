@@ -7,12 +7,12 @@
 //! before the place; they are found when the end was reached and the search starts over.
 
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{DOOMED, Dead};
-use crate::domain::stop::Stop;
-use crate::domain::tables::{self, keys};
-use crate::domain::{ClusterTime, Fault, FileId, Outcome, Table};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{DOOMED, Dead};
+use crate::stop::Stop;
+use crate::tables::{self, keys};
+use crate::{ClusterTime, Fault, FileId, Outcome, Table};
 
 /// A command touches about a thousand rows.
 const MAX_ROWS: u32 = 1000;

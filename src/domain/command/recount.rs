@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, ServerId, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Outcome, ServerId, tables};
 
 /// Placements that one command looks at, each with its extent.
 const BATCH: usize = 250;

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Server, ServerState};
-use crate::domain::stop::{Stop, require};
-use crate::domain::tables::{self, Counter, MAX_SERVERS};
-use crate::domain::{Incarnation, Outcome, RejectionKind, ServerId, ServerUuid};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{Server, ServerState};
+use crate::stop::{Stop, require};
+use crate::tables::{self, Counter, MAX_SERVERS};
+use crate::{Incarnation, Outcome, RejectionKind, ServerId, ServerUuid};
 
 const MAX_URL_BYTES: usize = 2048;
 const MAX_ZONE_BYTES: usize = 255;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::plant::{Plant, planted};
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Extent, Placement, ServerState};
-use crate::domain::stop::{Stop, require, settle};
-use crate::domain::tables::{self, MAX_COPIES};
-use crate::domain::terms::{MAX_REHOMES, NewHome, Slot};
-use crate::domain::{ExtentAt, Fault, Outcome, RejectionKind, Replica};
+use crate::change::Change;
+use crate::injected_bug::{InjectedBug, is_injected};
+use crate::record::declare::record;
+use crate::rows::{Extent, Placement, ServerState};
+use crate::stop::{Stop, require, settle};
+use crate::tables::{self, MAX_COPIES};
+use crate::terms::{MAX_REHOMES, NewHome, Slot};
+use crate::{ExtentAt, Fault, Outcome, RejectionKind, Replica};
 
 record! {
     /// Puts other copies into records. Each change stands for itself: one that met another state is refused, and the
@@ -45,13 +45,13 @@ impl Act for Rehome {
 
 fn rehome(change: &mut Change<'_>, new: &NewHome) -> Result<bool, Fault> {
     let Some(mut extent) = tables::live_extent(change.store, new.at)? else { return Ok(false) };
-    if planted(Plant::EarlyDequeue)
+    if is_injected(InjectedBug::EarlyDequeue)
         && let Some(copies) = extent.owed.take()
     {
         tables::delete_repair(change.store, copies, new.at)?;
         tables::put_extent(change.store, new.at, &extent)?;
     }
-    let same_rev = extent.placement_rev == new.placement_rev || planted(Plant::NoPlacementRevCheck);
+    let same_rev = extent.placement_rev == new.placement_rev || is_injected(InjectedBug::NoPlacementRevCheck);
     if extent.blob_id != new.blob_id || !same_rev {
         return Ok(false);
     }

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, require};
-use crate::domain::tables::MAX_REMOVALS;
-use crate::domain::{Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::{Stop, require};
+use crate::tables::MAX_REMOVALS;
+use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Begins to remove an account. Nobody acts as it from here on, and what it has is its heir's: in a directory that is

@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, UserId, rules};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Outcome, UserId, rules};
 
 record! {
     /// Removes a group, and with it what its members reached by it alone. The files stay where they are.

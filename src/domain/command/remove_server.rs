@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{MemberKey, ServerState};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::{Outcome, RejectionKind, ServerId, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{MemberKey, ServerState};
+use crate::stop::{Stop, reject, require};
+use crate::{Outcome, RejectionKind, ServerId, tables};
 
 record! {
     /// Forgets a server that is down or draining and on which no record names a copy. Its garbage rows stay until their

@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Lock;
-use crate::domain::rules;
-use crate::domain::stop::Stop;
-use crate::domain::terms::LockProof;
-use crate::domain::{Outcome, UserId, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Lock;
+use crate::rules;
+use crate::stop::Stop;
+use crate::terms::LockProof;
+use crate::{Outcome, UserId, tables};
 
 record! {
     /// More time for a lock. Who has lost the right to write the file may not keep it locked.

@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::{CopyAt, Fault, Outcome, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{CopyAt, Fault, Outcome, rules, tables};
 
 record! {
     /// These copies were found damaged or missing: they stop counting at once, and their files are owed a repair. They

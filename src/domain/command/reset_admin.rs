@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::User;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::User;
+use crate::stop::Stop;
+use crate::{Outcome, rules, tables};
 
 record! {
     /// Makes an account an admin's, under a new password: for an operator with the cluster secret, whose admin is lost.

@@ -4,16 +4,14 @@
 //! backup's at the end, so that no step can be left out. Until then no other change but the file servers' own is taken.
 
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::restored::{self, Piece};
-use crate::domain::rows::{
-    self, Entry, EntryKind, Group, OldVersion, ProgramKey, Property, Retention, Trashed, Usage, User,
-};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::tables::{self, Counter, MAX_RETENTIONS};
-use crate::domain::terms::{MAX_RESTORED, RestoredRow};
-use crate::domain::{
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::restored::{self, Piece};
+use crate::rows::{self, Entry, EntryKind, Group, OldVersion, ProgramKey, Property, Retention, Trashed, Usage, User};
+use crate::stop::{Stop, reject, require};
+use crate::tables::{self, Counter, MAX_RETENTIONS};
+use crate::terms::{MAX_RESTORED, RestoredRow};
+use crate::{
     AccessKey, ClusterTime, Fence, FileId, GroupId, Outcome, Permission, ReadStore, RejectionKind, Sha256, UserId,
     Version, rules,
 };

@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::Record;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Content;
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::NewContent;
-use crate::domain::{ContentId, FileId, Outcome, RejectionKind, Sha256, restored, rules, tables};
+use crate::change::Change;
+use crate::record::Record;
+use crate::record::declare::record;
+use crate::rows::Content;
+use crate::stop::{Stop, require};
+use crate::terms::NewContent;
+use crate::{ContentId, FileId, Outcome, RejectionKind, Sha256, restored, rules, tables};
 
 record! {
     /// A content of the backup's index, its bytes stored anew. Answers with one row where it names these copies now, with

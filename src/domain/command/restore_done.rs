@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::{Outcome, RejectionKind, Sha256, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::{Stop, reject, require};
+use crate::{Outcome, RejectionKind, Sha256, tables};
 
 record! {
     /// The seal of a restore: puts the cluster into service if all that the backup has is there.

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::answer::Access;
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, astray, reject};
-use crate::domain::terms::PathRef;
-use crate::domain::{FileId, FilePath, Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::response::Access;
+use crate::stop::{Stop, astray, reject};
+use crate::terms::PathRef;
+use crate::{FileId, FilePath, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Takes an entry out of its owner's trash, with all that is below it and all that was granted on it.

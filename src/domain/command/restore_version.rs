@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::FileVersion;
-use crate::domain::rules::Found;
-use crate::domain::stop::{Stop, astray, reject, require};
-use crate::domain::terms::{FileRef, LockProof, Precondition};
-use crate::domain::{Outcome, RejectionKind, UserId, Version, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::FileVersion;
+use crate::rules::Found;
+use crate::stop::{Stop, astray, reject, require};
+use crate::terms::{FileRef, LockProof, Precondition};
+use crate::{Outcome, RejectionKind, UserId, Version, rules, tables};
 
 record! {
     /// Makes what a file was what it is: a new version with an old content.

@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, reject};
-use crate::domain::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::{Stop, reject};
+use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
 record! {
     /// Ends an invitation that nobody has used.

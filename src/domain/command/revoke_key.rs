@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, reject};
-use crate::domain::{AccessKey, Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::{Stop, reject};
+use crate::{AccessKey, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Ends an access key: from here on nothing is done by it.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Rotation;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Rotation;
+use crate::stop::Stop;
+use crate::{Outcome, UserId, rules, tables};
 
 record! {
     /// Has the cluster secret changed. While it is being changed already, nothing more happens.

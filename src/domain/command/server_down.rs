@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::ServerState;
-use crate::domain::stop::{Stop, reject};
-use crate::domain::{Epoch, Incarnation, Outcome, RejectionKind, ServerId, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::ServerState;
+use crate::stop::{Stop, reject};
+use crate::{Epoch, Incarnation, Outcome, RejectionKind, ServerId, tables};
 
 /// A server that was up for so long is not flapping.
 const STEADY_MS: u64 = 10 * 60 * 1000;

@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::{Epoch, Outcome, ServerId};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Epoch, Outcome, ServerId};
 
 record! {
     /// Whether a file server has room for new files, by its own word.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::User;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::User;
+use crate::stop::{Stop, require};
+use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// What an admin says of another account. Nobody says anything of the own one, so that one admin is left.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::User;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::User;
+use crate::stop::Stop;
+use crate::{Outcome, UserId, rules, tables};
 
 record! {
     /// A user says whether what strangers share waits until it was accepted. What waits already goes on waiting.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::GroupMember;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, UserId, rules};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::GroupMember;
+use crate::stop::Stop;
+use crate::{Outcome, UserId, rules};
 
 record! {
     /// Takes a user into a group, who has from then on what the group was given. Of who is in it already it says anew whether

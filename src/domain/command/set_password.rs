@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::User;
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::PasswordProof;
-use crate::domain::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::User;
+use crate::stop::{Stop, require};
+use crate::terms::PasswordProof;
+use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
 record! {
     /// Another password for the user's own account. All other sessions end: whoever knew the old one may have opened them.

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::transparent;
-use crate::domain::rows::SweepKind;
-use crate::domain::stop::Stop;
-use crate::domain::terms::Policy;
-use crate::domain::{Outcome, rules, tables};
+use crate::change::Change;
+use crate::record::declare::transparent;
+use crate::rows::SweepKind;
+use crate::stop::Stop;
+use crate::terms::Policy;
+use crate::{Outcome, rules, tables};
 
 /// Changes the policy as a whole. On the wire it is the policy itself.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Property;
-use crate::domain::stop::{Stop, require, settle};
-use crate::domain::terms::{FileRef, LockProof, Precondition};
-use crate::domain::{Outcome, Rejection, RejectionKind, UserId, rules};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Property;
+use crate::stop::{Stop, require, settle};
+use crate::terms::{FileRef, LockProof, Precondition};
+use crate::{Outcome, Rejection, RejectionKind, UserId, rules};
 
 record! {
     /// Sets and removes properties of a file or a directory, all of them or none. What is to be removed need not be there.

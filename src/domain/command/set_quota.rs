@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Usage;
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::{Outcome, RejectionKind, UserId, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Usage;
+use crate::stop::{Stop, reject, require};
+use crate::{Outcome, RejectionKind, UserId, tables};
 
 record! {
     /// A user's own bounds. Below what the user has, they take nothing away and let nothing in.

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Retention;
-use crate::domain::stop::Stop;
-use crate::domain::terms::FileRef;
-use crate::domain::{Outcome, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Retention;
+use crate::stop::Stop;
+use crate::terms::FileRef;
+use crate::{Outcome, UserId, rules, tables};
 
 record! {
     /// For how long a directory keeps what is below it. All three values are set: nothing for what is said further up.

@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::domain::attributes::{Attributes, NamedText};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::EntryKind;
-use crate::domain::stop::{Stop, astray};
-use crate::domain::terms::{FileRef, LockProof, Precondition};
-use crate::domain::{Outcome, UserId, rules, tables};
+use crate::attributes::{Attributes, NamedText};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::EntryKind;
+use crate::stop::{Stop, astray};
+use crate::terms::{FileRef, LockProof, Precondition};
+use crate::{Outcome, UserId, rules, tables};
 
 record! {
     /// Gives a file other tags, in the place of all that it has. It stays at its version: the bytes are the same.

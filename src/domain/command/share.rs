@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Grant;
-use crate::domain::rules::{self, Grantee};
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::FileRef;
-use crate::domain::{FileId, Outcome, Permission, ReadStore, RejectionKind, UserId, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Grant;
+use crate::rules::{self, Grantee};
+use crate::stop::{Stop, require};
+use crate::terms::FileRef;
+use crate::{FileId, Outcome, Permission, ReadStore, RejectionKind, UserId, tables};
 
 record! {
     /// A grant on what is the user's own. A second grant to the same user, or group, replaces the first.

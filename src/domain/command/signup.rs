@@ -1,8 +1,8 @@
 use super::{Act, Schema};
-use crate::domain::Outcome;
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
+use crate::Outcome;
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
 
 record! {
     /// A new account with an empty tree, whoever asks. The first one is the cluster's admin. Nodes propose `Enroll`.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::Outcome;
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::SweepKind;
-use crate::domain::stop::Stop;
+use crate::Outcome;
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::SweepKind;
+use crate::stop::Stop;
 
 record! {
     /// Begins a walk over all files. Where one is under way, another one follows it.

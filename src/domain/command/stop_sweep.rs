@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{Sweep, SweepKind};
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{Sweep, SweepKind};
+use crate::stop::Stop;
+use crate::{Outcome, tables};
 
 record! {
     /// Ends a walk. One that was stopped stays known as that, so that nothing begins it again by itself before a server

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::ProgramKey;
-use crate::domain::stop::Stop;
-use crate::domain::{AccessKey, Outcome, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::ProgramKey;
+use crate::stop::Stop;
+use crate::{AccessKey, Outcome, tables};
 
 record! {
     /// An access key is in use. Nodes say so once a day, so that its user sees which of them nobody needs any more.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::Token;
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, Sha256, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::Token;
+use crate::stop::Stop;
+use crate::{Outcome, Sha256, tables};
 
 record! {
     /// A session is in use. Nodes say so once an hour, so that of many sessions those that nobody uses give way.

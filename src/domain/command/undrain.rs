@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::{ServerState, SweepKind};
-use crate::domain::stop::Stop;
-use crate::domain::{Outcome, ServerId};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{ServerState, SweepKind};
+use crate::stop::Stop;
+use crate::{Outcome, ServerId};
 
 record! {
     /// Takes a draining server back.

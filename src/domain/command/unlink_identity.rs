@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::NO_PASSWORD;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Outcome, RejectionKind, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::NO_PASSWORD;
+use crate::stop::{Stop, require};
+use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Has no issuer let the user in any more.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::terms::LockProof;
-use crate::domain::{Outcome, UserId, rules, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::terms::LockProof;
+use crate::{Outcome, UserId, rules, tables};
 
 record! {
     #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rules;
-use crate::domain::stop::{Stop, reject};
-use crate::domain::terms::FileRef;
-use crate::domain::{Outcome, RejectionKind, UserId, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rules;
+use crate::stop::{Stop, reject};
+use crate::terms::FileRef;
+use crate::{Outcome, RejectionKind, UserId, tables};
 
 record! {
     /// Takes a grant back.

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rules::Found;
-use crate::domain::stop::Stop;
-use crate::domain::terms::{FileRef, LockProof, NewContent, Precondition};
-use crate::domain::{Outcome, UserId, rules};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rules::Found;
+use crate::stop::Stop;
+use crate::terms::{FileRef, LockProof, NewContent, Precondition};
+use crate::{Outcome, UserId, rules};
 
 record! {
     /// A new version of a file that is there.

@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::rows::WrappedKey;
-use crate::domain::stop::{Stop, require};
-use crate::domain::{Outcome, RejectionKind, tables};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::WrappedKey;
+use crate::stop::{Stop, require};
+use crate::{Outcome, RejectionKind, tables};
 
 /// A secret of 32 bytes, sealed, and some more.
 const LONGEST: usize = 128;

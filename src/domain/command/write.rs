@@ -1,9 +1,9 @@
 use super::{Act, Schema};
-use crate::domain::change::Change;
-use crate::domain::record::declare::record;
-use crate::domain::stop::Stop;
-use crate::domain::terms::{NewContent, NewLock, PathRef, Replace};
-use crate::domain::{Outcome, UserId, rules};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::terms::{NewContent, NewLock, PathRef, Replace};
+use crate::{Outcome, UserId, rules};
 
 record! {
     /// A new file, with its missing parents. Where `replace` says so, the next version of the file that is there.

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::scene::Scene;
-use crate::domain::ServerId;
-use crate::domain::placement::load;
-use crate::domain::rows::{Extent, Server, ServerState};
+use super::cluster_view::ClusterView;
+use crate::ServerId;
+use crate::placement::load;
+use crate::rows::{Extent, Server, ServerState};
 
 /// Fewer files than this are not worth moving.
 const LEAST_GAP: u64 = 8;
@@ -14,13 +14,13 @@ const LEAST_GAP: u64 = 8;
 const MAX_NAMED: usize = 10;
 
 /// The members of the ring that can take files.
-fn members(scene: &Scene) -> impl Iterator<Item = &Server> {
+fn members(scene: &ClusterView) -> impl Iterator<Item = &Server> {
     scene.ring.iter().filter_map(|id| scene.servers.get(id)).filter(|server| server.is_eligible())
 }
 
 /// Why copies cannot be moved or made as they should be, in words with what to do; nothing where enough file servers take
 /// files.
-pub(super) fn hindrance(scene: &Scene, refusals: &BTreeMap<ServerId, String>) -> Option<String> {
+pub(super) fn hindrance(scene: &ClusterView, refusals: &BTreeMap<ServerId, String>) -> Option<String> {
     let wanted = scene.copies.max(2);
     let able = members(scene).count();
     if able >= wanted {
@@ -52,7 +52,7 @@ pub fn unable<'a>(servers: impl Iterator<Item = &'a Server>, refusals: &BTreeMap
 }
 
 /// Whether what the fullest server has too much and what the emptiest lacks are more than `percent` of the mean together.
-pub(super) fn is_uneven(scene: &Scene, percent: u32) -> bool {
+pub(super) fn is_uneven(scene: &ClusterView, percent: u32) -> bool {
     Loads::new(scene).are_uneven(percent)
 }
 
@@ -76,7 +76,7 @@ impl Load {
 }
 
 impl Loads {
-    pub(super) fn new(scene: &Scene) -> Self {
+    pub(super) fn new(scene: &ClusterView) -> Self {
         let weigh = |server: &Server| (server.server_id, server.primaries, scene.level_by.weight(server));
         let weighed: Vec<_> = members(scene).map(weigh).collect();
         let sum =
@@ -98,7 +98,7 @@ impl Loads {
     }
 
     /// Where a file is to go; nothing where it is there already, or where it cannot go.
-    pub(super) fn goal(&mut self, scene: &Scene, extent: &Extent) -> Option<Vec<ServerId>> {
+    pub(super) fn goal(&mut self, scene: &ClusterView, extent: &Extent) -> Option<Vec<ServerId>> {
         let current: Vec<ServerId> = extent.replicas.iter().map(|replica| replica.server_id).collect();
         let primary = *current.first()?;
         let own = self.members.get(&primary)?;

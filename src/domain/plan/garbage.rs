@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Planner, ScanPosition, Task};
-use crate::domain::tables::{self, keys};
-use crate::domain::terms::MAX_COPIES_LISTED;
-use crate::domain::{ClusterTime, Command, CopyAt, Fault, ReadStore, ServerId, command};
+use crate::tables::{self, keys};
+use crate::terms::MAX_COPIES_LISTED;
+use crate::{ClusterTime, Command, CopyAt, Fault, ReadStore, ServerId, command};
 
 /// Rows that one call looks at, of all servers together.
 const ROWS: usize = 4_000;

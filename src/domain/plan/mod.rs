@@ -1,5 +1,5 @@
-//! What the leader should do next. It decides nothing that must be agreed on: it reads the state, and each
-//! task ends in a command that `apply` judges by the state it finds then.
+//! The planner: derives the leader's next tasks from the state. It only reads. Each task ends in a command, which `apply`
+//! validates against the state at that time.
 //!
 //! What is owed is derived, not listed: the counters of the servers say how many records name a server that is down,
 //! drains, or came back in a new epoch, and a scan of that server's `placements` finds them. So the death of a server
@@ -13,21 +13,21 @@
 //! through the rest; within a window the fewest counted copies come first, and then the smallest. What cannot be mended at the
 //! moment is passed by, and met again in the next round.
 //!
-//! A server that is down is not given up: for a while (`Patience`) its copies are waited for. What it is to be is judged from
+//! A server that is down is not given up: for a while (`GracePeriods`) its copies are waited for. What it is to be is judged from
 //! the moment of its death, which the log has, so that no leader begins to count anew.
 
 mod balance;
-mod endings;
+mod cluster_view;
+pub mod expiry;
 mod garbage;
-mod mend;
-mod scene;
+pub mod repair;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use balance::unable;
-pub use endings::{Endings, endings};
-pub use mend::{Mend, mend};
-pub use scene::{Absence, Patience, Scene};
+pub use cluster_view::{Absence, ClusterView, GracePeriods};
+pub use expiry::{Expiries, endings};
+pub use repair::{ExtentRepair, mend};
 
 use super::placement::LevelBy;
 use super::query;
@@ -36,7 +36,7 @@ use super::tables::{self, keys};
 use super::terms::MAX_COPIES_LISTED;
 use super::{BlobId, ClusterTime, Command, CopyAt, ExtentAt, Fault, ReadStore, ServerId, command};
 use garbage::GarbagePosition;
-use mend::needs;
+use repair::needs;
 
 /// How many rows one `Reap` works off: some forty files with two copies. Whoever reads meanwhile waits for it to be applied, and
 /// with a thousand rows one in a hundred took seven times as long as in peace; with half as many as this, the way through the
@@ -57,7 +57,7 @@ pub struct Observed {
     /// Servers that do not answer the leader. Nothing is planned onto them.
     pub suspect: BTreeSet<ServerId>,
     /// For how long one that is down is waited for.
-    pub patience: Patience,
+    pub patience: GracePeriods,
     /// What servers are to have equal parts of.
     pub level_by: LevelBy,
     /// Servers whose room is wanted: of what is listed for deletion there, they lose at once what was listed before
@@ -186,7 +186,7 @@ pub fn plan(store: &dyn ReadStore, observed: &Observed) -> Result<Plan, Fault> {
     let mut planner = Planner {
         store,
         observed,
-        scene: Scene::read(store, |_| observed.suspect.clone())?
+        scene: ClusterView::read(store, |_| observed.suspect.clone())?
             .waiting(observed.patience, observed.now)
             .levelled(observed.level_by),
         room: observed.room,
@@ -212,13 +212,13 @@ pub fn plan(store: &dyn ReadStore, observed: &Observed) -> Result<Plan, Fault> {
 /// # Errors
 /// When the storage fails.
 pub fn hindrance(store: &dyn ReadStore, refusals: &BTreeMap<ServerId, String>) -> Result<Option<String>, Fault> {
-    Ok(balance::hindrance(&Scene::read(store, |_| BTreeSet::new())?, refusals))
+    Ok(balance::hindrance(&ClusterView::read(store, |_| BTreeSet::new())?, refusals))
 }
 
 struct Planner<'a> {
     store: &'a dyn ReadStore,
     observed: &'a Observed,
-    scene: Scene,
+    scene: ClusterView,
     room: usize,
     /// What this call has planned already.
     planned: BTreeSet<ExtentAt>,

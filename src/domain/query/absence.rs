@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::Asked;
 use super::cursor::{Cursor, Paged};
-use super::upkeep::{AtRisk, Viewer, file_at};
-use crate::domain::rows::Server;
-use crate::domain::stop::{Stop, reject, settle};
-use crate::domain::{BlobId, ReadStore, RejectionKind, ServerId, tables};
+use super::maintenance::{AtRisk, Viewer, file_at};
+use crate::rows::Server;
+use crate::stop::{Stop, reject, settle};
+use crate::{BlobId, ReadStore, RejectionKind, ServerId, tables};
 
 /// Copies that one call looks at, each with its extent.
 const PAGE: usize = 2_000;

@@ -2,13 +2,13 @@
 
 use super::cursor::{Cursor, Paged};
 use super::{Asked, MAX_PAGE, Session, UsageStat};
-use crate::domain::record::Record;
-use crate::domain::rows::{Done, Identity, Invite, Token, User};
-use crate::domain::stop::{Stop, settle};
-use crate::domain::tables::keys;
-use crate::domain::terms::{Admission, Policy};
-use crate::domain::{
-    Answer, ClusterTime, Command, Fault, ReadStore, Sha256, Table, UserId, WallTime, remembered, rules, tables,
+use crate::record::Record;
+use crate::rows::{Done, Identity, Invite, Token, User};
+use crate::stop::{Stop, settle};
+use crate::tables::keys;
+use crate::terms::{Admission, Policy};
+use crate::{
+    ClusterTime, Command, CommandResult, Fault, ReadStore, Sha256, Table, UserId, WallTime, idempotency, rules, tables,
 };
 
 /// An account as its admin sees it.
@@ -191,15 +191,20 @@ pub fn opened_at(store: &dyn ReadStore, token_hash: &Sha256) -> Result<Option<Wa
 /// # Errors
 /// When the storage fails.
 pub fn operation(store: &dyn ReadStore, user: UserId, id: &str) -> Result<Option<Done>, Fault> {
-    tables::operation(store, user, &remembered::name(store.scope().map(|scope| scope.key), id))
+    tables::operation(store, user, &idempotency::name(store.scope().map(|scope| scope.key), id))
 }
 
 /// What a repeat of a remembered operation is answered, which asks for `command` and has the same fingerprint.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn answer_again(store: &dyn ReadStore, user: UserId, done: &Done, command: &Command) -> Result<Answer, Fault> {
-    remembered::answer(store, user, done, command)
+pub fn answer_again(
+    store: &dyn ReadStore,
+    user: UserId,
+    done: &Done,
+    command: &Command,
+) -> Result<CommandResult, Fault> {
+    idempotency::answer(store, user, done, command)
 }
 
 /// All accounts, with what each has.

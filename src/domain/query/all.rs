@@ -4,11 +4,11 @@ use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
 use super::walk::{Step, Walk};
 use super::{Asked, MAX_PAGE, Page};
-use crate::domain::answer::Access;
-use crate::domain::rows::Entry;
-use crate::domain::rules::{self, Describer, Reached, Receiver};
-use crate::domain::stop::{Stop, settle};
-use crate::domain::{Fault, FileId, FilePath, ReadStore, UserId, tables};
+use crate::response::Access;
+use crate::rows::Entry;
+use crate::rules::{self, Describer, Reached, Receiver};
+use crate::stop::{Stop, settle};
+use crate::{Fault, FileId, FilePath, ReadStore, UserId, tables};
 
 /// Grants that one look reads, of the user and of each group.
 const LOOK: usize = 64;

@@ -1,10 +1,10 @@
 //! Who did what.
 
 use super::MAX_PAGE;
-use crate::domain::record::Record;
-use crate::domain::rows::{AuditRow, AuditState};
-use crate::domain::rules::Describer;
-use crate::domain::{Fault, ReadStore, Sha256, audit as chain, tables};
+use crate::record::Record;
+use crate::rows::{AuditRow, AuditState};
+use crate::rules::Describer;
+use crate::{Fault, ReadStore, Sha256, audit as chain, tables};
 
 /// A row of the audit, with the name of who did it and its own hash.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! What backup and restore ask.
 
-use crate::domain::path::MAX_COMPONENTS;
-use crate::domain::rows::{BIN, ContentState, DOOMED, NO_PARENT, Restore, Server};
-use crate::domain::{BlobId, ContentId, Fault, FileId, ReadStore, Schema, rules, tables};
+use crate::path::MAX_COMPONENTS;
+use crate::rows::{BIN, ContentState, DOOMED, NO_PARENT, Restore, Server};
+use crate::{BlobId, ContentId, Fault, FileId, ReadStore, Schema, rules, tables};
 
 /// What the cluster was, or is being, restored from.
 ///

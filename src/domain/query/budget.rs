@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 
-use crate::domain::store::Row;
-use crate::domain::{Fault, ReadStore, Scope, Table};
+use crate::store::Row;
+use crate::{Fault, ReadStore, Scope, Table};
 
 /// Gets and rows after which a page ends, whatever it holds by then. A page of a thousand files costs some 4,000 in one's
 /// own tree. Eyeballed: below a tenth of a second where much of it has to come from the disk.

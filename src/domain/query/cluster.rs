@@ -1,11 +1,11 @@
 //! The cluster, its servers and its jobs.
 
 use super::Ring;
-use crate::domain::placement::alternating;
-use crate::domain::rows::{ClusterInfo, DOOMED, Server, ServerState, SweepKind};
-use crate::domain::tables::Class;
-use crate::domain::terms::Policy;
-use crate::domain::{ClusterTime, Epoch, Fault, PublicKey, ReadStore, ServerId, ServerUuid, tables};
+use crate::placement::alternating;
+use crate::rows::{ClusterInfo, DOOMED, Server, ServerState, SweepKind};
+use crate::tables::Class;
+use crate::terms::Policy;
+use crate::{ClusterTime, Epoch, Fault, PublicKey, ReadStore, ServerId, ServerUuid, tables};
 
 /// # Errors
 /// When the storage fails.
@@ -73,7 +73,7 @@ pub fn due(store: &dyn ReadStore, now: ClusterTime) -> Result<bool, Fault> {
     Ok(false)
 }
 
-/// Whether a `Reap` at `now` would find something. `unread_before` is as in [`command::Reap`](crate::domain::command::Reap).
+/// Whether a `Reap` at `now` would find something. `unread_before` is as in [`command::Reap`](crate::command::Reap).
 ///
 /// # Errors
 /// When the storage fails.

@@ -7,11 +7,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use crate::domain::RejectionKind;
-use crate::domain::path::MAX_PATH_BYTES;
-use crate::domain::record::Record;
-use crate::domain::record::declare::record;
-use crate::domain::stop::{Stop, reject};
+use crate::RejectionKind;
+use crate::path::MAX_PATH_BYTES;
+use crate::record::Record;
+use crate::record::declare::record;
+use crate::stop::{Stop, reject};
 
 /// What is paged. A cursor of one list says nothing in another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ impl Cursor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bent::try_text;
+    use ringmaster_testkit::fuzz::try_text;
 
     #[test]
     fn cursors_that_are_bent() {

@@ -1,12 +1,12 @@
 //! Single files, and what may be done with them.
 
 use super::{AccessDecision, AccessMode, Asked};
-use crate::domain::answer::Stat;
-use crate::domain::rows::Extent;
-use crate::domain::rules::{self, Describer, Found, Reached, Tokens};
-use crate::domain::stop::{Stop, reject, settle};
-use crate::domain::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
-use crate::domain::{ExtentAt, Fault, Fence, FileId, ReadStore, RejectionKind, UserId, tables};
+use crate::response::Stat;
+use crate::rows::Extent;
+use crate::rules::{self, Describer, Found, Reached, Tokens};
+use crate::stop::{Stop, reject, settle};
+use crate::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
+use crate::{ExtentAt, Fault, Fence, FileId, ReadStore, RejectionKind, UserId, tables};
 
 fn describe(store: &dyn ReadStore, reached: Reached) -> Result<Stat, Stop> {
     Ok(Describer::new(store).stat(&reached.entry, reached.path, reached.access)?)
@@ -123,5 +123,5 @@ fn may_change(store: &dyn ReadStore, user: UserId, reached: &Reached, lock: Opti
 /// When the storage fails.
 #[cfg(feature = "next-schema")]
 pub fn label(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Asked<Option<String>> {
-    settle(crate::domain::command::label_of(store, user, file))
+    settle(crate::command::label_of(store, user, file))
 }

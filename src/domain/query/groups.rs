@@ -2,10 +2,10 @@
 
 use super::cursor::{Cursor, Paged};
 use super::{Asked, MAX_PAGE};
-use crate::domain::rows::{Group, User};
-use crate::domain::rules::{self, Describer};
-use crate::domain::stop::{Stop, settle};
-use crate::domain::{GroupId, ReadStore, UserId, WallTime, tables};
+use crate::rows::{Group, User};
+use crate::rules::{self, Describer};
+use crate::stop::{Stop, settle};
+use crate::{GroupId, ReadStore, UserId, WallTime, tables};
 
 /// A group as one of its members sees it, or an admin.
 #[derive(Clone, Debug, PartialEq, Eq)]

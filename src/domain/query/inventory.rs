@@ -5,10 +5,10 @@
 //! committed since looks missing, and is asked for before it is believed.
 
 use super::Asked;
-use crate::domain::rows::Server;
-use crate::domain::stop::{Stop, reject, settle};
-use crate::domain::tables;
-use crate::domain::{BlobId, CopyAt, CopyId, CopySum, Epoch, Fault, ReadStore, RejectionKind, Replica, ServerId};
+use crate::rows::Server;
+use crate::stop::{Stop, reject, settle};
+use crate::tables;
+use crate::{BlobId, CopyAt, CopyId, CopySum, Epoch, Fault, ReadStore, RejectionKind, Replica, ServerId};
 
 /// The most copies of one sum. A file server's parts have some thousand.
 const MAX_SUMMED: usize = 100_000;

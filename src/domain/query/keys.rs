@@ -1,10 +1,10 @@
 //! Access keys: whom a program acts for, and which keys a user has.
 
 use super::MAX_PAGE;
-use crate::domain::rows::{LinkTerms, ProgramKey};
-use crate::domain::rules::{self, Describer};
-use crate::domain::stop::settle;
-use crate::domain::{AccessKey, ClusterTime, Fault, FileId, FilePath, ReadStore, Scope, UserId, WallTime, tables};
+use crate::rows::{LinkTerms, ProgramKey};
+use crate::rules::{self, Describer};
+use crate::stop::settle;
+use crate::{AccessKey, ClusterTime, Fault, FileId, FilePath, ReadStore, Scope, UserId, WallTime, tables};
 
 /// An access key that holds. Whether it is the caller's says its secret alone, which the node compares.
 #[derive(Clone, Debug, PartialEq, Eq)]

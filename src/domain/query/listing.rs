@@ -3,11 +3,11 @@
 use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
 use super::{Asked, MAX_PAGE, Page};
-use crate::domain::rules::{self, Describer, Receiver};
-use crate::domain::stop::{Stop, require, settle};
-use crate::domain::tables::keys;
-use crate::domain::terms::FileRef;
-use crate::domain::{FilePath, ReadStore, RejectionKind, UserId, tables};
+use crate::rules::{self, Describer, Receiver};
+use crate::stop::{Stop, require, settle};
+use crate::tables::keys;
+use crate::terms::FileRef;
+use crate::{FilePath, ReadStore, RejectionKind, UserId, tables};
 
 /// A directory's children, in the order of their names' bytes.
 ///

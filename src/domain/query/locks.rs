@@ -3,12 +3,12 @@
 use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
 use super::{Asked, HeldLock, LockPage, MAX_PAGE};
-use crate::domain::answer::LockStat;
-use crate::domain::rows::Entry;
-use crate::domain::rules::{self, Describer, Found};
-use crate::domain::stop::{Stop, settle};
-use crate::domain::terms::{Etag, LockProof, PathRef};
-use crate::domain::{Depth, Fault, Fence, FileId, FilePath, ReadStore, UserId, tables};
+use crate::response::LockStat;
+use crate::rows::Entry;
+use crate::rules::{self, Describer, Found};
+use crate::stop::{Stop, settle};
+use crate::terms::{Etag, LockProof, PathRef};
+use crate::{Depth, Fault, Fence, FileId, FilePath, ReadStore, UserId, tables};
 
 /// The locks that a user holds, in the order in which they were taken. A lock on a file that was taken from the user,
 /// or that waits in the trash, is not shown.

@@ -1,4 +1,4 @@
-//! What can be asked of one consistent state. Pure functions; a rejection is an answer, a fault is none.
+//! Queries: pure functions over one consistent state. A rejection is a normal result; a fault means damaged storage.
 
 mod absence;
 mod accounts;
@@ -14,6 +14,7 @@ mod inventory;
 mod keys;
 mod listing;
 mod locks;
+mod maintenance;
 mod objects;
 mod parts;
 mod properties;
@@ -22,7 +23,6 @@ mod secrets;
 mod shares;
 #[cfg(test)]
 mod tests;
-mod upkeep;
 mod uploads;
 mod versions;
 mod walk;
@@ -47,6 +47,7 @@ pub use inventory::{BlobRange, Held, HeldCopy, Missing, Reporter, Surplus, agree
 pub use keys::{KeyStat, StandingKey, access_key, access_keys};
 pub use listing::list;
 pub use locks::{Standing, StandingLock, locks, standing};
+pub use maintenance::{AtRisk, Maintenance, ToDelete, Viewer, at_risk, upkeep};
 pub use objects::{Object, ObjectPage, Wanted, objects};
 pub use parts::{
     Judged, PartPage, PartsStat, PieceStat, completed, judge_parts, parts, parts_after, pieces, precheck_part,
@@ -56,7 +57,6 @@ pub use properties::{PropertyList, properties};
 pub use retention::{RetentionStat, retention, retentions};
 pub use secrets::{data_key, rotation, users_from};
 pub use shares::{ShareStat, WaitingShare, shared, shares, waiting};
-pub use upkeep::{AtRisk, ToDelete, Upkeep, Viewer, at_risk, upkeep};
 pub use uploads::{
     ExtentPage, ExtentStat, UploadPage, UploadStat, extents, file_extents, finished, has_upload, losses, upload,
     uploads,
@@ -65,7 +65,7 @@ pub use versions::{TrashPage, TrashStat, UsageStat, VersionPage, VersionStat, st
 
 use std::collections::BTreeMap;
 
-use super::answer::Stat;
+use super::response::Stat;
 use super::rows::Server;
 use super::{ClusterTime, Fault, Fence, FileId, FilePath, Rejection, ServerId, Sha256, UserId, Version, WallTime};
 

@@ -8,13 +8,13 @@ use std::collections::VecDeque;
 
 use super::budget::Budget;
 use super::{Asked, MAX_PAGE};
-use crate::domain::answer::{Access, Stat};
-use crate::domain::rows::Entry;
-use crate::domain::rules::{self, Describer, Reached, Receiver};
-use crate::domain::stop::{Stop, require, settle};
-use crate::domain::tables::{self, keys};
-use crate::domain::terms::{FileRef, PathRef};
-use crate::domain::{Fault, FileId, FilePath, ReadStore, RejectionKind, UserId};
+use crate::response::{Access, Stat};
+use crate::rows::Entry;
+use crate::rules::{self, Describer, Reached, Receiver};
+use crate::stop::{Stop, require, settle};
+use crate::tables::{self, keys};
+use crate::terms::{FileRef, PathRef};
+use crate::{Fault, FileId, FilePath, ReadStore, RejectionKind, UserId};
 
 /// Names that one look into a directory reads at most.
 const LOOK: usize = 256;

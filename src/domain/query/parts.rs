@@ -4,16 +4,14 @@ use std::ops::Range;
 
 use super::cursor::{Cursor, Paged};
 use super::{Asked, ExtentStat, MAX_PAGE};
-use crate::domain::answer::{Outcome, Stat};
-use crate::domain::attributes::Checksum;
-use crate::domain::rows::{Layout, Part, PartDigest, Parts, Upload};
-use crate::domain::rules;
-use crate::domain::stop::{Stop, reject, settle};
-use crate::domain::tables;
-use crate::domain::terms::{FileRef, NewPiece};
-use crate::domain::{
-    Command, ContentId, ExtentAt, Fault, ReadStore, RejectionKind, Sha256, UserId, command, remembered,
-};
+use crate::attributes::Checksum;
+use crate::response::{Outcome, Stat};
+use crate::rows::{Layout, Part, PartDigest, Parts, Upload};
+use crate::rules;
+use crate::stop::{Stop, reject, settle};
+use crate::tables;
+use crate::terms::{FileRef, NewPiece};
+use crate::{Command, ContentId, ExtentAt, Fault, ReadStore, RejectionKind, Sha256, UserId, command, idempotency};
 
 /// Parts that are read at once.
 const PAGE: usize = 1000;
@@ -180,7 +178,7 @@ pub fn completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sha
 }
 
 fn find_completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sha256) -> Result<Option<Stat>, Stop> {
-    let Some(done) = tables::operation(store, user, &remembered::completion(id))? else { return Ok(None) };
+    let Some(done) = tables::operation(store, user, &idempotency::completion(id))? else { return Ok(None) };
     if done.fingerprint != digest {
         let detail = "this upload was completed with another list of parts: begin a new one for another file";
         return Err(reject(RejectionKind::AlreadyExists, detail));
@@ -194,7 +192,7 @@ fn find_completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sh
         purpose: None,
         attributes: None,
     };
-    match remembered::answer(store, user, &done, &Command::FinishUpload(finish))? {
+    match idempotency::answer(store, user, &done, &Command::FinishUpload(finish))? {
         // A program hears of it for as long as it may see the file.
         Ok(Outcome::Stat(stat)) if store.scope().is_some() => {
             Ok(settle(rules::reach_id(store, user, stat.file_id))?.ok().map(|_| *stat))

@@ -1,11 +1,11 @@
 //! What users say of an entry, by names of their own.
 
 use super::Asked;
-use crate::domain::rows::Property;
-use crate::domain::rules;
-use crate::domain::stop::{Stop, settle};
-use crate::domain::terms::FileRef;
-use crate::domain::{FileId, ReadStore, UserId, tables};
+use crate::rows::Property;
+use crate::rules;
+use crate::stop::{Stop, settle};
+use crate::terms::FileRef;
+use crate::{FileId, ReadStore, UserId, tables};
 
 /// The properties of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

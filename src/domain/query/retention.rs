@@ -1,11 +1,11 @@
 //! For how long directories keep what is below them.
 
 use super::Asked;
-use crate::domain::rows::Retention;
-use crate::domain::rules;
-use crate::domain::stop::{Stop, settle};
-use crate::domain::terms::FileRef;
-use crate::domain::{FileId, FilePath, ReadStore, UserId, tables};
+use crate::rows::Retention;
+use crate::rules;
+use crate::stop::{Stop, settle};
+use crate::terms::FileRef;
+use crate::{FileId, FilePath, ReadStore, UserId, tables};
 
 /// What a directory says of itself, and what counts.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! Where the cluster's secrets stand.
 
-use crate::domain::command::MOST_ENDED;
-use crate::domain::rows::{Rotation, WrappedKey};
-use crate::domain::{Fault, ReadStore, UserId, tables};
+use crate::command::MOST_ENDED;
+use crate::rows::{Rotation, WrappedKey};
+use crate::{Fault, ReadStore, UserId, tables};
 
 /// The data key, as it is stored; nothing in a new cluster.
 ///
@@ -20,7 +20,7 @@ pub fn rotation(store: &dyn ReadStore) -> Result<Option<Rotation>, Fault> {
     tables::rotation(store)
 }
 
-/// The next accounts, from an id on, as many as one [`EndCredentials`](crate::domain::command::EndCredentials) takes.
+/// The next accounts, from an id on, as many as one [`EndCredentials`](crate::command::EndCredentials) takes.
 ///
 /// # Errors
 /// When the storage fails.

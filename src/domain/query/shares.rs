@@ -3,10 +3,10 @@
 use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
 use super::{Asked, MAX_PAGE, Page};
-use crate::domain::rules::{self, Describer, Receiver};
-use crate::domain::stop::{Stop, require, settle};
-use crate::domain::terms::FileRef;
-use crate::domain::{Fault, FileId, FilePath, GroupId, Permission, ReadStore, RejectionKind, UserId, tables};
+use crate::rules::{self, Describer, Receiver};
+use crate::stop::{Stop, require, settle};
+use crate::terms::FileRef;
+use crate::{Fault, FileId, FilePath, GroupId, Permission, ReadStore, RejectionKind, UserId, tables};
 
 /// Grants that one look reads, of the user and of each group.
 const LOOK: usize = 64;

@@ -3,9 +3,9 @@
 mod cost;
 
 use super::*;
-use crate::domain::rows::SweepKind;
-use crate::domain::terms::{FileRef, NewContent, PathRef, Receipt};
-use crate::domain::{
+use crate::rows::SweepKind;
+use crate::terms::{FileRef, NewContent, PathRef, Receipt};
+use crate::{
     BlobId, ClusterId, Command, CopyAt, CopyId, CopySum, Epoch, MemoryStore, Outcome, Permission, Proposal,
     RejectionKind, ServerUuid, Sha256, Stamped, apply, command,
 };
@@ -24,7 +24,7 @@ struct Stage {
 impl Stage {
     fn new() -> Self {
         let mut stage = Self { store: MemoryStore::new(), now: 0 };
-        let policy = crate::domain::terms::Policy::default();
+        let policy = crate::terms::Policy::default();
         stage.run(Command::Bootstrap(command::Bootstrap {
             cluster_id: ClusterId(1),
             name: "stage".to_owned(),
@@ -105,7 +105,7 @@ impl Stage {
         missing(&self.store, FIRST, range, held, limit).expect("no fault in memory").expect("not refused")
     }
 
-    fn upkeep(&self) -> Upkeep {
+    fn upkeep(&self) -> Maintenance {
         upkeep(&self.store).expect("no fault in memory")
     }
 
@@ -200,7 +200,7 @@ fn a_sound_cluster_owes_nothing() {
     let mut stage = Stage::new();
     stage.write(1, [1, 2]);
     let upkeep = stage.upkeep();
-    assert_eq!(upkeep, Upkeep { linger_ms: upkeep.linger_ms, ..Upkeep::default() });
+    assert_eq!(upkeep, Maintenance { linger_ms: upkeep.linger_ms, ..Maintenance::default() });
     assert_eq!(stage.at_risk(Viewer::Admin), []);
 }
 

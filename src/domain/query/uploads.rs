@@ -2,13 +2,13 @@
 
 use super::cursor::{Cursor, Paged};
 use super::{Asked, MAX_PAGE};
-use crate::domain::answer::Stat;
-use crate::domain::rows::{ContentState, Extent, Layout, Upload};
-use crate::domain::rules::{self, Describer};
-use crate::domain::stop::{Stop, reject, settle};
-use crate::domain::tables;
-use crate::domain::terms::FileRef;
-use crate::domain::{ContentId, ExtentAt, Fault, ReadStore, RejectionKind, ServerId, UserId};
+use crate::response::Stat;
+use crate::rows::{ContentState, Extent, Layout, Upload};
+use crate::rules::{self, Describer};
+use crate::stop::{Stop, reject, settle};
+use crate::tables;
+use crate::terms::FileRef;
+use crate::{ContentId, ExtentAt, Fault, ReadStore, RejectionKind, ServerId, UserId};
 
 /// An upload as whoever sends it sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]

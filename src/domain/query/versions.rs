@@ -2,15 +2,13 @@
 
 use super::cursor::{Cursor, Paged};
 use super::{Asked, MAX_PAGE};
-use crate::domain::answer::Stat;
-use crate::domain::rows::{Entry, File, FileVersion, Usage};
-use crate::domain::rules::{self, Describer, Reached};
-use crate::domain::stop::{Stop, reject, require, settle};
-use crate::domain::tables::{self, keys};
-use crate::domain::terms::{FileRef, Policy};
-use crate::domain::{
-    ClusterTime, Fault, FileId, FilePath, ReadStore, RejectionKind, Sha256, UserId, Version, WallTime,
-};
+use crate::response::Stat;
+use crate::rows::{Entry, File, FileVersion, Usage};
+use crate::rules::{self, Describer, Reached};
+use crate::stop::{Stop, reject, require, settle};
+use crate::tables::{self, keys};
+use crate::terms::{FileRef, Policy};
+use crate::{ClusterTime, Fault, FileId, FilePath, ReadStore, RejectionKind, Sha256, UserId, Version, WallTime};
 
 /// One state of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]

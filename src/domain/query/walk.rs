@@ -3,11 +3,11 @@
 
 use std::collections::VecDeque;
 
-use crate::domain::answer::Access;
-use crate::domain::rows::Entry;
-use crate::domain::rules::{self, Receiver};
-use crate::domain::tables::keys;
-use crate::domain::{Fault, FileId, FilePath, ReadStore, UserId, tables};
+use crate::response::Access;
+use crate::rows::Entry;
+use crate::rules::{self, Receiver};
+use crate::tables::keys;
+use crate::{Fault, FileId, FilePath, ReadStore, UserId, tables};
 
 /// Names that one look into a directory reads at most.
 const LOOK: usize = 256;

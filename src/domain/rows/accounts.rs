@@ -1,7 +1,7 @@
 //! What accounts are made and kept by, beside the account itself.
 
-use crate::domain::record::declare::record;
-use crate::domain::{ClusterTime, FileId, Permission, Sha256, UserId, WallTime};
+use crate::record::declare::record;
+use crate::{ClusterTime, FileId, Permission, Sha256, UserId, WallTime};
 
 record! {
     /// An invitation to make an account: its key is the SHA-256 of what was given away.

@@ -1,7 +1,7 @@
 //! Who did what to what, from where.
 
-use crate::domain::record::declare::record;
-use crate::domain::{AccessKey, ClusterTime, Sha256, UserId, WallTime};
+use crate::record::declare::record;
+use crate::{AccessKey, ClusterTime, Sha256, UserId, WallTime};
 
 record! {
     /// One change that the audit tells of: its key is its number.

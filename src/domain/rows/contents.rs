@@ -2,8 +2,8 @@
 //! repair rewrites rows of this page alone, and a copy of a file is one more reference.
 
 use super::{BlobId, ContentId, FileId, Pieces, Replica, Sha256};
-use crate::domain::record::declare::{choice, numbered, record};
-use crate::domain::{CopyId, ExtentAt};
+use crate::record::declare::{choice, numbered, record};
+use crate::{CopyId, ExtentAt};
 
 record! {
     /// An immutable run of bytes.

@@ -1,7 +1,7 @@
 //! Groups of users.
 
-use crate::domain::record::declare::{record, single};
-use crate::domain::{GroupId, UserId, WallTime};
+use crate::record::declare::{record, single};
+use crate::{GroupId, UserId, WallTime};
 
 record! {
     /// What can be shared with many at once. The members stand in the group's own row: they are few, change seldom, and go

@@ -1,7 +1,7 @@
 //! The keys by which file servers are known.
 
-use crate::domain::record::declare::record;
-use crate::domain::{ClusterTime, PublicKey, TokenId};
+use crate::record::declare::record;
+use crate::{ClusterTime, PublicKey, TokenId};
 
 record! {
     /// The key of a file server. Its table's key is the server's UUID.

@@ -1,9 +1,9 @@
 //! Uploads in parts, and the contents of pieces that they become.
 
 use super::{ContentId, Sha256, WallTime};
-use crate::domain::Md5;
-use crate::domain::attributes::{Attributes, Checksum};
-use crate::domain::record::declare::record;
+use crate::Md5;
+use crate::attributes::{Attributes, Checksum};
+use crate::record::declare::record;
 
 record! {
     /// What the pieces of a content are together.

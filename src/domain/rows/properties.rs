@@ -1,6 +1,6 @@
 //! What users say of an entry, by names of their own.
 
-use crate::domain::record::declare::{record, single};
+use crate::record::declare::{record, single};
 
 record! {
     /// A property with its name.

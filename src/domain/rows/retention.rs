@@ -1,7 +1,7 @@
 //! What directories keep otherwise than the policy says.
 
-use crate::domain::UserId;
-use crate::domain::record::declare::record;
+use crate::UserId;
+use crate::record::declare::record;
 
 record! {
     /// A directory's own values for what is below it. A row without any is none.

@@ -1,17 +1,9 @@
 //! What the cluster has of its secrets: none of them as it is.
 
-use crate::domain::SecretId;
-use crate::domain::record::declare::record;
+pub use ringmaster_types::WrappedKey;
 
-record! {
-    /// The data key, from which follows what must outlive a change of the cluster secret.
-    #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct WrappedKey as "data key" {
-        /// The cluster secret that opens it.
-        pub by: SecretId = 1,
-        pub sealed: Vec<u8> = 2,
-    }
-}
+use crate::SecretId;
+use crate::record::declare::record;
 
 record! {
     /// The cluster secret is being changed.

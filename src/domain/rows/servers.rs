@@ -1,9 +1,9 @@
 //! File servers.
 
-use crate::domain::plant::{Plant, planted};
-use crate::domain::record::Schema;
-use crate::domain::record::declare::{numbered, record};
-use crate::domain::{BlobId, ClusterTime, Epoch, Incarnation, Replica, ServerId, ServerUuid, WallTime};
+use crate::injected_bug::{InjectedBug, is_injected};
+use crate::record::Schema;
+use crate::record::declare::{numbered, record};
+use crate::{BlobId, ClusterTime, Epoch, Incarnation, Replica, ServerId, ServerUuid, WallTime};
 
 const FLAPS_FORGIVEN: u32 = 2;
 const FIRST_WAIT_MS: u64 = 10 * 1000;
@@ -133,7 +133,7 @@ impl Tally {
 
 impl Server {
     /// A server that is up and has nothing yet, in its first epoch.
-    pub(crate) fn new(server_id: ServerId, uuid: ServerUuid, now: ClusterTime) -> Self {
+    pub fn new(server_id: ServerId, uuid: ServerUuid, now: ClusterTime) -> Self {
         Self {
             server_id,
             uuid,
@@ -167,7 +167,7 @@ impl Server {
 
     /// Whether it is the one of `epoch`, and copies on it can count.
     pub fn serves(&self, epoch: Epoch) -> bool {
-        self.is_serving() && (self.epoch == epoch || planted(Plant::NoEpochCheck))
+        self.is_serving() && (self.epoch == epoch || is_injected(InjectedBug::NoEpochCheck))
     }
 
     /// The first epoch whose copies count.
@@ -182,7 +182,7 @@ impl Server {
 
     /// Whether a copy on it counts.
     pub fn counts(&self, replica: &Replica) -> bool {
-        let is_stale = self.is_stale(replica.epoch) && !planted(Plant::NoEpochCheck);
+        let is_stale = self.is_stale(replica.epoch) && !is_injected(InjectedBug::NoEpochCheck);
         !replica.damaged && self.is_serving() && !is_stale
     }
 

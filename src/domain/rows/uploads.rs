@@ -1,9 +1,9 @@
 //! What comes in more than one piece, and what long reads keep.
 
 use super::{ClusterTime, FileId, Parts, UserId, WallTime};
-use crate::domain::attributes::Attributes;
-use crate::domain::record::declare::record;
-use crate::domain::terms::Purpose;
+use crate::attributes::Attributes;
+use crate::record::declare::record;
+use crate::terms::Purpose;
 
 record! {
     /// An upload that has not come to its end. Its key names who sends it, and the content that it becomes.

@@ -1,9 +1,9 @@
 //! What a file is and was, what waits in the trash, and how much of it is whose.
 
 use super::{ClusterTime, ContentId, Fence, FilePath, Sha256, UserId, Version, WallTime};
-use crate::domain::attributes::{Attributes, joined};
-use crate::domain::record::declare::record;
-use crate::domain::terms::NewContent;
+use crate::attributes::{Attributes, joined};
+use crate::record::declare::record;
+use crate::terms::NewContent;
 
 record! {
     /// A file as it is now.

@@ -1,11 +1,11 @@
 //! Who may make an account, and who may say so.
 
 use super::{Reached, account, is_unused};
-use crate::domain::rows::{Identity, Invite, Usage, User};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::tables;
-use crate::domain::terms::{Admission, Policy, SignupMode};
-use crate::domain::{ClusterTime, Fault, Fence, FileId, ReadStore, RejectionKind, Sha256, UserId};
+use crate::rows::{Identity, Invite, Usage, User};
+use crate::stop::{Stop, reject, require};
+use crate::tables;
+use crate::terms::{Admission, Policy, SignupMode};
+use crate::{ClusterTime, Fault, Fence, FileId, ReadStore, RejectionKind, Sha256, UserId};
 
 /// The account of an admin.
 pub(crate) fn admin(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::domain::attributes::{Attributes, Checksum, NamedText};
-use crate::domain::rows::FileVersion;
-use crate::domain::stop::{Stop, require};
-use crate::domain::terms::MAX_PARTS;
-use crate::domain::{RejectionKind, WallTime};
+use crate::attributes::{Attributes, Checksum, NamedText};
+use crate::rows::FileVersion;
+use crate::stop::{Stop, require};
+use crate::terms::MAX_PARTS;
+use crate::{RejectionKind, WallTime};
 
 /// Names and values of headers and tags together.
 const MAX_BYTES: usize = 8 * 1024;

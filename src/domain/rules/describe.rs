@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::hold::standing_lock;
-use crate::domain::answer::{Access, ContentStat, LockStat, ReplicaStat, Stat};
-use crate::domain::rows::{Content, Entry, FileVersion, Lock, Server};
-use crate::domain::{BlobId, Fault, FilePath, ReadStore, ServerId, UserId, tables};
+use crate::response::{Access, ContentStat, LockStat, ReplicaStat, Stat};
+use crate::rows::{Content, Entry, FileVersion, Lock, Server};
+use crate::{BlobId, Fault, FilePath, ReadStore, ServerId, UserId, tables};
 
 /// Describes entries. Remembers the few users and servers that a page of them has in common.
 pub(crate) struct Describer<'a> {

@@ -2,9 +2,9 @@
 
 use super::account;
 use super::limits::is_name;
-use crate::domain::rows::{Group, User};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::{GroupId, ReadStore, RejectionKind, UserId, tables};
+use crate::rows::{Group, User};
+use crate::stop::{Stop, reject, require};
+use crate::{GroupId, ReadStore, RejectionKind, UserId, tables};
 
 /// Groups of the whole cluster.
 pub(crate) const MAX_GROUPS: usize = 1000;

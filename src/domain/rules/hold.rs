@@ -5,12 +5,12 @@
 //! just begun to lead, and had not watched the time go by, could end a lock whose holder still relies on it.
 
 use super::reach::{Reached, reach_id, trace};
-use crate::domain::path::MAX_COMPONENTS;
-use crate::domain::plant::{Plant, planted};
-use crate::domain::rows::{Entry, File, Lock};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::terms::{Etag, LockProof, NewLock, Precondition};
-use crate::domain::{Depth, Fault, Fence, FileId, ReadStore, RejectionKind, Scoped, UserId, tables};
+use crate::injected_bug::{InjectedBug, is_injected};
+use crate::path::MAX_COMPONENTS;
+use crate::rows::{Entry, File, Lock};
+use crate::stop::{Stop, reject, require};
+use crate::terms::{Etag, LockProof, NewLock, Precondition};
+use crate::{Depth, Fault, Fence, FileId, ReadStore, RejectionKind, Scoped, UserId, tables};
 
 /// Locks of one tree that a change of a directory looks at: each may be four rows that go.
 const MAX_LOCKS_IN_TREE: usize = 256;
@@ -103,7 +103,7 @@ impl InTheWay {
     /// Whether a change may go ahead: while something is locked, only for the holder; while nothing is, for everybody but one
     /// who relies on a lock. That has ended, and somebody may have changed the file since.
     pub(crate) fn pass(mut self, store: &dyn ReadStore, user: UserId, tokens: Tokens<'_>) -> Result<(), Stop> {
-        if planted(Plant::LockExpiredByTheClock) {
+        if is_injected(InjectedBug::LockExpiredByTheClock) {
             let now = tables::cluster_time(store)?;
             self.0.retain(|lock| lock.expires_at > now);
         }

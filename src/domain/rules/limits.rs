@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::domain::rows::{Identity, LinkTerms};
-use crate::domain::stop::{Stop, require};
-use crate::domain::tables::MAX_COPIES;
-use crate::domain::terms::{EXTENT_UNIT, MAX_COPIES_LISTED, NewContent, NewExtent, Policy, Receipt};
-use crate::domain::{CopyAt, RejectionKind};
+use crate::rows::{Identity, LinkTerms};
+use crate::stop::{Stop, require};
+use crate::tables::MAX_COPIES;
+use crate::terms::{EXTENT_UNIT, MAX_COPIES_LISTED, NewContent, NewExtent, Policy, Receipt};
+use crate::{CopyAt, RejectionKind};
 
 const MAX_NAME_BYTES: usize = 64;
 /// An argon2id hash in PHC form has about a hundred bytes.
@@ -38,7 +38,7 @@ const MAX_CONTENT_TYPE_BYTES: usize = 255;
 /// 256 TiB. Far above what a node admits; it keeps the sums in the servers' rows far from overflow.
 const MAX_FILE_BYTES: u64 = 1 << 48;
 /// A file up to this size has one extent, whatever the policy.
-pub(crate) const MIN_EXTENT_BYTES: u64 = 4 << 20;
+pub const MIN_EXTENT_BYTES: u64 = 4 << 20;
 const MAX_EXTENT_BYTES: u64 = 1 << 30;
 /// The longest time that a policy may name: ten years. It keeps sums of times far from overflow.
 const MAX_POLICY_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;

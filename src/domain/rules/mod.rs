@@ -1,19 +1,19 @@
-//! Who may do what, and what must hold for it. Reads only. `apply` and the queries judge by the same functions, so that
-//! what was checked before a body was moved is what will be checked when it commits.
+//! Permissions, preconditions and limits, as read-only functions. Commands and queries share them, so the check before an
+//! upload is the same as the check at its commit.
 
 mod accounts;
 mod attributes;
 mod describe;
 mod groups;
-mod heard;
 mod hold;
-mod limits;
+mod identity_claims;
+pub(crate) mod limits;
 mod parts;
 mod properties;
-mod reach;
+mod quota;
+pub(crate) mod reach;
 mod receiver;
 mod retention;
-mod room;
 mod scope;
 mod share;
 mod spot;
@@ -28,25 +28,24 @@ pub(crate) use groups::{
     MAX_GROUP_GRANTS, MAX_GROUPS, MAX_GROUPS_OF_USER, MAX_MEMBERS, check_group_name, check_name_is_free, group_of,
     managed_group, manages,
 };
-pub(crate) use heard::{HeardGroups, admin_by_issuer, groups_by_issuer};
 pub(crate) use hold::{
     InTheWay, Tokens, check_lock, check_lock_ttl, check_may_lock, check_new_lock, check_precondition, check_shown,
     held_lock, locks_below, may_be_locked, standing_lock,
 };
+pub(crate) use identity_claims::{HeardGroups, admin_by_issuer, groups_by_issuer};
 pub(crate) use limits::{
-    MAX_GRANTS, MAX_KEYS, MAX_LOCKED_DIRECTORIES, MAX_LOCKS, MAX_SESSIONS, MAX_WAITING, MIN_EXTENT_BYTES,
-    check_code_ttl, check_content, check_content_type, check_copies, check_extent, check_hash_state, check_identity,
-    check_key, check_key_ttl, check_link_terms, check_origin, check_password_hash, check_policy, check_size,
-    check_username,
+    MAX_GRANTS, MAX_KEYS, MAX_LOCKED_DIRECTORIES, MAX_LOCKS, MAX_SESSIONS, MAX_WAITING, check_code_ttl, check_content,
+    check_content_type, check_copies, check_extent, check_hash_state, check_identity, check_key, check_key_ttl,
+    check_link_terms, check_origin, check_password_hash, check_policy, check_size, check_username,
 };
 pub(crate) use parts::{check_list, check_listed, check_open_for, check_part_number, gone, known_parts, other_list};
 pub(crate) use properties::{check_properties, check_property_name, check_property_sum};
+pub(crate) use quota::{check_room, room};
 pub(crate) use reach::{
-    NOT_BY_KEY, Reached, access_below, account, caller, find, not_found, reach, reach_id, reach_or_pass, top, trace,
+    Reached, access_below, account, caller, find, not_found, reach, reach_id, reach_or_pass, top, trace,
 };
 pub(crate) use receiver::{Receiver, waits_for_answer};
 pub(crate) use retention::{Retained, check_more_retention, check_retention, retained, retaining};
-pub(crate) use room::{check_room, room};
 pub(crate) use scope::{check_by_key, scope_of, standing_key, standing_session};
 pub(crate) use share::{Grantee, shareable, user_called};
 pub(crate) use spot::{Found, Spot, check_absent, check_depth, directory_there, look, place, place_at, spot, spot_in};

@@ -1,9 +1,9 @@
 //! Which parts an upload may have, and which lists of them may be completed.
 
-use crate::domain::rows::{Part, PartDigest, Parts, Upload};
-use crate::domain::stop::{Stop, astray, reject, require};
-use crate::domain::terms::{MAX_PARTS, Policy};
-use crate::domain::{ContentId, ReadStore, RejectionKind, UserId};
+use crate::rows::{Part, PartDigest, Parts, Upload};
+use crate::stop::{Stop, astray, reject, require};
+use crate::terms::{MAX_PARTS, Policy};
+use crate::{ContentId, ReadStore, RejectionKind, UserId};
 
 /// An upload in parts of this user that has neither come to its end nor been given up.
 pub(crate) fn known_parts(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<(Upload, Parts), Stop> {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::domain::RejectionKind;
-use crate::domain::rows::{Property, PropertySum};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::tables::MAX_PROPERTIES;
+use crate::RejectionKind;
+use crate::rows::{Property, PropertySum};
+use crate::stop::{Stop, reject, require};
+use crate::tables::MAX_PROPERTIES;
 
 /// Names and values of one entry.
 const MAX_BYTES: usize = 64 * 1024;

@@ -1,12 +1,12 @@
 //! How a user gets to an entry, and with what rights.
 
 use super::receiver::Receiver;
-use crate::domain::answer::Access;
-use crate::domain::path::MAX_COMPONENTS;
-use crate::domain::rows::{BIN, DOOMED, Entry, NO_PARENT, User};
-use crate::domain::stop::{Stop, astray, reject, require, settle};
-use crate::domain::terms::{FileRef, PathRef};
-use crate::domain::{Fault, FileId, FilePath, Permission, ReadStore, RejectionKind, Scope, Scoped, UserId, tables};
+use crate::path::MAX_COMPONENTS;
+use crate::response::Access;
+use crate::rows::{BIN, DOOMED, Entry, NO_PARENT, User};
+use crate::stop::{Stop, astray, reject, require, settle};
+use crate::terms::{FileRef, PathRef};
+use crate::{Fault, FileId, FilePath, Permission, ReadStore, RejectionKind, Scope, Scoped, UserId, tables};
 
 /// An entry that a user may at least read.
 #[derive(Clone, Debug)]
@@ -59,7 +59,7 @@ pub(crate) fn account(store: &dyn ReadStore, user: UserId) -> Result<User, Stop>
 }
 
 /// What a program is told that wants to do more than programs may.
-pub(crate) const NOT_BY_KEY: &str =
+pub const NOT_BY_KEY: &str =
     "no access key may do this, whatever it is bound to: log in with the password, and send the login token";
 
 /// The caller's account, whoever acts for it.

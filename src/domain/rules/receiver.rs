@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
-use crate::domain::{Fault, FileId, GroupId, Permission, ReadStore, UserId, tables};
+use crate::{Fault, FileId, GroupId, Permission, ReadStore, UserId, tables};
 
 /// So many groups are asked for one by one. For who is in more it is first read whom the entry was shared with, which mostly is
 /// nobody.

@@ -2,11 +2,11 @@
 
 use super::limits::check_kept;
 use super::reach::Reached;
-use crate::domain::rows::Retention;
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::tables::{self, MAX_RETENTIONS};
-use crate::domain::terms::{FileRef, Policy};
-use crate::domain::{Fault, FileId, ReadStore, RejectionKind, UserId};
+use crate::rows::Retention;
+use crate::stop::{Stop, reject, require};
+use crate::tables::{self, MAX_RETENTIONS};
+use crate::terms::{FileRef, Policy};
+use crate::{Fault, FileId, ReadStore, RejectionKind, UserId};
 
 /// The most directories of one tree with values of their own.
 const MAX_OF_ONE: usize = 100;

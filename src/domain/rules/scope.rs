@@ -1,9 +1,9 @@
 //! What programs may do, by the keys that their users gave them.
 
 use super::reach::{NOT_BY_KEY, caller};
-use crate::domain::rows::{ProgramKey, User};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::{AccessKey, ClusterTime, Command, Permission, ReadStore, RejectionKind, Scope, Sha256, tables};
+use crate::rows::{ProgramKey, User};
+use crate::stop::{Stop, reject, require};
+use crate::{AccessKey, ClusterTime, Command, Permission, ReadStore, RejectionKind, Scope, Sha256, tables};
 
 /// An access key that holds, and whose it is.
 pub(crate) fn standing_key(

@@ -1,10 +1,10 @@
 //! Sharing is the owner's right alone.
 
 use super::reach::{Reached, reach};
-use crate::domain::rows::User;
-use crate::domain::stop::{Stop, astray, reject, require};
-use crate::domain::terms::FileRef;
-use crate::domain::{ReadStore, RejectionKind, UserId, tables};
+use crate::rows::User;
+use crate::stop::{Stop, astray, reject, require};
+use crate::terms::FileRef;
+use crate::{ReadStore, RejectionKind, UserId, tables};
 
 /// Whom something is, or was, shared with.
 #[derive(Clone, Debug)]

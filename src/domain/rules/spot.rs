@@ -2,12 +2,12 @@
 
 use super::hold::{InTheWay, Tokens};
 use super::reach::{Reached, access_through, judge, not_found, tree_of};
-use crate::domain::answer::Access;
-use crate::domain::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
-use crate::domain::rows::{Entry, EntryKind, Span, User};
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::terms::{LockProof, PathRef, Replace};
-use crate::domain::{FileId, FilePath, ReadStore, RejectionKind, UserId, tables};
+use crate::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
+use crate::response::Access;
+use crate::rows::{Entry, EntryKind, Span, User};
+use crate::stop::{Stop, reject, require};
+use crate::terms::{LockProof, PathRef, Replace};
+use crate::{FileId, FilePath, ReadStore, RejectionKind, UserId, tables};
 
 /// A path where nothing is yet, and where the user may put something.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 //! Which upload a user may go on with.
 
-use crate::domain::rows::Upload;
-use crate::domain::stop::{Stop, reject, require};
-use crate::domain::{ContentId, ReadStore, RejectionKind, UserId, tables};
+use crate::rows::Upload;
+use crate::stop::{Stop, reject, require};
+use crate::{ContentId, ReadStore, RejectionKind, UserId, tables};
 
 /// Whether whoever asks may go on with an upload of this user. A program goes on with what was begun in the directory that
 /// it is bound to, for what the upload will be named is judged at its end.

@@ -2,9 +2,9 @@
 
 use super::keys::{self, Ending};
 use super::{delete_expiry, put_expiry, read, stretch, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{AuditRow, AuditState, Invite, Nothing, ProgramKey, Removal};
-use crate::domain::{AccessKey, Fault, ReadStore, Sha256, Store, Table, UserId};
+use crate::record::Record;
+use crate::rows::{AuditRow, AuditState, Invite, Nothing, ProgramKey, Removal};
+use crate::{AccessKey, Fault, ReadStore, Sha256, Store, Table, UserId};
 
 pub(crate) fn invite(store: &dyn ReadStore, hash: &Sha256) -> Result<Option<Invite>, Fault> {
     read(store, Table::Invites, &hash.0)

@@ -10,9 +10,9 @@
 
 use super::keys;
 use super::{entry, read, write};
-use crate::domain::path::MAX_COMPONENTS;
-use crate::domain::rows::{BIN, Children, DOOMED, Entry, NO_PARENT, Number};
-use crate::domain::{Fault, FileId, ReadStore, Store, Table};
+use crate::path::MAX_COMPONENTS;
+use crate::rows::{BIN, Children, DOOMED, Entry, NO_PARENT, Number};
+use crate::{Fault, FileId, ReadStore, Store, Table};
 
 pub(crate) fn number_of_children(store: &dyn ReadStore, directory: FileId) -> Result<Children, Fault> {
     Ok(read(store, Table::Children, &keys::entry(directory))?.unwrap_or_default())

@@ -1,10 +1,10 @@
 //! `Contents`, `Extents` and `Dead`.
 
 use super::{keys, read, stretch, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{Content, Cursor, Dead, Extent, Layout};
-use crate::domain::stop::{Stop, astray};
-use crate::domain::{ClusterTime, ContentId, ExtentAt, Fault, ReadStore, Store, Table};
+use crate::record::Record;
+use crate::rows::{Content, Cursor, Dead, Extent, Layout};
+use crate::stop::{Stop, astray};
+use crate::{ClusterTime, ContentId, ExtentAt, Fault, ReadStore, Store, Table};
 
 pub(crate) fn content(store: &dyn ReadStore, id: ContentId) -> Result<Option<Content>, Fault> {
     read(store, Table::Contents, &keys::content(id))

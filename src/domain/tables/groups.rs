@@ -1,9 +1,9 @@
 //! `Groups`, `GroupNames` and `GroupsOf`.
 
 use super::{keys, read, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{Group, GroupList, Number};
-use crate::domain::{Fault, GroupId, ReadStore, Store, Table, UserId};
+use crate::record::Record;
+use crate::rows::{Group, GroupList, Number};
+use crate::{Fault, GroupId, ReadStore, Store, Table, UserId};
 
 pub(crate) fn group(store: &dyn ReadStore, id: GroupId) -> Result<Option<Group>, Fault> {
     read(store, Table::Groups, &keys::group(id))

@@ -9,8 +9,8 @@ pub(crate) mod meta;
 
 pub(crate) use acting::*;
 
-use crate::domain::rows::SweepKind;
-use crate::domain::{
+use crate::rows::SweepKind;
+use crate::{
     AccessKey, BlobId, ClusterTime, ContentId, CopyId, ExtentAt, Fault, Fence, FileId, GroupId, HoldId, ServerId,
     ServerUuid, Sha256, Table, UserId, Version,
 };

@@ -1,9 +1,9 @@
 //! `MemberKeys`.
 
 use super::{keys, read, write};
-use crate::domain::record::Record;
-use crate::domain::rows::MemberKey;
-use crate::domain::{Fault, ReadStore, ServerUuid, Store, Table};
+use crate::record::Record;
+use crate::rows::MemberKey;
+use crate::{Fault, ReadStore, ServerUuid, Store, Table};
 
 /// The most rows: they are held in memory.
 pub(crate) const MAX_MEMBER_KEYS: usize = 4096;

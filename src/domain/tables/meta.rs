@@ -2,11 +2,11 @@
 
 use super::keys::{self, Class, Ending};
 use super::{read, write};
-use crate::domain::record::Schema;
-use crate::domain::rows::{ClusterInfo, Cursor, Done, Nothing, Number, Restore};
-use crate::domain::stop::{Stop, astray};
-use crate::domain::terms::Policy;
-use crate::domain::{ClusterTime, Fault, Fence, ReadStore, Store, Table, UserId};
+use crate::record::Schema;
+use crate::rows::{ClusterInfo, Cursor, Done, Nothing, Number, Restore};
+use crate::stop::{Stop, astray};
+use crate::terms::Policy;
+use crate::{ClusterTime, Fault, Fence, ReadStore, Store, Table, UserId};
 
 /// A counter that gives ids. `next` is the id that it gives next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl Counter {
 
     fn first(self) -> u64 {
         match self {
-            Self::File => crate::domain::rows::FIRST_FILE_ID,
+            Self::File => crate::rows::FIRST_FILE_ID,
             // 0 is the user of operations that nobody is logged in for.
             Self::User | Self::Server => 1,
         }

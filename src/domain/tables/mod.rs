@@ -1,11 +1,11 @@
-//! Typed access to the tables: one row in, one row out. What belongs together is kept together by `apply`; here
-//! nothing knows a rule.
+//! Typed access to single rows of the tables. This module knows no rules; `change` keeps related rows consistent.
 
 mod accounts;
 mod children;
 mod contents;
 mod groups;
 pub(crate) mod keys;
+mod maintenance;
 mod member_keys;
 mod meta;
 mod parts;
@@ -15,7 +15,6 @@ mod retention;
 mod secrets;
 mod servers;
 mod tree;
-mod upkeep;
 mod uploads;
 mod versions;
 
@@ -24,6 +23,7 @@ pub(crate) use children::{is_filled, number_of_children};
 pub(crate) use contents::*;
 pub(crate) use groups::*;
 pub(crate) use keys::{Class, Ending};
+pub(crate) use maintenance::*;
 pub(crate) use member_keys::*;
 pub(crate) use meta::*;
 pub(crate) use parts::*;
@@ -33,7 +33,6 @@ pub(crate) use retention::*;
 pub(crate) use secrets::*;
 pub(crate) use servers::*;
 pub(crate) use tree::*;
-pub(crate) use upkeep::*;
 pub(crate) use uploads::*;
 pub(crate) use versions::*;
 

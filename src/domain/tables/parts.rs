@@ -2,9 +2,9 @@
 
 use super::contents::start_of;
 use super::{content, extent, keys, read, stretch, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{Content, Extent, Layout, Part, Piece};
-use crate::domain::{ContentId, ExtentAt, Fault, ReadStore, Store, Table};
+use crate::record::Record;
+use crate::rows::{Content, Extent, Layout, Part, Piece};
+use crate::{ContentId, ExtentAt, Fault, ReadStore, Store, Table};
 
 pub(crate) fn part(store: &dyn ReadStore, upload: ContentId, number: u32) -> Result<Option<Part>, Fault> {
     read(store, Table::Parts, &keys::part(upload, number))
@@ -77,7 +77,7 @@ pub(crate) fn first_extent(store: &dyn ReadStore, id: ContentId, content: &Conte
 /// Whether a content is named by what has its end behind it: what is only a part of an upload under way is not, nor is what
 /// is still being sent or is dead.
 pub(crate) fn is_kept(store: &dyn ReadStore, whole: &Content) -> Result<bool, Fault> {
-    use crate::domain::rows::ContentState::Sealed;
+    use crate::rows::ContentState::Sealed;
     let sealed = |id| Ok::<_, Fault>(content(store, id)?.is_some_and(|content| content.state == Sealed));
     Ok(whole.state == Sealed && whole.part_of.map_or(Ok(true), sealed)?)
 }

@@ -2,9 +2,9 @@
 
 use super::keys::{self, Ending};
 use super::{delete_expiry, put_expiry, read, stretch, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{DepthRow, Grant, GrantRow, Identity, Lock, Nothing, Number, Token, User};
-use crate::domain::{Depth, Fault, Fence, FileId, Permission, ReadStore, Sha256, Store, Table, UserId};
+use crate::record::Record;
+use crate::rows::{DepthRow, Grant, GrantRow, Identity, Lock, Nothing, Number, Token, User};
+use crate::{Depth, Fault, Fence, FileId, Permission, ReadStore, Sha256, Store, Table, UserId};
 
 pub(crate) fn user(store: &dyn ReadStore, id: UserId) -> Result<Option<User>, Fault> {
     read(store, Table::Users, &keys::user(id))

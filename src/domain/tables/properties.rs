@@ -1,9 +1,9 @@
 //! `Properties`.
 
 use super::{keys, read, stretch, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{Property, PropertyRow};
-use crate::domain::{Fault, FileId, ReadStore, Store, Table};
+use crate::record::Record;
+use crate::rows::{Property, PropertyRow};
+use crate::{Fault, FileId, ReadStore, Store, Table};
 
 /// The most properties of one entry.
 pub(crate) const MAX_PROPERTIES: usize = 64;

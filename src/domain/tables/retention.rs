@@ -1,9 +1,9 @@
 //! `Retention`.
 
 use super::{keys, read, write};
-use crate::domain::record::Record;
-use crate::domain::rows::Retention;
-use crate::domain::{Fault, FileId, ReadStore, Store, Table};
+use crate::record::Record;
+use crate::rows::Retention;
+use crate::{Fault, FileId, ReadStore, Store, Table};
 
 /// The most directories with values of their own: their rows are held in memory, and one look goes over all of them.
 pub(crate) const MAX_RETENTIONS: usize = 1000;

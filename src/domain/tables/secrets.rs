@@ -1,8 +1,8 @@
 //! The rows of `Meta` about secrets.
 
 use super::{keys, read, write};
-use crate::domain::rows::{Rotation, WrappedKey};
-use crate::domain::{Fault, ReadStore, Store, Table, UserId};
+use crate::rows::{Rotation, WrappedKey};
+use crate::{Fault, ReadStore, Store, Table, UserId};
 
 /// Nothing in a new cluster.
 pub(crate) fn data_key(store: &dyn ReadStore) -> Result<Option<WrappedKey>, Fault> {

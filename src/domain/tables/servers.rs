@@ -2,9 +2,9 @@
 
 use super::keys;
 use super::{read, stretch, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{Number, Placement, RingOrder, Server};
-use crate::domain::{BlobId, Fault, ReadStore, ServerId, Store, Table};
+use crate::record::Record;
+use crate::rows::{Number, Placement, RingOrder, Server};
+use crate::{BlobId, Fault, ReadStore, ServerId, Store, Table};
 
 /// The most file servers a cluster can have, alive or remembered. Lists of servers are read whole.
 pub(crate) const MAX_SERVERS: usize = 1000;

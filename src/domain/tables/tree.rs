@@ -2,11 +2,11 @@
 
 use super::children::{come, go};
 use super::{keys, number_of_children, read, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{Entry, NO_PARENT, Number};
-use crate::domain::stop::{Stop, astray};
-use crate::domain::store::Row;
-use crate::domain::{Fault, FileId, ReadStore, Store, Table};
+use crate::record::Record;
+use crate::rows::{Entry, NO_PARENT, Number};
+use crate::stop::{Stop, astray};
+use crate::store::Row;
+use crate::{Fault, FileId, ReadStore, Store, Table};
 
 pub(crate) fn entry(store: &dyn ReadStore, id: FileId) -> Result<Option<Entry>, Fault> {
     read(store, Table::Entries, &keys::entry(id))

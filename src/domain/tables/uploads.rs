@@ -2,9 +2,9 @@
 
 use super::keys::{self, Ending};
 use super::{delete_expiry, put_expiry, read, stretch, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{Pin, Upload};
-use crate::domain::{ClusterTime, ContentId, Fault, ReadStore, Store, Table, UserId};
+use crate::record::Record;
+use crate::rows::{Pin, Upload};
+use crate::{ClusterTime, ContentId, Fault, ReadStore, Store, Table, UserId};
 
 /// The most pins of all users together: they are held in memory.
 pub(crate) const MAX_PINS: usize = 4096;

@@ -2,9 +2,9 @@
 
 use super::keys::{self, Ending};
 use super::{delete_expiry, put_expiry, read, stretch, write};
-use crate::domain::record::Record;
-use crate::domain::rows::{BIN, OldVersion, Trashed, Usage};
-use crate::domain::{ClusterTime, Fault, FileId, ReadStore, Store, Table, UserId, Version};
+use crate::record::Record;
+use crate::rows::{BIN, OldVersion, Trashed, Usage};
+use crate::{ClusterTime, Fault, FileId, ReadStore, Store, Table, UserId, Version};
 
 pub(crate) fn version(store: &dyn ReadStore, file: FileId, version: Version) -> Result<Option<OldVersion>, Fault> {
     read(store, Table::Versions, &keys::version(file, version))

@@ -8,14 +8,14 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 
 use super::Context;
-use super::answer::Failure;
-use crate::domain::plant::{Plant, planted};
-use crate::domain::{BlobId, ClusterId, Epoch, ServerId};
-use crate::fileserver::view::View;
-use crate::protocol::batch::{BACKGROUND, REQUEST_IDS};
-use crate::protocol::capability::{Bearer, Capability, Demand, Method};
-use crate::protocol::problem::Code;
-use crate::trust::{Identity, Proven};
+use super::error::Failure;
+use crate::view::View;
+use ringmaster_protocol::batch::{BACKGROUND, REQUEST_IDS};
+use ringmaster_protocol::capability::{Bearer, Capability, Demand, Method};
+use ringmaster_protocol::problem::Code;
+use ringmaster_trust::{Identity, Proven};
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
+use ringmaster_types::{BlobId, ClusterId, Epoch, ServerId};
 
 /// How long a call waits for the answer to a registration. The directory counts a server as up from its own commit on:
 /// the server learns of that later by a message and a sync of its record.
@@ -110,7 +110,7 @@ pub(super) async fn authorize(
     let text = bearer(&caller.headers).ok_or_else(|| {
         Failure::new(Code::Unauthenticated, "Every call of a blob needs a capability: send it to a directory node.")
     })?;
-    let refused = |error: crate::protocol::capability::CapabilityError| {
+    let refused = |error: ringmaster_protocol::capability::CapabilityError| {
         let code = if error.is_unauthenticated() { Code::Unauthenticated } else { Code::Forbidden };
         Failure::new(code, error.to_string())
     };
@@ -124,7 +124,7 @@ pub(super) async fn authorize(
     if method.writes() && view.epoch.is_none() {
         return Err(not_admitted());
     }
-    if !planted(Plant::CapabilityNotChecked) {
+    if !is_injected(InjectedBug::CapabilityNotChecked) {
         capability.check(&Demand { method, cluster_id, server_id, epoch: view.epoch, blob_id }).map_err(refused)?;
     }
     Ok(Granted { cluster_id, server_id, epoch: view.epoch, max_bytes: capability.max_bytes })

@@ -11,17 +11,17 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use tokio::time::{sleep, timeout};
 
-use super::answer::Failure;
 use super::authorize::{Caller, authorize};
 use super::blobs::discard;
+use super::error::Failure;
 use super::parts::read_all;
 use super::{Context, read_whole};
-use crate::domain::Sha256;
-use crate::fileserver::store::{CopyRecord, Store, Stored};
-use crate::fileserver::transfer::{blocking, blocking_here};
-use crate::protocol::batch::{self, BatchAnswer, BatchDeleted, BatchRead, BatchedCopy, MAX_BYTES, Part};
-use crate::protocol::capability::Method;
-use crate::protocol::problem::Code;
+use crate::store::{CopyRecord, Store, Stored};
+use crate::transfer::{blocking, blocking_here};
+use ringmaster_protocol::batch::{self, BatchAnswer, BatchDeleted, BatchRead, BatchedCopy, MAX_BYTES, Part};
+use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::problem::Code;
+use ringmaster_types::Sha256;
 
 /// What the disk does not give in so long is left out of an answer, as the others of its call wait for it: a disk that turns
 /// needs a tenth of that. Whoever wants it asks for it by itself, with all the patience there is.

@@ -13,16 +13,16 @@ use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, TryStreamExt};
 
 use super::Context;
-use super::answer::Failure;
 use super::authorize::{Caller, Granted, authorize};
+use super::error::Failure;
 use super::range::{Outside, Wanted};
-use crate::domain::BlobId;
-use crate::fileserver::inventory::item;
-use crate::fileserver::store::{CopyRecord, NewCopy, Stored};
-use crate::fileserver::transfer::{IntakeError, Opened, Terms, blocking, open, take_in};
-use crate::protocol::blob::{CopyQuery, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, Receipt, headers};
-use crate::protocol::capability::Method;
-use crate::protocol::problem::Code;
+use crate::inventory::item;
+use crate::store::{CopyRecord, NewCopy, Stored};
+use crate::transfer::{IntakeError, Opened, Terms, blocking, open, take_in};
+use ringmaster_protocol::blob::{CopyQuery, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, Receipt, headers};
+use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::problem::Code;
+use ringmaster_types::BlobId;
 
 /// For how long the rest of a refused body is read and thrown away, so that the sender gets to see the refusal: it is lost
 /// when a connection is closed on unread bytes. The sender ends it as soon as it has the answer.
@@ -97,7 +97,7 @@ pub(super) async fn read(
     let granted = authorize(&context, &caller, Method::Get, Some(blob_id)).await?;
     let count = context.count_for(&caller);
     let wanted = Wanted::parse(&caller.headers);
-    let whole = wanted == Wanted::Whole;
+    let whole = wanted == Wanted::WHOLE;
     let opened = open(Arc::clone(&context.store), blob_id, move |size| wanted.within(size)).await?;
     let opened = match opened {
         Ok(opened) => opened,

@@ -8,20 +8,20 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 
-use super::answer::Failure;
 use super::authorize::{Caller, authorize};
 use super::blobs::{parse_blob_id, stored_answer};
+use super::error::Failure;
 use super::{Context, STALL, read_json};
-use crate::client::blobs::http::HttpBlobs;
-use crate::client::blobs::{BlobError, Body as BlobBody, ServerAddress};
-use crate::domain::{BlobId, CopyId};
-use crate::fileserver::check::check;
-use crate::fileserver::pace::Pace;
-use crate::fileserver::store::{NewCopy, StoreError, Stored};
-use crate::fileserver::transfer::{IntakeError, Terms, blocking, take_in};
-use crate::protocol::blob::CopyRequest;
-use crate::protocol::capability::Method;
-use crate::protocol::problem::Code;
+use crate::check::check;
+use crate::pace::Pace;
+use crate::store::{NewCopy, StoreError, Stored};
+use crate::transfer::{IntakeError, Terms, blocking, take_in};
+use ringmaster_client::blobs::http::HttpBlobs;
+use ringmaster_client::blobs::{BlobError, Body as BlobBody, ServerAddress};
+use ringmaster_protocol::blob::CopyRequest;
+use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::problem::Code;
+use ringmaster_types::{BlobId, CopyId};
 
 /// How often in a row a broken connection is tried again without a byte gained.
 const ATTEMPTS: u32 = 2;

@@ -1,11 +1,10 @@
-//! The endpoints of a file server. Who calls has shown a certificate of this cluster, and every call of a blob needs a
-//! capability.
+//! The HTTP API of a file server. `authorize` checks the certificate and the capability of each request.
 
-mod answer;
 mod authorize;
 mod batch;
 mod blobs;
 mod copy;
+mod error;
 mod parts;
 mod range;
 mod verify;
@@ -26,18 +25,18 @@ use prometheus_client::registry::Registry;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, watch};
 
-use self::answer::Failure;
 use self::authorize::Caller;
+use self::error::Failure;
 use super::joining::Joining;
 use super::metrics::{Metrics, render};
 use super::scrub::Demand;
 use super::store::Store;
 use super::transfer::blocking;
 use super::view::View;
-use crate::client::blobs::http::HttpBlobs;
-use crate::clock::SharedClock;
-use crate::protocol::health::Health;
-use crate::protocol::problem::Code;
+use ringmaster_client::blobs::http::HttpBlobs;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::health::Health;
+use ringmaster_protocol::problem::Code;
 
 /// The longest that another file server may leave a copying without a byte.
 const STALL: Duration = Duration::from_secs(150);
@@ -88,7 +87,7 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/healthz", get(healthz))
         .fallback(unknown)
         .method_not_allowed_fallback(other_method)
-        .layer(axum::middleware::from_fn_with_state(Arc::clone(&context), answer::finish))
+        .layer(axum::middleware::from_fn_with_state(Arc::clone(&context), error::finish))
         .with_state(context)
 }
 

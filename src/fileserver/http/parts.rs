@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use tokio::time::timeout;
 
-use crate::fileserver::transfer::blocking;
+use crate::transfer::blocking;
 
 /// One thread reads alone while it gets through [`QUICK`] parts in each such time. Eyeballed: a part of one seek.
 const ALONE: Duration = Duration::from_millis(2);

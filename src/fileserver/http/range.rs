@@ -3,17 +3,11 @@
 use std::ops::Range;
 
 use axum::http::{HeaderMap, header};
+use ringmaster_protocol::range::ByteRange;
 
-/// What a request asks for.
+/// The range that a request asks for, or `None` for the whole blob.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
-    /// No range, or one that RFC 9110 allows to be ignored: another unit, several parts, or nonsense.
-    Whole,
-    /// From this byte to that, inclusive, or to the end.
-    From(u64, Option<u64>),
-    /// As many bytes from the end.
-    Last(u64),
-}
+pub(super) struct Wanted(Option<ByteRange>);
 
 /// The range lies outside the blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,37 +16,16 @@ pub(super) struct Outside {
 }
 
 impl Wanted {
+    pub(super) const WHOLE: Self = Self(None);
+
     pub(super) fn parse(headers: &HeaderMap) -> Self {
-        let parsed = || {
-            let text = headers.get(header::RANGE)?.to_str().ok()?.strip_prefix("bytes=")?;
-            let (first, last) = text.split_once('-')?;
-            match (first, last) {
-                ("", last) => Some(Self::Last(number(last)?)),
-                (first, "") => Some(Self::From(number(first)?, None)),
-                (first, last) => {
-                    let (first, last) = (number(first)?, number(last)?);
-                    (first <= last).then_some(Self::From(first, Some(last)))
-                }
-            }
-        };
-        parsed().unwrap_or(Self::Whole)
+        Self(headers.get(header::RANGE).and_then(|value| ByteRange::of_header(value.to_str().ok()?)))
     }
 
-    /// The bytes of a blob of `size` bytes that are asked for.
+    /// The requested bytes of a blob of `size` bytes.
     pub(super) fn within(&self, size: u64) -> Result<Range<u64>, Outside> {
-        match *self {
-            Self::Whole => Ok(0..size),
-            Self::Last(bytes) if bytes > 0 && size > 0 => Ok(size.saturating_sub(bytes)..size),
-            Self::From(first, last) if first < size => {
-                Ok(first..last.map_or(size, |last| last.saturating_add(1).min(size)))
-            }
-            _ => Err(Outside { size }),
-        }
+        self.0.map_or(Ok(0..size), |range| range.within(size).ok_or(Outside { size }))
     }
-}
-
-fn number(text: &str) -> Option<u64> {
-    text.bytes().all(|b| b.is_ascii_digit()).then(|| text.parse().ok())?
 }
 
 #[cfg(test)]
@@ -77,13 +50,13 @@ mod tests {
         assert_eq!(parse("bytes=0-").within(0), Err(Outside { size: 0 }));
         assert_eq!(parse("bytes=0-18446744073709551615").within(10), Ok(0..10));
         for ignored in ["bytes=5-4", "bytes=1-2,4-5", "lines=1-2", "bytes=", "bytes=-", "bytes=+1-2", "bytes=a-b"] {
-            assert_eq!(parse(ignored), Wanted::Whole, "{ignored}");
+            assert_eq!(parse(ignored), Wanted::WHOLE, "{ignored}");
         }
     }
 
     #[test]
     fn ranges_that_are_bent() {
-        crate::bent::try_text(&["bytes=0-9", "bytes=-5", "bytes=3-"], |text| {
+        ringmaster_testkit::fuzz::try_text(&["bytes=0-9", "bytes=-5", "bytes=3-"], |text| {
             let Ok(value) = text.parse() else { return };
             let wanted = Wanted::parse(&HeaderMap::from_iter([(header::RANGE, value)]));
             for size in [0, 1, 100, u64::MAX] {

@@ -9,14 +9,14 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 
 use super::Context;
-use super::answer::Failure;
 use super::authorize::{Caller, authorize};
 use super::blobs::{invalid_query, parse_blob_id, receipt};
-use crate::fileserver::check::check;
-use crate::fileserver::pace::Pace;
-use crate::protocol::blob::VerifyQuery;
-use crate::protocol::capability::Method;
-use crate::protocol::problem::Code;
+use super::error::Failure;
+use crate::check::check;
+use crate::pace::Pace;
+use ringmaster_protocol::blob::VerifyQuery;
+use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::problem::Code;
 
 pub(super) async fn verify(
     State(context): State<Arc<Context>>,

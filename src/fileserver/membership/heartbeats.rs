@@ -7,10 +7,10 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::{Event, Measured, Membership, held};
-use crate::fileserver::calls::CallError;
-use crate::fileserver::store::{HANGS, StoreError};
-use crate::fileserver::transfer::blocking;
-use crate::protocol::registration::{HeartbeatAnswer, HeartbeatRequest};
+use crate::calls::CallError;
+use crate::store::{HANGS, StoreError};
+use crate::transfer::blocking;
+use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest};
 
 impl Membership {
     /// The free space is asked for where blocking is allowed: a disk that hangs must look like a dead server, not hang

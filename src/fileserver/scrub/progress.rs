@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{BlobId, CopyId};
-use crate::fileserver::store::{CopyRecord, Swept};
-use crate::local;
+use crate::store::{CopyRecord, Swept};
+use ringmaster_platform::local;
+use ringmaster_types::{BlobId, CopyId};
 
 const FILE: &str = "scrub.json";
 /// Not more often is the file written in the middle of a pass.
@@ -150,7 +150,7 @@ mod tests {
         progress.begin(7, true);
         progress.seen(BlobId(9), 1);
         let valid = serde_json::to_vec(&progress).expect("it can be written");
-        crate::bent::try_bytes(&[valid], |bytes| {
+        ringmaster_testkit::fuzz::try_bytes(&[valid], |bytes| {
             std::fs::write(dir.path().join(FILE), bytes).expect("written");
             let (file, progress) = ProgressFile::open(dir.path());
             file.write(&progress).expect("written");

@@ -8,9 +8,9 @@ use super::commit::Small;
 use super::disk::{self, Space};
 use super::writer::Reserved;
 use super::{CopyRecord, NewCopy, Store, StoreError, Stored};
-use crate::domain::Sha256;
-use crate::hashing::sha256;
-use crate::protocol::batch::{BatchedCopy, Part};
+use ringmaster_platform::hashing::sha256;
+use ringmaster_protocol::batch::{BatchedCopy, Part};
+use ringmaster_types::Sha256;
 
 /// No other copy of a call is read without a thread of its own after so many bytes: about a tenth of a millisecond of work.
 const CACHED_BYTES: usize = 256 * 1024;

@@ -9,8 +9,8 @@ use super::packs::Outcome;
 use super::sum::file_row;
 use super::trailer::CopyRecord;
 use super::{Shard, Store, StoreError, disk};
-use crate::domain::plant::{Plant, planted};
-use crate::domain::{BlobId, CopyId};
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
+use ringmaster_types::{BlobId, CopyId};
 
 /// A durable copy.
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +58,9 @@ impl Store {
         }
         // Blobs with neighbouring ids come together. Whoever finds this one meanwhile syncs its name himself, see `make_way`.
         drop(shard);
-        names.sync()?;
+        if !is_injected(InjectedBug::NoBlobDirectorySync) {
+            names.sync()?;
+        }
         Ok(Stored { record: *record, existed: false })
     }
 
@@ -220,7 +222,7 @@ fn is_meant(copy_id: CopyId, there: Result<CopyRecord, StoreError>) -> Result<bo
     match there {
         Err(StoreError::Missing) => Ok(false),
         Ok(_) if copy_id == NO_COPY => Ok(false),
-        Ok(there) => Ok(there.copy_id == copy_id || planted(Plant::DeleteWithoutCopyId)),
+        Ok(there) => Ok(there.copy_id == copy_id || is_injected(InjectedBug::DeleteWithoutCopyId)),
         Err(StoreError::Damaged { .. }) => Ok(true),
         Err(error) => Err(error),
     }

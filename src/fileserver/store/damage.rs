@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 use super::{Store, StoreError};
-use crate::domain::{BlobId, CopyId};
+use ringmaster_types::{BlobId, CopyId};
 
 /// More notes than this are dropped: the scrubber finds the same damage again.
 const MAX_NOTES: usize = 1024;

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use super::trailer::{self, CHUNK_BYTES, CopyRecord};
 use super::{NewCopy, Store, StoreError, disk};
-use crate::local;
+use ringmaster_platform::local;
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 /// How much is written between two syncs. It bounds what the last one has left to do, and thereby how long the receipt
 /// takes: a writer that waits for it drops the server after ten seconds. Eyeballed: a third of a second on a poor disk.
@@ -96,7 +97,9 @@ impl Growing {
             self.push_chunk();
         }
         self.file.append(&trailer::encode(record, &self.chunk_crcs))?;
-        disk::sync_file(&self.file.data, &self.file.path)?;
+        if !is_injected(InjectedBug::NoBlobSync) {
+            disk::sync_file(&self.file.data, &self.file.path)?;
+        }
         Ok(self.file)
     }
 

@@ -4,7 +4,7 @@ use super::layout::{self, LEAVES, blob_in, position};
 use super::recovery::files_of;
 use super::trailer::CopyRecord;
 use super::{Store, StoreError, disk};
-use crate::domain::BlobId;
+use ringmaster_types::BlobId;
 
 /// One blob of a listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

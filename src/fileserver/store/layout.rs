@@ -15,7 +15,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use super::{StoreError, disk};
-use crate::domain::{BlobId, CopyId};
+use ringmaster_types::{BlobId, CopyId};
 
 /// Directories in a shard.
 pub(super) const LEAVES: u8 = 16;

@@ -24,9 +24,9 @@ mod migration;
 mod packs;
 mod reader;
 mod recovery;
-mod refusal;
 mod sum;
 mod trailer;
+mod write_errors;
 mod writer;
 
 #[cfg(test)]
@@ -47,19 +47,19 @@ use self::layout::{LEAVES, Layout, position};
 use self::migration::OldLeaves;
 use self::packs::{Packed, Packs};
 use self::reader::CopyFile;
-use self::refusal::Refusals;
 use self::trailer::{Trailer, TrailerError};
-use crate::clock::SharedClock;
-use crate::domain::{BlobId, CopyId};
-use crate::rocks::Backlog;
+use self::write_errors::Refusals;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_rocks::Backlog;
+use ringmaster_types::{BlobId, CopyId};
 
 pub(super) use self::commit::Stored;
 pub(super) use self::damage::Damage;
 pub(super) use self::inventory::Listed;
 pub(super) use self::packs::Swept;
 pub(super) use self::reader::{Block, Reader};
-pub(super) use self::refusal::HANGS;
 pub(super) use self::trailer::CopyRecord;
+pub(super) use self::write_errors::HANGS;
 pub(super) use self::writer::{NewCopy, Writer};
 
 /// What is kept free, so that the file system stays usable: one percent, but no more than this.

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::packs::Packed;
 use super::trailer::{CHUNK_BYTES, CopyRecord, Trailer, TrailerError};
 use super::{Store, StoreError, disk};
-use crate::domain::BlobId;
+use ringmaster_types::BlobId;
 
 /// What the first turn reads, and each one while much was read that nobody has taken yet.
 const FIRST_BYTES: u64 = CHUNK_BYTES;

@@ -11,7 +11,7 @@ use super::layout::{self, LEAVES, blob_in};
 use super::packs::FileRow;
 use super::recovery::files_of;
 use super::{CopyRecord, Store, StoreError};
-use crate::domain::{BlobId, CopySum};
+use ringmaster_types::{BlobId, CopySum};
 
 /// Directories are taken together until they hold as many copies.
 const COPIES: u64 = 1_000;
@@ -101,7 +101,7 @@ mod tests {
 
     use super::super::tests::{open_packing, packing, put};
     use super::*;
-    use crate::domain::CopyId;
+    use ringmaster_types::CopyId;
 
     /// The copies that the sums of all parts stand for, as they follow from the listing.
     fn expect_sums(store: &Store) -> usize {

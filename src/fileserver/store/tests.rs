@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use tempfile::TempDir;
 
 use super::*;
-use crate::protocol::batch::BatchedCopy;
+use ringmaster_protocol::batch::BatchedCopy;
 
 const CHUNK: usize = trailer::CHUNK_BYTES as usize;
 const BLOB: BlobId = BlobId(0xabcd_0000_0000_0000_0000_0000_0000_0001);
@@ -97,7 +97,7 @@ fn come_back(pack_below: u64) {
         let bytes = content(size);
         let stored = put(&store, blob_id, COPY, &bytes).expect("stored");
         assert_eq!(stored.record.size, size as u64);
-        assert_eq!(stored.record.sha256, crate::hashing::sha256(&bytes));
+        assert_eq!(stored.record.sha256, ringmaster_platform::hashing::sha256(&bytes));
         assert!(!stored.existed);
         assert_eq!(read_all(&store, blob_id).expect("read"), bytes);
         assert_eq!(store.head(blob_id).expect("there"), stored.record);
@@ -238,7 +238,7 @@ fn each_copy_of_a_batch_has_its_own_outcome() {
             for (outcome, copy) in outcomes.into_iter().zip(&batch) {
                 let stored = outcome.expect("stored");
                 assert_eq!((stored.existed, stored.record.copy_id), (existed, COPY));
-                assert_eq!(stored.record.sha256, crate::hashing::sha256(&copy.bytes));
+                assert_eq!(stored.record.sha256, ringmaster_platform::hashing::sha256(&copy.bytes));
                 assert_eq!(read_all(&store, copy.blob_id).expect("read"), copy.bytes);
             }
         }

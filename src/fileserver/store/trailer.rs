@@ -18,7 +18,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use super::disk;
-use crate::domain::{BlobId, CopyId, Sha256};
+use ringmaster_types::{BlobId, CopyId, Sha256};
 
 /// Bytes covered by one checksum: the smallest piece that is read from the disk.
 pub(crate) const CHUNK_BYTES: u64 = 64 * 1024;
@@ -208,8 +208,8 @@ impl Trailer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bent::try_bytes;
-    use crate::local;
+    use ringmaster_platform::local;
+    use ringmaster_testkit::fuzz::try_bytes;
 
     #[test]
     fn the_size_follows_from_the_length() {

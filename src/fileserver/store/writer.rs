@@ -8,8 +8,8 @@ use super::commit::Small;
 use super::growing::Growing;
 use super::trailer::CopyRecord;
 use super::{Store, StoreError, Stored};
-use crate::domain::{BlobId, CopyId, Sha256};
-use crate::hashing::Hasher;
+use ringmaster_platform::hashing::Hasher;
+use ringmaster_types::{BlobId, CopyId, Sha256};
 
 /// What was announced has room for as much again as has come of it, but for no less than this: announcing costs nobody else
 /// anything, and a large copy lies on its disk in a few runs.

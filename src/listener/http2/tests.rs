@@ -10,8 +10,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::*;
-use crate::listener::{Counts, Gate, Limits, Port, serve};
-use crate::trust::{Pair, provider};
+use crate::{Counts, Gate, Limits, Port, serve};
+use ringmaster_trust::{Pair, provider};
 
 const SOON: Duration = Duration::from_secs(20);
 
@@ -42,7 +42,7 @@ async fn start(limits: Limits) -> Server {
     let (certificate, key) = (dir.path().join("c.pem"), dir.path().join("k.pem"));
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a certificate");
     std::fs::write(&certificate, made.cert.pem()).expect("written");
-    let mut file = crate::local::create_private(&key).expect("made");
+    let mut file = ringmaster_platform::local::create_private(&key).expect("made");
     std::io::Write::write_all(&mut file, made.signing_key.serialize_pem().as_bytes()).expect("written");
     let pair = Pair::read(&certificate, &key).expect("they go together");
     let mut roots = rustls::RootCertStore::empty();
@@ -87,7 +87,7 @@ impl Server {
     }
 
     fn cut(&self, why: &'static str) -> u64 {
-        self.counts.cut.get_or_create(&crate::listener::counts::Of { listener: "test", what: why }).get()
+        self.counts.cut.get_or_create(&crate::metrics::Of { listener: "test", what: why }).get()
     }
 
     /// Somebody else is served.

@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use super::{committed, path};
-use crate::support::{Port, until};
+use ringmaster_harness::{Port, until};
 
 /// Its lines that begin so, as the lists that they hold.
 fn command(dockerfile: &str, start: &str) -> Vec<String> {

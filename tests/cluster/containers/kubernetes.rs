@@ -9,9 +9,9 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{Container, Folders, committed, empty_cluster, strings, works, yaml};
-use crate::fetched::from_pypi;
-use crate::skip::skip;
-use crate::support::METRICS_TOKEN;
+use ringmaster_harness::METRICS_TOKEN;
+use ringmaster_testkit::packages::from_pypi;
+use ringmaster_testkit::skip::skip;
 
 const FOLDER: &str = "cluster/kubernetes";
 

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use rustix::fs::{XattrFlags, getxattr, setxattr};
 
 use super::{Desk, finish, is_device, is_pipe, is_root, mode, noise, root_or_skip};
-use crate::support::PASSWORD;
+use ringmaster_harness::PASSWORD;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_device_is_written_into() {
@@ -136,7 +136,7 @@ async fn a_file_keeps_its_access_list() {
     .concat();
     let (file, plain) = (desk.write("file", "old"), desk.write("below/plain", "old"));
     if let Err(error) = setxattr(&file, LIST, &list, XattrFlags::empty()) {
-        crate::skip::skip("a file with an access list", &error.to_string());
+        ringmaster_testkit::skip::skip("a file with an access list", &error.to_string());
         return;
     }
     let read = |path| {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::{Desk, Ended, finish, is_pipe, is_root, mode};
-use crate::support::PASSWORD;
+use ringmaster_harness::PASSWORD;
 
 const FILE: &str = ".config/ringmaster/credentials.json";
 

@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{Desk, finish, is_root, noise, ran};
-use crate::skip::skip;
+use ringmaster_testkit::skip::skip;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_can_be_read_but_once_is_stored_whole() {

@@ -1,7 +1,7 @@
 //! The check is checked: what is wrong is found, and what is right is not found wrong.
 
 use super::{Act, Moment, Op, Outcome, Refusal, SLOTS, Seen, Tag, check};
-use crate::dice::Dice;
+use ringmaster_harness::dice::Dice;
 
 /// A history under construction; moments in milliseconds.
 #[derive(Default)]

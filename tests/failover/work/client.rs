@@ -13,9 +13,9 @@ use ringmaster::protocol::api::{Delete, FileName, Locked, Move, Stat};
 use ringmaster::protocol::problem::Code;
 use ringmaster::protocol::versions::Copy;
 
-use crate::dice::Dice;
 use crate::history::{Act, Moment, NAMES, Op, Outcome, Refusal, SLOTS, Seen, Tag};
-use crate::support::{noise, sha256};
+use ringmaster_harness::dice::Dice;
+use ringmaster_harness::{noise, sha256};
 
 use super::{CLIENTS_IN_A_GROUP, EXTENT, MOST_PLACES, Shared, lock};
 

@@ -9,9 +9,9 @@ use reqwest::{Method, RequestBuilder, StatusCode};
 use rusty_s3::actions::{GetObject, PutObject, S3Action as _};
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 
-use crate::dice::Dice;
 use crate::history::{Act, Op, Outcome, Refusal, SLOTS, Seen};
-use crate::support::{Cluster, sha256};
+use ringmaster_harness::dice::Dice;
+use ringmaster_harness::{Cluster, sha256};
 
 use super::client::{content, parse_etag, tag_of};
 use super::{Shared, lock};

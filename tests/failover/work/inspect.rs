@@ -9,7 +9,7 @@ use ringmaster::client::Directory;
 use tokio::task::JoinHandle;
 
 use crate::history::{Act, Op, Outcome, SLOTS};
-use crate::support::Cluster;
+use ringmaster_harness::Cluster;
 
 use super::client::{Answered, ask};
 use super::{MOST_PLACES, Shared, lock};

@@ -4,16 +4,16 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::backup::Index;
-use crate::cli::error::CliError;
-use crate::clock::SharedClock;
-use crate::domain::record::Record as _;
-use crate::domain::rows::ProgramKey;
-use crate::domain::{AccessKey, Table, query, restored};
-use crate::protocol::key_ring::KeyRing;
-use crate::protocol::restore::{DataKey, Status};
-use crate::protocol::sealed::{seal, unseal, unwrap};
-use crate::protocol::secret::ClusterSecret;
+use crate::error::CliError;
+use ringmaster_backup::Index;
+use ringmaster_domain::rows::ProgramKey;
+use ringmaster_domain::{AccessKey, Table, query, restored};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_protocol::restore::{DataKey, Status};
+use ringmaster_protocol::sealed::{seal, unseal, unwrap};
+use ringmaster_protocol::secret::ClusterSecret;
+use ringmaster_types::record::Record as _;
 
 /// An access key that the new cluster cannot use.
 #[derive(Clone, Debug, Serialize)]

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::keys::Secrets;
-use crate::backup::Index;
-use crate::client::restored_row;
-use crate::domain::restored::{Piece, piece};
-use crate::domain::{ContentId, FileId, Table};
-use crate::protocol::restore::Row;
+use ringmaster_backup::Index;
+use ringmaster_client::restored_row;
+use ringmaster_domain::restored::{Piece, piece};
+use ringmaster_domain::{ContentId, FileId, Table};
+use ringmaster_protocol::restore::Row;
 
 /// Rows that are sent at once: `MAX_RESTORED`.
-const ROWS_AT_ONCE: usize = crate::domain::terms::MAX_RESTORED;
+const ROWS_AT_ONCE: usize = ringmaster_domain::terms::MAX_RESTORED;
 /// And their bytes, in base64: far below what a JSON body may have.
 const BYTES_AT_ONCE: usize = 512 * 1024;
 

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use url::Url;
 
-use crate::cli::commands::secret;
-use crate::cli::error::CliError;
-use crate::cli::output::Output;
-use crate::clock::SharedClock;
-use crate::config::DirectoryConfig;
-use crate::domain::SecretId;
-use crate::local;
-use crate::protocol::key_ring::KeyRing;
-use crate::trust::UsersAuthority;
+use crate::commands::secret;
+use crate::error::CliError;
+use crate::output::Output;
+use ringmaster_config::DirectoryConfig;
+use ringmaster_domain::SecretId;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::local;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_trust::UsersCa;
 
 /// In the folder of `serve`.
 const FOLDER: &str = "tls";
@@ -62,7 +62,7 @@ impl OwnCertificate {
             CliError::local(format!("cannot write a certificate into {}", self.folder.display()), &error)
         };
         let ring = KeyRing::read(&self.secret_file)?;
-        let authority = UsersAuthority::new(ring.first())?;
+        let authority = UsersCa::new(ring.first())?;
         let issued = authority.issue(std::slice::from_ref(&self.host), SharedClock::system().wall_ms())?;
         local::make_folders(&self.folder, 0o700).map_err(cannot)?;
         for (name, text) in [(AUTHORITY, authority.certificate()), (KEY, issued.key), (CERTIFICATE, issued.certificate)]

@@ -5,11 +5,11 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use crate::cli::commands::secret;
-use crate::cli::error::CliError;
-use crate::config::{self, BaseUrl, DirectoryConfig, FileServerConfig, Role};
-use crate::local;
-use crate::protocol::admin::AddMember;
+use crate::commands::secret;
+use crate::error::CliError;
+use ringmaster_config::{BaseUrl, DirectoryConfig, FileServerConfig, Role};
+use ringmaster_platform::local;
+use ringmaster_protocol::admin::AddMember;
 
 use super::certificate;
 use super::wrong;
@@ -92,9 +92,9 @@ impl Folder {
     /// When one of the two files is not right: with each line that is not.
     pub(super) fn read(&self) -> Result<(DirectoryConfig, FileServerConfig), CliError> {
         let (directory, file_server) = (self.directory(), self.0.join(FILE_SERVER));
-        let node = DirectoryConfig::load(&directory, config::environment_of(Role::Directory), &[])
+        let node = DirectoryConfig::load(&directory, ringmaster_config::environment_of(Role::Directory), &[])
             .map_err(|error| wrong(&directory, &error))?;
-        let server = FileServerConfig::load(&file_server, config::environment_of(Role::FileServer), &[]);
+        let server = FileServerConfig::load(&file_server, ringmaster_config::environment_of(Role::FileServer), &[]);
         Ok((node, server.map_err(|error| wrong(&file_server, &error))?))
     }
 
@@ -141,7 +141,7 @@ impl Folder {
             secret::write(&next, text.as_bytes())?;
             written.push((next, file));
         }
-        let checked = DirectoryConfig::load(&written[1].0, config::environment_of(Role::Directory), &[]);
+        let checked = DirectoryConfig::load(&written[1].0, ringmaster_config::environment_of(Role::Directory), &[]);
         if let Err(error) = checked {
             written.iter().for_each(|(next, _)| drop(fs::remove_file(next)));
             return Err(wrong(&written[1].1, &error).hint("nothing was changed"));

@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 use url::Url;
 
 use super::folder::Folder;
-use crate::cli::commands::cluster::sentence;
-use crate::cli::commands::secret::strangers_hint;
-use crate::cli::error::CliError;
-use crate::cli::output::Output;
-use crate::cli::session::Session;
-use crate::config::DirectoryConfig;
-use crate::protocol::admin::{AddMember, Members};
-use crate::protocol::key_ring::KeyRing;
-use crate::protocol::problem::Code;
+use crate::commands::cluster::sentence;
+use crate::commands::secret::strangers_hint;
+use crate::error::CliError;
+use crate::output::Output;
+use crate::session::Session;
+use ringmaster_config::DirectoryConfig;
+use ringmaster_protocol::admin::{AddMember, Members};
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_protocol::problem::Code;
 
 /// Between two looks at how far it is.
 const PAUSE: Duration = Duration::from_millis(300);

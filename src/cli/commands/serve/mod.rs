@@ -1,13 +1,13 @@
-//! `directory`, `fileserver` and `serve`: the servers, from their configuration to their end.
+//! Runs the servers (`directory`, `fileserver` and `serve`), from loading the configuration to shutdown.
 
-pub(super) mod alone;
 mod certificate;
 mod folder;
 mod joining;
+pub(super) mod standalone;
 mod systemd;
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::Context;
 use futures_util::FutureExt;
@@ -15,26 +15,16 @@ use futures_util::future::{BoxFuture, select};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::cli::error::CliError;
-use crate::cli::one;
-use crate::clock::SharedClock;
-use crate::config::{self, ConfigError, DirectoryConfig, FileServerConfig, Log, LogFormat, Test};
-use crate::domain::plant;
-use crate::listener::{Limits, descriptors};
-use crate::monitoring::Monitoring;
-use crate::protocol::join::SignedToken;
-use crate::telemetry::{LogLines, start_logging};
-use crate::{directory, doors, fileserver};
-
-#[derive(Debug, clap::Args)]
-pub(in crate::cli) struct Args {
-    /// The configuration file
-    #[arg(short, long, value_name = "FILE")]
-    config: PathBuf,
-    /// Set a key in place of the file and the environment, for example replication.interval=5s
-    #[arg(long = "set", value_name = "KEY=VALUE")]
-    flags: Vec<String>,
-}
+use super::server_args::ConfigArgs;
+use crate::error::CliError;
+use crate::one;
+use ringmaster_config::{ConfigError, DirectoryConfig, FileServerConfig, Log, LogFormat, Test};
+use ringmaster_listener::monitoring::Monitoring;
+use ringmaster_listener::{Limits, descriptors};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::join::SignedToken;
+use ringmaster_telemetry::{LogLines, start_logging};
+use ringmaster_types::injected_bug;
 
 /// A server that runs.
 struct Running {
@@ -43,7 +33,7 @@ struct Running {
     /// Lets it finish what it has in hand, and stops it.
     stop: BoxFuture<'static, anyhow::Result<()>>,
     /// What SIGHUP has it read again, where it has that.
-    reload: Option<directory::Reload>,
+    reload: Option<ringmaster_directory::Reload>,
 }
 
 impl Running {
@@ -60,8 +50,8 @@ impl Running {
     }
 }
 
-pub(super) async fn directory(args: Args) -> Result<(), CliError> {
-    let config = DirectoryConfig::load(&args.config, config::environment(), &args.flags)
+pub(super) async fn directory(args: ConfigArgs) -> Result<(), CliError> {
+    let config = DirectoryConfig::load(&args.config, ringmaster_config::environment(), &args.flags)
         .map_err(|error| wrong(&args.config, &error))?;
     prepare(&config.log, &config.test)?;
     // Heard from here on: who reloads a node does not mean to end it.
@@ -69,8 +59,8 @@ pub(super) async fn directory(args: Args) -> Result<(), CliError> {
     serve(start_directory(config).await, Some(hang_up)).await
 }
 
-pub(super) async fn file_server(args: Args) -> Result<(), CliError> {
-    let config = FileServerConfig::load(&args.config, config::environment(), &args.flags)
+pub(super) async fn file_server(args: ConfigArgs) -> Result<(), CliError> {
+    let config = FileServerConfig::load(&args.config, ringmaster_config::environment(), &args.flags)
         .map_err(|error| wrong(&args.config, &error))?;
     prepare(&config.log, &config.test)?;
     let join_token = config.cluster.join_token_file.as_deref().map(read_token).transpose();
@@ -93,8 +83,16 @@ async fn start_directory(config: DirectoryConfig) -> anyhow::Result<Running> {
     let peer_listener = bind(config.node.peer_listen, "node.peer_listen").await?.into_std()?;
     let monitoring = watched(config.metrics_listen(), config.metrics_token_file()).await?;
     let clock = SharedClock::system();
-    let options = directory::Options { config, clock, socket, s3, peer_listener, monitoring, doors: doors::OPEN };
-    let node = directory::start(options).await?;
+    let options = ringmaster_directory::Options {
+        config,
+        clock,
+        socket,
+        s3,
+        peer_listener,
+        monitoring,
+        doors: ringmaster_api::ROUTERS,
+    };
+    let node = ringmaster_directory::start(options).await?;
     let (mut stopped, reload) = (node.stopped(), Some(node.reload()));
     Ok(Running {
         reload,
@@ -110,7 +108,7 @@ async fn start_directory(config: DirectoryConfig) -> anyhow::Result<Running> {
 }
 
 async fn start_file_server(config: FileServerConfig, join_token: Option<SignedToken>) -> anyhow::Result<Running> {
-    let options = fileserver::Options {
+    let options = ringmaster_fileserver::Options {
         listener: bind(config.server.listen, "server.listen").await?,
         data_dir: config.server.data_dir.clone(),
         advertise: config.server.advertise().as_str().to_owned(),
@@ -121,10 +119,10 @@ async fn start_file_server(config: FileServerConfig, join_token: Option<SignedTo
         capacity: config.server.capacity,
         pack_below: config.store.pack_below,
         limits: Limits::of_file_server(&config),
-        scrub: fileserver::Scrubbing { interval: config.scrub.interval, max_rate: config.scrub.max_rate },
+        scrub: ringmaster_fileserver::Scrubbing { interval: config.scrub.interval, max_rate: config.scrub.max_rate },
         monitoring: watched(config.metrics_listen(), config.metrics_token_file()).await?,
     };
-    let server = std::sync::Arc::new(fileserver::start(options).await?);
+    let server = std::sync::Arc::new(ringmaster_fileserver::start(options).await?);
     let watched = server.clone();
     Ok(Running {
         stopped: Box::pin(async move {
@@ -138,7 +136,7 @@ async fn start_file_server(config: FileServerConfig, join_token: Option<SignedTo
 
 /// A token that is used up may be deleted: the file server is known then.
 fn read_token(file: &Path) -> anyhow::Result<Option<SignedToken>> {
-    let text = match crate::local::read_secret(file) {
+    let text = match ringmaster_platform::local::read_secret(file) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error).with_context(|| format!("cannot read the join token {}", file.display())),
@@ -231,7 +229,7 @@ fn end_on_panic_in_consensus() {
 fn plant(test: &Test) {
     if let Some(bug) = test.plant {
         tracing::error!(%bug, "this process was told by `test.plant` to have a bug, for tests alone: it loses data");
-        plant::set(bug);
+        injected_bug::set(bug);
     }
 }
 

@@ -4,16 +4,16 @@ use std::path::Path;
 
 use super::side::{Side, What};
 use super::trees::At;
-use crate::cli::commands::get::{blocking, has_digest};
-use crate::cli::destination::{Destination, Named};
-use crate::cli::error::CliError;
-use crate::cli::remote::{Place, changed_at};
-use crate::client::{Directory, ReadOptions, Source, UpdateOptions, WriteOptions, etag};
-use crate::domain::WallTime;
-use crate::local;
-use crate::protocol::api::{FileName, Stat};
-use crate::protocol::problem::Code;
-use crate::protocol::versions::Copy;
+use crate::commands::get::{blocking, has_digest};
+use crate::destination::{Destination, Named};
+use crate::error::CliError;
+use crate::remote::{Place, changed_at};
+use ringmaster_client::{Directory, ReadOptions, Source, UpdateOptions, WriteOptions, etag};
+use ringmaster_domain::WallTime;
+use ringmaster_platform::local;
+use ringmaster_protocol::api::{FileName, Stat};
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::versions::Copy;
 
 /// How often a file that somebody else changes meanwhile is compared anew.
 const LOOKS: u32 = 3;

@@ -10,7 +10,7 @@ const OPTIONS: MatchOptions =
 
 /// One pattern: of a name, or where it has a slash, of the path below SRC.
 #[derive(Clone, Debug)]
-pub(in crate::cli) struct Exclude {
+pub(crate) struct Exclude {
     pattern: Pattern,
     of_path: bool,
 }

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::side::Side;
 use super::trees::At;
-use crate::cli::table::human_size;
-use crate::protocol::shown::shown;
+use crate::table::human_size;
+use ringmaster_protocol::shown::shown;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]

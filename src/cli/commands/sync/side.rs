@@ -5,18 +5,18 @@ use std::str::FromStr;
 
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 
-use crate::cli::commands::get::blocking;
-use crate::cli::error::CliError;
-use crate::cli::remote::{Place, Remote};
-use crate::cli::walk::{self, Listed};
-use crate::client::Directory;
-use crate::domain::WallTime;
-use crate::local::{Kind as LocalKind, modified_ms};
-use crate::protocol::api::{Kind, Stat};
+use crate::commands::get::blocking;
+use crate::error::CliError;
+use crate::remote::{Place, Remote};
+use crate::walk::{self, Listed};
+use ringmaster_client::Directory;
+use ringmaster_domain::WallTime;
+use ringmaster_platform::local::{Kind as LocalKind, modified_ms};
+use ringmaster_protocol::api::{Kind, Stat};
 
 /// A side as the user names it. What has a colon in front of its first slash is in the cluster, as with scp.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum Named {
+pub(crate) enum Named {
     Here(PathBuf),
     Cluster(Remote),
 }

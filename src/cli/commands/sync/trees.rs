@@ -7,8 +7,8 @@ use std::pin::Pin;
 use futures_util::stream::{self, Peekable, StreamExt};
 
 use super::side::{Entries, Entry, Side, What};
-use crate::cli::error::CliError;
-use crate::client::Directory;
+use crate::error::CliError;
+use ringmaster_client::Directory;
 
 /// What the two sides have under the same names. At least one has something.
 #[derive(Debug)]

@@ -14,17 +14,17 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::answer::{Receiver, failure, meaning, parse_json};
+use super::response::{Receiver, failure, meaning, parse_json};
 use super::{ANSWER_TIMEOUT, BlobError, HttpBlobs, OpenCopy, ServerAddress, StoredCopy, from_receipt};
-use crate::domain::{BlobId, CopyId};
-use crate::protocol::api::REQUEST_ID;
-use crate::protocol::batch::{
+use ringmaster_protocol::api::REQUEST_ID;
+use ringmaster_protocol::batch::{
     self, BatchAnswer, BatchDeleted, BatchFailure, BatchRead, BatchedCopy, ENOUGH_BYTES, MAX_COPIES, Part, REQUEST_IDS,
 };
-use crate::protocol::blob::Receipt;
-use crate::protocol::capability::Method;
-use crate::protocol::problem::Code;
-use crate::trust::{Identity, Post};
+use ringmaster_protocol::blob::Receipt;
+use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::problem::Code;
+use ringmaster_trust::{Identity, Post};
+use ringmaster_types::{BlobId, CopyId};
 
 /// Calls that one server has in hand at a time, of those that ask it for something.
 const UNDER_WAY: usize = 2;
@@ -343,7 +343,7 @@ fn failed_at(at: &ServerAddress, failed: BatchFailure) -> BlobError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{Epoch, ServerId, ServerUuid};
+    use ringmaster_types::{Epoch, ServerId, ServerUuid};
 
     const HANGS: u64 = 19;
 

@@ -9,9 +9,9 @@ use futures_util::StreamExt;
 use futures_util::stream;
 use reqwest::Response;
 
-use super::answer::unreachable;
+use super::response::unreachable;
 use super::{BlobError, Body};
-use crate::domain::ServerId;
+use ringmaster_types::ServerId;
 
 /// What became of a body that is being sent.
 #[derive(Clone, Default)]

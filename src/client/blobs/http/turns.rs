@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::domain::ServerId;
+use ringmaster_types::ServerId;
 
 /// Eyeballed: the length of a disk's queue.
 const AT_ONCE: usize = 32;

@@ -13,19 +13,19 @@ use super::super::memory::Memory;
 use super::dice::Dice;
 use super::node::Node;
 use super::world::{Wires, World};
-use crate::clock::{Clock, SharedClock};
-use crate::consensus::ProposeError;
-use crate::consensus::environment::Environment;
-use crate::consensus::formation::{Home, Identity, Space};
-use crate::consensus::handle::{Start, start};
-use crate::consensus::machine::Replicated;
-use crate::consensus::options::Settings;
-use crate::consensus::storage::{self, Opened};
-use crate::consensus::tasks::{Executor, Tasks, Work};
-use crate::consensus::transport::KnownCluster;
-use crate::consensus::{Handle, KeepLog, Member, Tuning};
-use crate::domain::terms::Policy;
-use crate::domain::{Answer, NodeId, Proposal};
+use crate::ProposeError;
+use crate::environment::Environment;
+use crate::formation::{Home, Identity, Space};
+use crate::handle::{Start, start};
+use crate::machine::Replicated;
+use crate::options::Settings;
+use crate::storage::{self, Opened};
+use crate::tasks::{Executor, Tasks, Work};
+use crate::transport::KnownCluster;
+use crate::{Handle, KeepLog, Member, Tuning};
+use ringmaster_domain::terms::Policy;
+use ringmaster_domain::{CommandResult, NodeId, Proposal};
+use ringmaster_platform::clock::{Clock, SharedClock};
 
 /// How long a sync of a log takes, mostly, and one in so many.
 const SYNC: (Duration, Duration) = (Duration::from_micros(200), Duration::from_millis(8));
@@ -53,7 +53,7 @@ pub(super) struct Life {
 
 impl Life {
     /// As a request at this node does, in a task that ends with its power.
-    pub(super) async fn propose(self, proposal: Proposal) -> Result<Answer, ProposeError> {
+    pub(super) async fn propose(self, proposal: Proposal) -> Result<CommandResult, ProposeError> {
         let Self { node, handle } = self;
         node.spawn(async move { handle.propose(proposal).await }).await.unwrap_or_else(|ended| {
             assert!(ended.is_cancelled(), "{ended}");

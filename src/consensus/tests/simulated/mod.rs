@@ -17,10 +17,10 @@ use self::cluster::{Cluster, Life};
 use self::dice::Dice;
 pub(crate) use self::node::Node;
 use self::world::World;
-use crate::consensus::state::digest;
-use crate::consensus::{ProposeError, ReadError};
-use crate::domain::terms::{FileRef, Operation, PathRef};
-use crate::domain::{Command, FilePath, Outcome, Proposal, Sha256, UserId, check, command, query};
+use crate::state::digest;
+use crate::{ProposeError, ReadError};
+use ringmaster_domain::terms::{FileRef, Operation, PathRef};
+use ringmaster_domain::{Command, FilePath, Outcome, Proposal, Sha256, UserId, check, command, query};
 
 /// Far more than a run takes, in its own time.
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::dice::Dice;
 use super::node::Node;
-use crate::consensus::transport::{Arrived, Call, CallError, Inbound, KnownCluster, Peers, Target};
-use crate::domain::{ClusterId, NodeId};
+use crate::transport::{Arrived, Call, CallError, Inbound, KnownCluster, Peers, Target};
+use ringmaster_domain::{ClusterId, NodeId};
 
 /// How long a message takes. Some take much longer, and so overtake one another.
 const FAST: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(3));

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 
 use super::UploadError;
-use crate::directory::transfer::digest::{Digest, HashState, PIECE};
-use crate::domain::Sha256;
+use crate::transfer::digest::{Digest, HashState, PIECE};
+use ringmaster_domain::Sha256;
 
 pub(super) struct Checked<S> {
     pub(super) body: S,
@@ -83,6 +83,6 @@ mod tests {
         }
         assert!(pieces.iter().all(|piece| !piece.is_empty() && piece.len() <= PIECE));
         assert_eq!(pieces.concat(), bytes);
-        assert_eq!(body.end().await.expect("a whole body").1, crate::hashing::sha256(&bytes));
+        assert_eq!(body.end().await.expect("a whole body").1, ringmaster_platform::hashing::sha256(&bytes));
     }
 }

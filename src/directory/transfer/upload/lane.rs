@@ -11,11 +11,11 @@ use tokio::task::JoinError;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::client::blobs::{BlobError, Blobs, Body, PutCopy, ServerAddress, StoredCopy};
-use crate::domain::{BlobId, CopyId, ServerId};
-use crate::protocol::batch::BatchedCopy;
+use ringmaster_client::blobs::{BlobError, Blobs, Body, PutCopy, ServerAddress, StoredCopy};
+use ringmaster_domain::{BlobId, CopyId, ServerId};
+use ringmaster_protocol::batch::BatchedCopy;
 
-/// How many pieces a lane holds: with [`PIECE`](crate::directory::transfer::digest::PIECE) 1 MiB. Enough to ride out a
+/// How many pieces a lane holds: with [`PIECE`](crate::transfer::digest::PIECE) 1 MiB. Enough to ride out a
 /// hiccup of a disk at full speed, little enough for hundreds of uploads at a time.
 const BUFFER: usize = 8;
 /// A lane that has the whole body but was given up has so long to come to an end by itself, so that a copy which its
@@ -41,9 +41,9 @@ pub(super) enum SendError {
     Failed(BlobError),
 }
 
-type Answer = Result<StoredCopy, BlobError>;
+type CommandResult = Result<StoredCopy, BlobError>;
 
-type Running = BoxFuture<'static, Result<Answer, JoinError>>;
+type Running = BoxFuture<'static, Result<CommandResult, JoinError>>;
 
 enum Call {
     /// It ends where this is dropped.
@@ -110,7 +110,7 @@ impl Lane {
     }
 
     /// The file server's answer, for which it has `patience` from now.
-    pub(super) async fn receipt(&mut self, patience: Duration) -> Answer {
+    pub(super) async fn receipt(&mut self, patience: Duration) -> CommandResult {
         let Call::Running(call) = &mut self.call else { return Err(self.unreachable("it has answered already")) };
         match timeout(patience, call).await {
             Ok(Ok(answer)) => {

@@ -8,9 +8,9 @@ use futures_util::future::join_all;
 
 use super::lane::{Lane, SendError, unreachable_server};
 use super::{UploadError, Uploaded};
-use crate::client::blobs::{BlobError, Blobs, PutCopy, ServerAddress, StoredCopy};
-use crate::domain::{BlobId, CopyId, ServerId, Sha256};
-use crate::protocol::batch::BatchedCopy;
+use ringmaster_client::blobs::{BlobError, Blobs, PutCopy, ServerAddress, StoredCopy};
+use ringmaster_domain::{BlobId, CopyId, ServerId, Sha256};
+use ringmaster_protocol::batch::BatchedCopy;
 
 /// A target that takes nothing for so long while its buffer is full is dropped.
 const STALL: Duration = Duration::from_secs(3);

@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Uploaded;
-use crate::client::blobs::{BlobError, Blobs, CopyOrder, ServerAddress, StoredCopy};
-use crate::domain::{BlobId, CopyId};
+use ringmaster_client::blobs::{BlobError, Blobs, CopyOrder, ServerAddress, StoredCopy};
+use ringmaster_domain::{BlobId, CopyId};
 
 /// A copying has so long, whatever the size…
 const BASE: Duration = Duration::from_secs(10);

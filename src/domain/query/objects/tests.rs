@@ -1,8 +1,8 @@
 //! Pages of objects beside a list of all keys, which is sorted and grouped in the most naive way.
 
 use super::*;
-use crate::domain::terms::Policy;
-use crate::domain::{ClusterId, ClusterTime, Command, MemoryStore, Proposal, Stamped, WallTime, apply, command};
+use crate::terms::Policy;
+use crate::{ClusterId, ClusterTime, Command, MemoryStore, Proposal, Stamped, WallTime, apply, command};
 
 const ADA: UserId = UserId(1);
 

@@ -2,11 +2,11 @@
 
 use std::cell::Cell;
 
-use crate::domain::query::budget::MAX_READS;
-use crate::domain::query::*;
-use crate::domain::store::Row;
-use crate::domain::terms::{FileRef, NewContent, NewLock, PathRef, Policy, Receipt};
-use crate::domain::{
+use crate::query::budget::MAX_READS;
+use crate::query::*;
+use crate::store::Row;
+use crate::terms::{FileRef, NewContent, NewLock, PathRef, Policy, Receipt};
+use crate::{
     BlobId, ClusterId, Command, CopyId, Epoch, MemoryStore, Outcome, Permission, Proposal, ReadStore, Scope,
     ServerUuid, Sha256, Stamped, Table, apply, command,
 };
@@ -144,7 +144,7 @@ fn all_beside_empty_directories_costs_what_it_costs_without_them() {
     assert_eq!(rest.stats.len(), 101 - 10 - 2);
     assert!(paths(&rest).contains(&"/z/y/file25".to_owned()), "{:?}", paths(&rest));
     assert!(reads < beside + 10, "{reads}, {beside}");
-    assert_eq!(crate::domain::check(&stage.0).expect("it can be read"), []);
+    assert_eq!(crate::check(&stage.0).expect("it can be read"), []);
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn whether_a_directory_is_empty_takes_one_read() {
     }
     let has_children = |stage: &Stage, id| {
         let store = Counting(&stage.0, Cell::new(0));
-        (crate::domain::tables::has_children(&store, id).expect("no fault"), store.1.get())
+        (crate::tables::has_children(&store, id).expect("no fault"), store.1.get())
     };
     let (found, _) = stage.ask(|store| stat(store, ADA, &FileRef::Path(Stage::path("/d"))));
     assert_eq!(has_children(&stage, found.file_id), (true, 1));
@@ -222,5 +222,5 @@ fn whether_a_directory_is_empty_takes_one_read() {
         }));
     }
     assert_eq!(has_children(&stage, found.file_id), (false, 1));
-    assert_eq!(crate::domain::check(&stage.0).expect("it can be read"), []);
+    assert_eq!(crate::check(&stage.0).expect("it can be read"), []);
 }

@@ -1,8 +1,8 @@
 //! The keys of what acts for a user, or lets one in: sessions, identities, and the access keys of programs.
 
 use super::{bad, read_digest, split_u64};
-use crate::domain::rows::Identity;
-use crate::domain::{AccessKey, Fault, Sha256, Table, UserId};
+use crate::rows::Identity;
+use crate::{AccessKey, Fault, Sha256, Table, UserId};
 
 /// `Sessions`: user (8), SHA-256 of the token (32): what one user has open is one stretch.
 pub(crate) fn session(user: UserId, hash: &Sha256) -> Vec<u8> {

@@ -4,16 +4,16 @@ use std::fs;
 use std::path::Path;
 
 use super::sidecars::sidecar_in;
-use crate::fileserver::store::layout::{LEAVES, Layout, blob_in};
-use crate::fileserver::store::recovery::files_of;
-use crate::fileserver::store::{Store, StoreError, disk};
+use crate::store::layout::{LEAVES, Layout, blob_in};
+use crate::store::recovery::files_of;
+use crate::store::{Store, StoreError, disk};
 
 impl Store {
     /// Moves the files of format 1 below `root` to their places, durably. Before the store is opened.
     ///
     /// # Errors
     /// `Full` or `Io`. Each file is in its old place or in its new one then.
-    pub(in crate::fileserver) fn migrate_layout(root: &Path) -> Result<(), StoreError> {
+    pub(crate) fn migrate_layout(root: &Path) -> Result<(), StoreError> {
         let layout = Layout::new(root);
         for shard in 0..=u8::MAX {
             let dir = layout.shard(shard);

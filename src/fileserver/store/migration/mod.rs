@@ -1,5 +1,5 @@
-//! A data directory of an earlier release is brought into today's form. Each step may be cut short anywhere, and is gone on with
-//! at the next start.
+//! Migrates the data folder of an earlier release to the current format. Each step may be interrupted at any point and
+//! resumes at the next start.
 //!
 //! 1. `leaves`: the files of format 1 move to their directories, before anything is served.
 //! 2. `small`: small copies go into packs, while the server is at work.
@@ -23,7 +23,7 @@ pub(super) use self::sidecars::OldLeaves;
 
 impl Store {
     /// Does the steps that run while the server is at work, until `stop` says so. After [`Self::count`].
-    pub(in crate::fileserver) fn migrate(self: &Arc<Self>, stop: impl Fn() -> bool) {
+    pub(crate) fn migrate(self: &Arc<Self>, stop: impl Fn() -> bool) {
         match self.migrate_small(&stop) {
             Ok(0) => {}
             Ok(copies) => tracing::info!(copies, "small copies that had files of their own are packed"),

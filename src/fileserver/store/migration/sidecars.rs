@@ -17,23 +17,23 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::domain::BlobId;
-use crate::fileserver::store::layout::{LEAVES, position};
-use crate::fileserver::store::reader::CopyFile;
-use crate::fileserver::store::trailer::{self, RECORD_BYTES, Trailer, TrailerError};
-use crate::fileserver::store::{CopyRecord, Store, StoreError, disk};
+use crate::store::layout::{LEAVES, position};
+use crate::store::reader::CopyFile;
+use crate::store::trailer::{self, RECORD_BYTES, Trailer, TrailerError};
+use crate::store::{CopyRecord, Store, StoreError, disk};
+use ringmaster_types::BlobId;
 
 /// The leaf directories that may hold sidecars. Nobody looks for one in the others.
-pub(in crate::fileserver::store) struct OldLeaves(Vec<[AtomicBool; LEAVES as usize]>);
+pub(in crate::store) struct OldLeaves(Vec<[AtomicBool; LEAVES as usize]>);
 
 impl OldLeaves {
     /// Each may, until it was listed.
-    pub(in crate::fileserver::store) fn unknown() -> Self {
+    pub(in crate::store) fn unknown() -> Self {
         Self((0..=u8::MAX).map(|_| std::array::from_fn(|_| AtomicBool::new(true))).collect())
     }
 
     /// Learns from the listing of a directory.
-    pub(in crate::fileserver::store) fn note(&self, (shard, leaf): (u8, u8), entries: &[DirEntry]) {
+    pub(in crate::store) fn note(&self, (shard, leaf): (u8, u8), entries: &[DirEntry]) {
         if entries.iter().all(|entry| sidecar_in(entry).is_none()) {
             self.0[usize::from(shard)][usize::from(leaf)].store(false, Ordering::Release);
         }
@@ -51,7 +51,7 @@ pub(super) fn sidecar_in(entry: &DirEntry) -> Option<BlobId> {
 
 impl Store {
     /// Opens a copy by its sidecar. Nothing where there is none: then a file that is opened afterwards must have a trailer.
-    pub(in crate::fileserver::store) fn open_old(&self, blob_id: BlobId) -> Result<Option<CopyFile>, StoreError> {
+    pub(in crate::store) fn open_old(&self, blob_id: BlobId) -> Result<Option<CopyFile>, StoreError> {
         let Some(sidecar) = self.open_sidecar(blob_id).transpose() else { return Ok(None) };
         let data = self.open_data(blob_id)?;
         // The data may be that of a new copy, unless the sidecar is still there.
@@ -68,16 +68,12 @@ impl Store {
     }
 
     /// The size of a blob whose file has `length` bytes, where it has a sidecar.
-    pub(in crate::fileserver::store) fn size_in_old(&self, blob_id: BlobId, length: u64) -> Option<u64> {
+    pub(in crate::store) fn size_in_old(&self, blob_id: BlobId, length: u64) -> Option<u64> {
         Some(self.open_sidecar(blob_id).transpose()?.map_or(length, |sidecar| sidecar.record.size))
     }
 
     /// Removes a blob's sidecar from the directory `names`, durably. The caller holds the shard's lock.
-    pub(in crate::fileserver::store) fn clear_old(
-        &self,
-        blob_id: BlobId,
-        names: &disk::Names<'_>,
-    ) -> Result<(), StoreError> {
+    pub(in crate::store) fn clear_old(&self, blob_id: BlobId, names: &disk::Names<'_>) -> Result<(), StoreError> {
         if self.old.contains(position(blob_id)) && disk::remove(&self.sidecar(blob_id))? {
             names.sync()?;
         }

@@ -5,11 +5,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::domain::BlobId;
-use crate::fileserver::store::layout::{LEAVES, position};
-use crate::fileserver::store::packs::{Outcome, Packed};
-use crate::fileserver::store::{Shard, Store, StoreError};
-use crate::hashing::sha256;
+use crate::store::layout::{LEAVES, position};
+use crate::store::packs::{Outcome, Packed};
+use crate::store::{Shard, Store, StoreError};
+use ringmaster_platform::hashing::sha256;
+use ringmaster_types::BlobId;
 
 /// Copies that share a sync. Writes to their shard wait meanwhile: eyeballed, for a quarter of a second on a disk that turns.
 const AT_ONCE: usize = 8;
@@ -92,9 +92,9 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::domain::CopyId;
-    use crate::fileserver::store::recovery::files_of;
-    use crate::fileserver::store::tests::{flip, open_packing, packing, put};
+    use crate::store::recovery::files_of;
+    use crate::store::tests::{flip, open_packing, packing, put};
+    use ringmaster_types::CopyId;
 
     const BLOBS: u128 = 60;
     /// All but the last ten are small.

@@ -5,10 +5,10 @@ use std::fs;
 use std::sync::Arc;
 
 use super::trailers::reads_back;
-use crate::domain::{BlobId, CopyId};
-use crate::fileserver::store::tests::{content, flip, open_packing, packing, put, read_all, resize};
-use crate::fileserver::store::trailer::{CHUNK_BYTES, RECORD_BYTES};
-use crate::fileserver::store::{Store, StoreError};
+use crate::store::tests::{content, flip, open_packing, packing, put, read_all, resize};
+use crate::store::trailer::{CHUNK_BYTES, RECORD_BYTES};
+use crate::store::{Store, StoreError};
+use ringmaster_types::{BlobId, CopyId};
 
 const BLOB: BlobId = BlobId(1);
 const COPY: CopyId = CopyId(7);

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::sidecars::sidecar_in;
-use crate::domain::BlobId;
-use crate::fileserver::store::layout::{LEAVES, position};
-use crate::fileserver::store::recovery::files_of;
-use crate::fileserver::store::trailer::{self, Trailer, TrailerError};
-use crate::fileserver::store::{CopyRecord, Store, StoreError, disk};
+use crate::store::layout::{LEAVES, position};
+use crate::store::recovery::files_of;
+use crate::store::trailer::{self, Trailer, TrailerError};
+use crate::store::{CopyRecord, Store, StoreError, disk};
+use ringmaster_types::BlobId;
 
 /// The longest rest between two blocks, so that a disk that has hung does not hold up a stop as well. Eyeballed.
 const LONGEST_REST: Duration = Duration::from_millis(100);

@@ -11,7 +11,7 @@ use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use super::record::HEAD;
 use super::{Packs, check};
-use crate::domain::{BlobId, Sha256};
+use ringmaster_types::{BlobId, Sha256};
 
 impl Packs {
     /// The digest and the checked bytes of a copy, without a wait for the disk. Nothing where that would be needed, and where
@@ -46,9 +46,9 @@ fn read_at_once(path: &Path, offset: u64, to: &mut [u8]) -> Result<usize, Errno>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::CopyId;
-    use crate::fileserver::store::tests::{content, flip, packing, put};
-    use crate::protocol::batch::Part;
+    use crate::store::tests::{content, flip, packing, put};
+    use ringmaster_protocol::batch::Part;
+    use ringmaster_types::CopyId;
 
     #[test]
     fn parts_are_given_up_to_the_first_that_is_not_sound_and_no_more_than_a_few() {
@@ -65,7 +65,10 @@ mod tests {
         if store.packs.always_waits.load(Ordering::Relaxed) {
             return assert!(read.is_empty(), "the temporary directory is on a file system that cannot do it");
         }
-        assert_eq!(read, vec![(crate::hashing::sha256(&bytes), Bytes::copy_from_slice(&bytes[7..99])); 3]);
+        assert_eq!(
+            read,
+            vec![(ringmaster_platform::hashing::sha256(&bytes), Bytes::copy_from_slice(&bytes[7..99])); 3]
+        );
 
         flip(&store.packs.segments.path(1), 150_000, 0);
         assert!(store.delete(BlobId(2), CopyId(1)).expect("deleted"));

@@ -29,8 +29,7 @@ pub(super) use self::rows::{Live, Row};
 use super::super::{CopyRecord, StoreError, disk};
 use super::record::{Head, Place};
 use super::segments::Segments;
-use crate::domain::{BlobId, CopyId};
-use crate::rocks;
+use ringmaster_types::{BlobId, CopyId};
 
 const CACHE_BYTES: usize = 16 << 20;
 const WRITE_BUFFERS: usize = 8 << 20;
@@ -157,9 +156,9 @@ impl Index {
     }
 
     /// Nothing while it is not open.
-    pub(super) fn backlog(&self) -> Option<rocks::Backlog> {
+    pub(super) fn backlog(&self) -> Option<ringmaster_rocks::Backlog> {
         let open = self.open.try_read().ok()?;
-        Some(rocks::backlog(open.db.as_ref()?, [DEFAULT_COLUMN_FAMILY_NAME].into_iter()))
+        Some(ringmaster_rocks::backlog(open.db.as_ref()?, [DEFAULT_COLUMN_FAMILY_NAME].into_iter()))
     }
 
     /// Makes durable what is known, so that no row of it names a segment that is removed next.
@@ -169,7 +168,7 @@ impl Index {
 
     /// The segment was removed.
     pub(super) fn forget(&self, segments: &Segments, segment: u32) -> Result<(), StoreError> {
-        self.ask(segments, |db| db.delete_opt(segment_key(segment), &rocks::unsynced()))?;
+        self.ask(segments, |db| db.delete_opt(segment_key(segment), &ringmaster_rocks::unsynced()))?;
         self.levels().live.remove(&segment);
         Ok(())
     }
@@ -399,7 +398,7 @@ impl From<StoreError> for Failure {
 }
 
 fn options() -> (Options, ColumnFamilyDescriptor) {
-    let shared = rocks::Shared::with_cache(CACHE_BYTES);
+    let shared = ringmaster_rocks::Shared::with_cache(CACHE_BYTES);
     let mut options = shared.database(WRITE_BUFFERS);
     // What is missing at the end of its log is read from the segments again.
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);

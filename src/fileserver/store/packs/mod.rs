@@ -1,4 +1,4 @@
-//! Small copies, packed: many share a file, and whatever comes while one sync is under way shares the next.
+//! Packs: small copies share segment files, and all writes that arrive during one sync share the next.
 //!
 //! A copy in a file of its own costs two syncs and a name; on a disk that needs ten milliseconds for a sync, that is what an
 //! upload of a small file waits for. Here it is a record at the end of the current *segment*, and there is a receipt once that
@@ -16,7 +16,7 @@
 //! and then it takes no writes any more: one bad sector would be all small copies of a server.
 
 mod cached;
-mod clearing;
+mod compaction;
 mod index;
 mod neighbours;
 mod queue;
@@ -39,7 +39,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-pub(in crate::fileserver) use self::clearing::Swept;
+pub(crate) use self::compaction::Swept;
 pub(super) use self::index::FileRow;
 use self::index::{Index, Live, Row};
 pub(super) use self::queue::Outcome;
@@ -48,8 +48,8 @@ use self::record::{HEAD, Head, Kind, Salt};
 use self::reserve::Reserve;
 use self::segments::Segments;
 use super::{CopyRecord, StoreError, disk};
-use crate::domain::{BlobId, CopyId};
-use crate::rocks::Backlog;
+use ringmaster_rocks::Backlog;
+use ringmaster_types::{BlobId, CopyId};
 
 /// How old what was written is at least, in a power cut, that no disk has still to write, whatever it said.
 const UNSURE_SECONDS: u64 = 10 * 60;

@@ -4,7 +4,7 @@
 use std::os::unix::fs::FileExt;
 
 use super::{Packs, Row, check};
-use crate::domain::{BlobId, Sha256};
+use ringmaster_types::{BlobId, Sha256};
 
 /// The most bytes that are read for nothing between two copies. Eyeballed: an SSD reads them in the time of one more access.
 const GAP: u64 = 256 * 1024;
@@ -61,9 +61,9 @@ fn end(row: &Row) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::CopyId;
-    use crate::fileserver::store::recovery::files_of;
-    use crate::fileserver::store::tests::{content, flip, packing, put};
+    use crate::store::recovery::files_of;
+    use crate::store::tests::{content, flip, packing, put};
+    use ringmaster_types::CopyId;
 
     #[test]
     fn what_is_damaged_missing_or_far_from_the_others_is_passed_by() {
@@ -77,7 +77,7 @@ mod tests {
         flip(&segment.expect("there is one"), 150_000, 0);
         let (asked, mut given) = ([4, 11, 1, 99, 0, 2, 4].map(BlobId), Vec::new());
         store.packs.read_neighbours(&asked, |at, digest, found| {
-            assert_eq!(digest, crate::hashing::sha256(found));
+            assert_eq!(digest, ringmaster_platform::hashing::sha256(found));
             assert_eq!(found, bytes(asked[at].0));
             given.push(asked[at].0);
             true

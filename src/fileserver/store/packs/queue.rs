@@ -15,7 +15,7 @@ use super::super::StoreError;
 use super::Packs;
 use super::record::{Head, Place};
 use super::segments::{SEGMENT_BYTES, Segments};
-use crate::domain::BlobId;
+use ringmaster_types::BlobId;
 
 /// What becomes of the records that share a sync; nothing before its end.
 pub(in super::super) type Outcome = Arc<OnceLock<Result<(), StoreError>>>;

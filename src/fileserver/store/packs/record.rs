@@ -8,8 +8,8 @@
 //! Integers are big-endian, checksums CRC32C. That of the head covers the salt of the store and the record's place as well:
 //! bytes of a user that look like a record are none, nor is a record that a disk has put in the wrong place.
 
-use crate::domain::{BlobId, CopyId, Sha256};
-use crate::fileserver::store::CopyRecord;
+use crate::store::CopyRecord;
+use ringmaster_types::{BlobId, CopyId, Sha256};
 
 pub(super) const HEAD: usize = FIELDS + 4;
 /// The head without its own checksum.
@@ -136,7 +136,7 @@ fn take<const N: usize>(rest: &mut &[u8]) -> [u8; N] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bent::try_bytes;
+    use ringmaster_testkit::fuzz::try_bytes;
 
     #[test]
     fn records_that_are_bent() {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::super::disk::Space;
 use super::super::{StoreError, disk};
-use crate::local;
+use ringmaster_platform::local;
 
 /// Enough for the index to write what it has in memory, and for some thousand deletions.
 const BYTES: u64 = 16 << 20;

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 
 use super::super::{CopyRecord, StoreError, disk};
 use super::record::{HEAD, Head, Kind, Place, Salt};
-use crate::local;
+use ringmaster_platform::local;
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 /// A segment that is so long is followed by the next one.
 pub(super) const SEGMENT_BYTES: u64 = 32 * 1024 * 1024;
@@ -104,6 +105,9 @@ impl Segments {
     }
 
     pub(super) fn sync(&self, file: &File, segment: u32) -> Result<(), StoreError> {
+        if is_injected(InjectedBug::NoPackSync) {
+            return Ok(());
+        }
         disk::sync_data(file, &self.path(segment))
     }
 

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use super::super::disk::Space;
 use super::segments::SEGMENT_BYTES;
 use super::*;
-use crate::domain::CopyId;
+use ringmaster_types::CopyId;
 
 /// Copies by the number of their blob.
 type Copies = BTreeMap<u32, Vec<u8>>;
@@ -34,7 +34,7 @@ fn put_as(packs: &Packs, number: u32, copy_id: u128, bytes: &[u8]) {
         blob_id: blob(number),
         copy_id: CopyId(copy_id),
         size: bytes.len() as u64,
-        sha256: crate::hashing::sha256(bytes),
+        sha256: ringmaster_platform::hashing::sha256(bytes),
         stored_at_wall_ms: 5,
     };
     let outcome = packs.put(&copy, bytes).expect("it is written");
@@ -172,6 +172,29 @@ fn segments_that_were_taken_away_harm_no_later_ones() {
     put(&packs, 101, b"later still");
     drop(packs);
     assert_eq!(read(&open(dir.path()), 101), Some(Ok(b"later still".to_vec())));
+}
+
+/// The segments are missing at one start, as during an incomplete restore.
+#[test]
+fn segments_that_are_put_back_harm_no_later_copy_and_are_found_by_a_rebuilt_index() {
+    let (dir, aside) = (TempDir::new().expect("a temporary directory"), TempDir::new().expect("another"));
+    let mut copies = some(&open(dir.path()), 0..5);
+    let moved = segments(dir.path());
+    let aside = |segment: &Path| aside.path().join(segment.file_name().expect("a name"));
+    moved.iter().for_each(|segment| fs::rename(segment, aside(segment)).expect("moved"));
+    let later = some(&open(dir.path()), 100..105);
+    for segment in &moved {
+        assert!(!segment.exists(), "the number of {} was reused", segment.display());
+        fs::rename(aside(segment), segment).expect("moved back");
+    }
+    let packs = open(dir.path());
+    for (number, bytes) in &later {
+        assert!(read(&packs, *number) == Some(Ok(bytes.clone())), "copy {number}");
+    }
+    drop(packs);
+    fs::remove_dir_all(dir.path().join("index")).expect("removed");
+    copies.extend(later);
+    holds(&open(dir.path()), &copies);
 }
 
 /// Also while the process runs: whoever reads a copy, or looks at everything, tells of it.
@@ -391,7 +414,7 @@ fn what_is_on_its_way_is_waited_for() {
         blob_id: blob(7),
         copy_id: CopyId(1),
         size: 5,
-        sha256: crate::hashing::sha256(b"bytes"),
+        sha256: ringmaster_platform::hashing::sha256(b"bytes"),
         stored_at_wall_ms: 5,
     };
     packs.put(&copy, b"bytes").expect("written");

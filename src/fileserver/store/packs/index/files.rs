@@ -17,8 +17,7 @@ use rocksdb::{DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
 use super::rows::marker;
 use super::{Index, Segments, StoreError};
-use crate::domain::{BlobId, CopyId};
-use crate::rocks;
+use ringmaster_types::{BlobId, CopyId};
 
 const FILES: [u8; 17] = marker(2);
 const BYTES: [u8; 17] = marker(3);
@@ -80,7 +79,7 @@ impl Index {
                     None => batch.delete(key(*blob_id)),
                 }
             }
-            db.write_opt(batch, &rocks::unsynced())
+            db.write_opt(batch, &ringmaster_rocks::unsynced())
         });
         if kept.is_none() {
             self.losses.fetch_add(1, Ordering::Relaxed);
@@ -94,13 +93,13 @@ impl Index {
 
     /// Leaves the bytes of all of them to the next process. Where that fails, it has to count.
     pub(in super::super) fn leave_bytes(&self, bytes: u64) {
-        self.note(|db| db.put_opt(BYTES, bytes.to_be_bytes(), &rocks::unsynced()));
+        self.note(|db| db.put_opt(BYTES, bytes.to_be_bytes(), &ringmaster_rocks::unsynced()));
     }
 
     /// What the last process has left, once: nothing where it did not end in good order.
     pub(in super::super) fn take_bytes(&self) -> Option<u64> {
         let left = self.note(|db| db.get(BYTES))??;
-        self.note(|db| db.delete_opt(BYTES, &rocks::unsynced()))?;
+        self.note(|db| db.delete_opt(BYTES, &ringmaster_rocks::unsynced()))?;
         Some(u64::from_be_bytes(left.try_into().ok()?))
     }
 

@@ -13,8 +13,7 @@ use rocksdb::{DB, Direction, IteratorMode, WriteBatch};
 
 use super::super::record::{FIELDS, Head, Kind, Place};
 use super::AT_ONCE;
-use crate::domain::BlobId;
-use crate::rocks;
+use ringmaster_types::BlobId;
 
 /// Behind all ids, as a longer key.
 const THROUGH: [u8; 17] = marker(0);
@@ -147,7 +146,7 @@ pub(super) fn write(
         batch.put(segment_key(*segment), live.encode());
     }
     batch.put(THROUGH, changed.through.encode());
-    db.write_opt(batch, &rocks::unsynced())?;
+    db.write_opt(batch, &ringmaster_rocks::unsynced())?;
     Ok(changed)
 }
 
@@ -181,11 +180,11 @@ pub(super) fn forget_rows(db: &DB, gone: &BTreeSet<u32>) -> Result<(), rocksdb::
             copies += 1;
         }
         if batch.len() == AT_ONCE {
-            db.write_opt(std::mem::take(&mut batch), &rocks::unsynced())?;
+            db.write_opt(std::mem::take(&mut batch), &ringmaster_rocks::unsynced())?;
         }
     }
     gone.iter().for_each(|segment| batch.delete(segment_key(*segment)));
-    db.write_opt(batch, &rocks::unsynced())?;
+    db.write_opt(batch, &ringmaster_rocks::unsynced())?;
     tracing::error!(files = gone.len(), copies, "files with small copies are gone: the copies are made anew elsewhere");
     Ok(())
 }

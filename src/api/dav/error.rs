@@ -1,0 +1,65 @@
+//! Errors, with the statuses that WebDAV has for them.
+
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+
+use crate::http::error::HttpError;
+use ringmaster_directory::error::ApiError;
+use ringmaster_protocol::problem::Code;
+
+pub(super) type Answer = Result<Response, Refusal>;
+
+/// An error that says another status here than its code does elsewhere.
+#[derive(Debug)]
+pub(super) struct Refusal {
+    pub(super) error: ApiError,
+    status: Option<StatusCode>,
+    allowed: Option<&'static str>,
+}
+
+impl From<ApiError> for Refusal {
+    fn from(error: ApiError) -> Self {
+        Self { error, status: None, allowed: None }
+    }
+}
+
+impl Refusal {
+    pub(super) fn new(status: StatusCode, code: Code, detail: &str) -> Self {
+        Self::from(ApiError::new(code, detail)).saying(status)
+    }
+
+    pub(super) fn method(allowed: &'static str) -> Self {
+        let detail = format!("this is done with {allowed}: use one of these methods");
+        Self { allowed: Some(allowed), ..Self::from(ApiError::new(Code::MethodNotAllowed, detail)) }
+    }
+
+    pub(super) fn saying(self, status: StatusCode) -> Self {
+        Self { status: Some(status), ..self }
+    }
+
+    /// Says another status for errors of that code.
+    pub(super) fn of(error: ApiError, code: Code, status: StatusCode) -> Self {
+        let says = error.code == code;
+        let refusal = Self::from(error);
+        if says { refusal.saying(status) } else { refusal }
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let is_unknown = self.error.code == Code::Unauthenticated;
+        let mut response = HttpError(self.error).into_response();
+        if let Some(status) = self.status {
+            *response.status_mut() = status;
+        }
+        if let Some(allowed) = self.allowed {
+            response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(allowed));
+        }
+        if is_unknown {
+            // Who mounts has a window for a name and a password, and none for a token.
+            let asks = HeaderValue::from_static("Basic realm=\"Ringmaster\", charset=\"UTF-8\"");
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, asks);
+        }
+        response
+    }
+}

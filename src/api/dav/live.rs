@@ -1,0 +1,71 @@
+//! The properties that the protocol names itself (RFC 4918, section 15; RFC 4331), read from what the directory knows.
+
+use super::locks::SUPPORTED;
+use super::xml::{DAV, Name};
+use crate::headers::condition::ETag;
+use crate::headers::dates::http_date;
+use crate::markup::escaped;
+use ringmaster_domain::WallTime;
+use ringmaster_domain::query::UsageStat;
+use ringmaster_domain::response::Stat;
+
+/// Those that every entry is asked for at once. Quotas cost a read of their own, and are told to who names them.
+const USUAL: [&str; 8] = [
+    "creationdate",
+    "getcontentlength",
+    "getcontenttype",
+    "getetag",
+    "getlastmodified",
+    "lockdiscovery",
+    "resourcetype",
+    "supportedlock",
+];
+const AVAILABLE: &str = "quota-available-bytes";
+const USED: &str = "quota-used-bytes";
+
+pub(super) fn usual() -> impl Iterator<Item = Name> {
+    USUAL.iter().map(|local| Name { space: DAV.to_owned(), local: (*local).to_owned() })
+}
+
+/// Whether it is the directory's to say, and not a client's.
+pub(super) fn is_live(name: &Name) -> bool {
+    name.space == DAV && (USUAL.contains(&name.local.as_str()) || is_quota(name))
+}
+
+/// Which locks hold for the entry.
+pub(super) fn is_lock(name: &Name) -> bool {
+    name.space == DAV && name.local == "lockdiscovery"
+}
+
+pub(super) fn is_quota(name: &Name) -> bool {
+    name.space == DAV && (name.local == AVAILABLE || name.local == USED)
+}
+
+/// Its value, as XML; nothing where the entry has none. That of `lockdiscovery` is [`locks`](super::locks)'.
+pub(super) fn value(name: &str, stat: &Stat, usage: Option<&UsageStat>) -> Option<String> {
+    let content = stat.content.as_ref();
+    match name {
+        "creationdate" => Some(ringmaster_protocol::api::time(stat.created_at)),
+        "getcontentlength" => Some(content?.size.to_string()),
+        "getcontenttype" => Some(escaped(&content?.content_type).into_owned()),
+        "getetag" => {
+            let etag = ETag { file_id: stat.file_id, version: content?.version };
+            Some(escaped(&etag.to_string()).into_owned())
+        }
+        "getlastmodified" => Some(http_date(modified_at(stat))),
+        "resourcetype" => Some(if content.is_some() { String::new() } else { "<D:collection/>".to_owned() }),
+        "supportedlock" => Some(SUPPORTED.to_owned()),
+        AVAILABLE => {
+            let usage = usage.filter(|usage| content.is_none() && usage.max_bytes < u64::MAX)?;
+            Some(usage.max_bytes.saturating_sub(usage.bytes).to_string())
+        }
+        USED => Some(usage.filter(|_| content.is_none())?.bytes.to_string()),
+        _ => None,
+    }
+}
+
+/// When the file was changed where it came from, if its client has said so.
+fn modified_at(stat: &Stat) -> WallTime {
+    let said = stat.content.as_ref().and_then(|content| content.attributes.as_ref()?.mtime);
+    said.unwrap_or(stat.modified_at)
+}

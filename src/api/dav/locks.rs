@@ -1,0 +1,175 @@
+//! LOCK, UNLOCK and `lockdiscovery`. A lock is the directory's own, which every door heeds: for one writer, on a file, on a
+//! directory, or on a directory with all that is below it.
+
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+
+use super::body::text;
+use super::change::check_parent;
+use super::conditions::{Shown, proof_of, standing, token_url};
+use super::error::{Answer, Refusal};
+use super::request::{Depth, depth};
+use super::url::Place;
+use super::xml;
+use crate::markup::escaped;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_directory::service::files::{LockToken, Locking};
+use ringmaster_domain::FilePath;
+use ringmaster_domain::response::LockStat;
+use ringmaster_protocol::problem::Code;
+
+const LOCK_TOKEN: HeaderName = HeaderName::from_static("lock-token");
+/// What a client gets that does not say for how long, or wants one for ever, in seconds. It renews the lock before.
+const LONGEST: u64 = 3600;
+/// How often a name is looked at again that comes and goes.
+const LOOKS: u32 = 4;
+
+/// What may be locked, and how.
+pub(super) const SUPPORTED: &str = "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope>\
+                                    <D:locktype><D:write/></D:locktype></D:lockentry>";
+
+/// A lock as clients see it.
+struct Active<'a> {
+    depth: Option<ringmaster_domain::Depth>,
+    /// XML.
+    owner: &'a str,
+    seconds: u64,
+    token: LockToken,
+    root: String,
+}
+
+impl Active<'_> {
+    fn element(&self) -> String {
+        let depth = if self.depth == Some(ringmaster_domain::Depth::Infinity) { "infinity" } else { "0" };
+        format!(
+            "<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:exclusive/></D:lockscope>\
+             <D:depth>{depth}</D:depth><D:owner>{}</D:owner><D:timeout>Second-{}</D:timeout>\
+             <D:locktoken><D:href>{}</D:href></D:locktoken><D:lockroot><D:href>{}</D:href></D:lockroot></D:activelock>",
+            self.owner,
+            self.seconds,
+            token_url(self.token),
+            self.root
+        )
+    }
+
+    fn answer(&self, status: StatusCode) -> Response {
+        let element = self.element();
+        let xml = format!(
+            "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n\
+             <D:prop xmlns:D=\"DAV:\"><D:lockdiscovery>{element}</D:lockdiscovery></D:prop>\n"
+        );
+        let mut response = (status, xml).into_response();
+        let headers = response.headers_mut();
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/xml; charset=utf-8"));
+        response
+    }
+}
+
+/// The value of `lockdiscovery` for a lock that stands. Its token opens nothing for anybody but its holder.
+pub(super) fn discovered(caller: &Caller, place: &Place, lock: &LockStat, path: &FilePath) -> String {
+    let left = lock.expires_at.0.saturating_sub(caller.node().clock.agreed_ms());
+    // A lock that came by another door says nothing of its holder.
+    let owner = if lock.note.is_empty() { escaped(&lock.owner) } else { xml::value(&lock.note) };
+    Active {
+        depth: lock.depth,
+        owner: &owner,
+        seconds: left / 1000,
+        token: LockToken::of(caller, lock),
+        root: place.href(path, lock.depth.is_some()),
+    }
+    .element()
+}
+
+pub(super) async fn lock(caller: &Caller, place: &Place, parts: &Parts, body: Body, shown: &Shown) -> Answer {
+    let seconds = seconds(&parts.headers);
+    let text = text(caller.node(), parts, body).await?;
+    if text.trim().is_empty() {
+        return renew(caller, place, seconds, shown).await;
+    }
+    let owner = xml::lock_info(&text)?;
+    let depth = match depth(&parts.headers)? {
+        Depth::Zero => ringmaster_domain::Depth::Zero,
+        Depth::Infinity => ringmaster_domain::Depth::Infinity,
+        Depth::One => {
+            let detail = "a directory is locked alone or with all that is in it: send Depth: 0 or infinity";
+            return Err(ApiError::invalid(detail).into());
+        }
+    };
+    let locking = Locking { ttl_ms: Some(seconds * 1000), depth, note: owner.clone() };
+    let (token, status, depth) = take(caller, place, &locking).await?;
+    let root = place.href(place.path(), depth.is_some());
+    let mut response = Active { depth, owner: &owner, seconds, token, root }.answer(status);
+    let told = HeaderValue::from_str(&format!("<{}>", token_url(token))).map_err(ApiError::internal)?;
+    response.headers_mut().insert(LOCK_TOKEN, told);
+    Ok(response)
+}
+
+/// Locks what is there; where nothing is, an empty file that comes with its lock.
+async fn take(
+    caller: &Caller,
+    place: &Place,
+    locking: &Locking,
+) -> Result<(LockToken, StatusCode, Option<ringmaster_domain::Depth>), Refusal> {
+    for _ in 0..LOOKS {
+        match caller.stat(place.file()).await {
+            Ok(stat) => {
+                let (token, _) = caller.lock(place.file(), locking.clone()).await?;
+                return Ok((token, StatusCode::OK, stat.content.is_none().then_some(locking.depth)));
+            }
+            Err(error) if error.code == Code::NotFound => check_parent(caller, place).await?,
+            Err(error) => return Err(error.into()),
+        }
+        match caller.lock_new(place.at(), locking.clone()).await {
+            Ok(token) => return Ok((token, StatusCode::CREATED, None)),
+            // Something has come there since.
+            Err(error) if error.code == Code::AlreadyExists => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let detail = "what is there kept changing, and nothing was locked: try again";
+    Err(Refusal::new(StatusCode::CONFLICT, Code::AlreadyExists, detail))
+}
+
+/// Without a body the lock is there, and is to hold for longer.
+async fn renew(caller: &Caller, place: &Place, seconds: u64, shown: &Shown) -> Answer {
+    let Some(held) = &shown.lock else {
+        let detail =
+            "a lock is renewed by its token: send it in the header If; a new lock is asked for with a lockinfo";
+        return Err(ApiError::invalid(detail).into());
+    };
+    caller.renew(held.proof, Some(seconds * 1000)).await?;
+    let owner = xml::value(&held.lock.note);
+    let (depth, token) = (held.lock.depth, LockToken::of(caller, &held.lock));
+    let root = place.href(&held.path, depth.is_some());
+    Ok(Active { depth, owner: &owner, seconds, token, root }.answer(StatusCode::OK))
+}
+
+/// Whoever unlocks names the lock, and something that it holds for.
+pub(super) async fn unlock(caller: &Caller, place: &Place, headers: &HeaderMap) -> Answer {
+    let token = headers.get(LOCK_TOKEN).and_then(|value| value.to_str().ok());
+    let token = token.and_then(|token| token.trim().strip_prefix('<')?.strip_suffix('>'));
+    let token = token.ok_or_else(|| ApiError::invalid("no lock is named: send its token as Lock-Token: <urn:…>"))?;
+    let proof = proof_of(token);
+    if standing(caller, place).await?.lock.is_none_or(|lock| lock.proof != proof) {
+        let detail = "this is not locked, or this is not the lock's token: PROPFIND shows the lock as lockdiscovery";
+        return Err(Refusal::new(StatusCode::CONFLICT, Code::Locked, detail));
+    }
+    let others = |error| Refusal::of(error, Code::Locked, StatusCode::FORBIDDEN);
+    caller.unlock(proof).await.map_err(others)?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// The first time that the client names and that can be. Who asks for more than that gets the longest there is.
+fn seconds(headers: &HeaderMap) -> u64 {
+    let named = headers.get("timeout").and_then(|value| value.to_str().ok()).unwrap_or("");
+    let known = named.split(',').find_map(|one| one.trim().strip_prefix("Second-")?.parse::<u64>().ok());
+    known.unwrap_or(LONGEST).clamp(1, LONGEST)
+}
+
+/// What a lock on a directory means for a listing.
+pub(super) async fn above(caller: &Caller, place: &Place) -> ApiResult<Option<ringmaster_domain::query::StandingLock>> {
+    Ok(standing(caller, place).await?.lock.filter(|lock| lock.lock.depth == Some(ringmaster_domain::Depth::Infinity)))
+}

@@ -1,0 +1,130 @@
+//! WebDAV (RFC 4918, classes 1, 2 and 3), for file managers and mounts: a user's own tree at `/dav/`, and what NAME has shared at
+//! `/shared/NAME/`, under the paths that it has in that tree.
+//!
+//! Each method is one call of the service, and so one commit; only a directory is copied page by page. WebDAV is HTTP with more
+//! words: reading, bodies that are refused, and errors are `doors::http`'s.
+
+mod body;
+mod change;
+mod conditions;
+mod error;
+mod listing;
+mod live;
+mod locks;
+mod properties;
+mod request;
+mod tree;
+mod url;
+mod write;
+mod xml;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::middleware;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{any, options};
+
+use crate::http::auth::{sent, user};
+use crate::http::error::HttpError;
+use crate::http::finish::finish;
+use crate::http::linger::{expects_continue, linger};
+use error::{Answer, Refusal};
+use ringmaster_directory::node::App;
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_directory::service::shedding::{Class, InFlightRequest};
+use url::Place;
+
+const ALLOWED: &str = "OPTIONS, GET, HEAD, PUT, DELETE, MKCOL, COPY, MOVE, PROPFIND, PROPPATCH, LOCK, UNLOCK";
+
+pub(super) fn router(node: App) -> Router {
+    let paths = ["/dav", "/dav/", "/dav/{*path}", "/shared/{owner}", "/shared/{owner}/", "/shared/{owner}/{*path}"];
+    // Explorer asks at the root whether there is WebDAV.
+    let router = Router::new().route("/", options(what_there_is));
+    let router = paths.into_iter().fold(router, |router, path| router.route(path, any(answer)));
+    router.layer(middleware::from_fn_with_state((node.clone(), "webdav"), finish)).with_state(node)
+}
+
+async fn what_there_is() -> Response {
+    let mut response = StatusCode::OK.into_response();
+    let headers = response.headers_mut();
+    headers.insert(HeaderName::from_static("dav"), HeaderValue::from_static("1, 2, 3"));
+    headers.insert(HeaderName::from_static("ms-author-via"), HeaderValue::from_static("DAV"));
+    headers.insert(header::ALLOW, HeaderValue::from_static(ALLOWED));
+    response
+}
+
+async fn answer(State(node): State<App>, request: Request) -> Response {
+    let (mut parts, body) = request.into_parts();
+    let class = match parts.method.as_str() {
+        "OPTIONS" => return what_there_is().await,
+        "GET" | "HEAD" => Class::Reads,
+        "PROPFIND" => Class::Listings,
+        "PUT" | "COPY" => Class::Uploads,
+        _ => Class::Writes,
+    };
+    let in_hand = match node.shedding.begin(class, user(&node, &parts)).await {
+        Ok(in_hand) => in_hand,
+        Err(refused) => {
+            linger(body, &parts.headers);
+            return HttpError(refused).into_response();
+        }
+    };
+    if let Some(in_hand) = &in_hand {
+        parts.extensions.insert(in_hand.claim());
+    }
+    let waits = expects_continue(&parts.headers);
+    let mut response = dispatch(&node, parts, body, in_hand).await.unwrap_or_else(IntoResponse::into_response);
+    if waits && !response.status().is_success() {
+        // The client keeps the body that it waited with, and would lose its next request here.
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
+}
+
+async fn dispatch(node: &App, parts: Parts, body: Body, in_hand: Option<InFlightRequest>) -> Answer {
+    let read = || -> Result<(Caller, Place), Refusal> {
+        Ok((sent(node, &parts.headers, &parts.extensions)?, Place::of(parts.uri.path())?))
+    };
+    let checked = async {
+        let (caller, place) = read()?;
+        let (caller, shown) = conditions::check(caller, &place, &parts.headers).await?;
+        Ok((caller, place, shown))
+    };
+    let (caller, place, shown) = match checked.await {
+        Ok(checked) => checked,
+        Err(refusal) => {
+            linger(body, &parts.headers);
+            return Err(refusal);
+        }
+    };
+    match parts.method.as_str() {
+        "GET" | "HEAD" => change::read(&caller, &place, parts).await,
+        "PUT" => write::put(&caller, &place, &parts, body, &shown).await,
+        "PROPFIND" => {
+            let wanted = xml::wanted(&body::text(node, &parts, body).await?)?;
+            listing::list(caller, place, request::depth(&parts.headers)?, wanted).await
+        }
+        "PROPPATCH" => {
+            let changes = xml::changes(&body::text(node, &parts, body).await?)?;
+            properties::set(&caller, &place, changes, &parts.headers, &shown).await
+        }
+        "LOCK" => locks::lock(&caller, &place, &parts, body, &shown).await,
+        other => {
+            let has_body = !http_body::Body::is_end_stream(&body);
+            if has_body {
+                linger(body, &parts.headers);
+            }
+            match other {
+                "MKCOL" => change::make(&caller, &place, has_body).await,
+                "DELETE" => change::delete(&caller, &place, &parts.headers, &shown).await,
+                "COPY" => change::copy(caller, place, &parts, &shown, in_hand).await,
+                "MOVE" => change::rename(&caller, &place, &parts, &shown).await,
+                "UNLOCK" => locks::unlock(&caller, &place, &parts.headers).await,
+                _ => Err(Refusal::method(ALLOWED)),
+            }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! PROPPATCH: what clients say of entries.
+
+use std::collections::BTreeMap;
+
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode};
+
+use super::conditions::Shown;
+use super::error::Answer;
+use super::listing::{multistatus, one};
+use super::live;
+use super::url::Place;
+use super::xml::Name;
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::rows::Property;
+
+/// Sets and removes all that is named, or nothing of it.
+pub(super) async fn set(
+    caller: &Caller,
+    place: &Place,
+    changes: Vec<(Name, Option<String>)>,
+    headers: &HeaderMap,
+    shown: &Shown,
+) -> Answer {
+    // In the order in which they are named, so the last word on each counts.
+    let changes: BTreeMap<Name, Option<String>> = changes.into_iter().collect();
+    let element = |name: &Name| name.element("");
+    let stat = caller.stat(place.file()).await?;
+    let href = place.href(&stat.path, stat.content.is_none());
+    let (ours, theirs): (Vec<_>, Vec<_>) = changes.keys().partition(|name| live::is_live(name));
+    if !ours.is_empty() {
+        let mut refused = vec![(StatusCode::FORBIDDEN, ours.into_iter().map(element).collect())];
+        if !theirs.is_empty() {
+            refused.push((StatusCode::FAILED_DEPENDENCY, theirs.into_iter().map(element).collect()));
+        }
+        return Ok(multistatus(Body::from(one(&href, &refused))));
+    }
+    let done = changes.keys().map(element).collect();
+    let (mut set, mut remove) = (Vec::new(), Vec::new());
+    for (name, value) in changes {
+        match value {
+            Some(value) => set.push(Property { name: name.stored(), value }),
+            None => remove.push(name.stored()),
+        }
+    }
+    caller.set_properties(place.file(), (set, remove), shown.precondition(headers)?, shown.proof()).await?;
+    Ok(multistatus(Body::from(one(&href, &[(StatusCode::OK, done)]))))
+}

@@ -1,0 +1,116 @@
+//! The headers that WebDAV adds (RFC 4918, section 10).
+
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode, Uri, header};
+
+use super::error::Refusal;
+use super::url::Place;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_protocol::problem::Code;
+
+/// How far below an entry a request goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Depth {
+    Zero,
+    One,
+    Infinity,
+}
+
+/// Everything below, where the client does not say.
+pub(super) fn depth(headers: &HeaderMap) -> ApiResult<Depth> {
+    match headers.get("depth").map(|value| value.as_bytes().to_ascii_lowercase()).as_deref() {
+        None | Some(b"infinity") => Ok(Depth::Infinity),
+        Some(b"0") => Ok(Depth::Zero),
+        Some(b"1") => Ok(Depth::One),
+        Some(_) => Err(ApiError::invalid("the header Depth says 0, 1 or infinity: choose one")),
+    }
+}
+
+/// Whether what is at the destination may be replaced.
+pub(super) fn overwrites(headers: &HeaderMap) -> ApiResult<bool> {
+    match headers.get("overwrite").map(|value| value.as_bytes().to_ascii_uppercase()).as_deref() {
+        None | Some(b"T") => Ok(true),
+        Some(b"F") => Ok(false),
+        Some(_) => Err(ApiError::invalid("the header Overwrite says T or F: choose one")),
+    }
+}
+
+/// Where a copy or a move goes.
+pub(super) fn destination(parts: &Parts) -> Result<Place, Refusal> {
+    let named = parts.headers.get("destination").and_then(|value| value.to_str().ok());
+    let named = named.and_then(|text| text.trim().parse::<Uri>().ok());
+    let uri =
+        named.ok_or_else(|| ApiError::invalid("no destination is named: send its url in the header Destination"))?;
+    if let Some(authority) = uri.authority() {
+        let host = parts.headers.get(header::HOST).and_then(|host| host.to_str().ok());
+        let called = parts.uri.authority().map(axum::http::uri::Authority::as_str).or(host).unwrap_or("");
+        if !same_host(called, authority.as_str(), uri.scheme_str().unwrap_or("http")) {
+            return Err(Refusal::new(
+                StatusCode::BAD_GATEWAY,
+                Code::InvalidRequest,
+                "the destination is at another host than was called: name it as this one is named (a proxy in between has to keep \
+                 the header Host), or download and upload",
+            ));
+        }
+    }
+    Ok(Place::of(uri.path())?)
+}
+
+/// Whether both name one host. Which of the two schemes it is, the connection has decided, and a proxy may have changed.
+fn same_host(called: &str, named: &str, scheme: &str) -> bool {
+    let parse = |authority: &str| url::Url::parse(&format!("{scheme}://{authority}")).ok();
+    match (parse(called), parse(named)) {
+        (Some(called), Some(named)) => {
+            called.host() == named.host() && called.port_or_known_default() == named.port_or_known_default()
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::Request;
+
+    use super::*;
+    use ringmaster_testkit::fuzz::try_bytes;
+
+    #[test]
+    fn a_destination_is_at_the_host_that_was_called() {
+        let of = |host: &str, destination: &str| {
+            let request = Request::builder().uri("/dav/a").header("host", host).header("destination", destination);
+            destination_of(request.body(()).expect("a request").into_parts().0)
+        };
+        fn destination_of(parts: Parts) -> Option<Place> {
+            destination(&parts).ok()
+        }
+        let place = Place::of("/dav/b c").ok();
+        assert!(place.is_some());
+        for (host, destination) in [
+            ("node1:7400", "http://node1:7400/dav/b%20c"),
+            ("node1:7400", "/dav/b%20c/"),
+            ("Node1", "https://node1:443/dav/b%20c"),
+            ("[::1]:7400", "http://[0::1]:7400/dav/b%20c"),
+        ] {
+            assert_eq!(of(host, destination), place, "{host} {destination}");
+        }
+        for (host, destination) in [
+            ("node1:7400", "http://node2:7400/dav/b"),
+            ("node1:7400", "http://node1/dav/b"),
+            ("node1", "/elsewhere"),
+            ("node1", ""),
+        ] {
+            assert_eq!(of(host, destination), None, "{host} {destination}");
+        }
+    }
+
+    #[test]
+    fn headers_that_are_bent() {
+        try_bytes(&["http://node1:7400/dav/b%20c", "infinity", "/shared/ann/a", "T"], |bytes| {
+            let Ok(value) = axum::http::HeaderValue::from_bytes(bytes) else { return };
+            let request = Request::builder().uri("/dav/a").header("host", "node1:7400");
+            let request = request.header("destination", &value).header("depth", &value).header("overwrite", &value);
+            let parts = request.body(()).expect("a request").into_parts().0;
+            drop((destination(&parts), depth(&parts.headers), overwrites(&parts.headers)));
+        });
+    }
+}

@@ -1,0 +1,109 @@
+//! The copy of a directory. What is in it is read page by page and copied file by file, beside the place where it is to be; it
+//! comes there in one commit, when it is whole. So what was there stays until then, whatever breaks off.
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use super::url::Place;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_directory::service::files::{Copy, Deletion, Move, Over, Paging};
+use ringmaster_directory::service::shedding::InFlightRequest;
+use ringmaster_domain::response::Stat;
+use ringmaster_domain::terms::FileRef;
+use ringmaster_protocol::problem::Code;
+
+const PAGE: usize = 500;
+const AT_ONCE: usize = 16;
+
+pub(super) async fn copy(
+    caller: Caller,
+    (from, to): (Place, Place),
+    with_content: bool,
+    over: Over,
+    in_hand: Option<InFlightRequest>,
+) -> ApiResult<()> {
+    if to.is_within(&from) || from.is_within(&to) {
+        let detail = "a directory cannot be copied into itself, or over what it is in: name a destination outside it";
+        return Err(ApiError::new(Code::Forbidden, detail));
+    }
+    let Some(parent) = to.parent()? else {
+        return Err(ApiError::new(Code::Forbidden, "nothing can take the place of the root: name a destination in it"));
+    };
+    let random = hex::encode(caller.node().clock.random::<4>());
+    // Short enough for any name that fits.
+    let aside = parent.child(&format!(".copying-{random}"))?;
+    // It goes on, and tidies up, when its client hangs up. Until then it counts among the requests in hand.
+    let work = tokio::spawn(async move {
+        let _in_hand = in_hand;
+        let made = async {
+            fill(&caller, &from, &aside, with_content).await?;
+            let place =
+                Move { from: aside.file(), to: to.at(), lock: None, break_locks: false, precondition: None, over };
+            caller.rename(place).await.map(drop)
+        };
+        let outcome = made.await;
+        if outcome.is_err() {
+            let half = Deletion {
+                file: aside.file(),
+                recursive: true,
+                permanently: false,
+                precondition: None,
+                lock: None,
+                break_locks: false,
+            };
+            if let Err(error) = caller.delete(half).await {
+                tracing::warn!(path = %aside.at().path, error = error.detail, "a copy that broke off is left: delete it");
+            }
+        }
+        outcome
+    });
+    work.await.map_err(ApiError::internal)?
+}
+
+async fn fill(caller: &Caller, from: &Place, to: &Place, with_content: bool) -> ApiResult<()> {
+    let mut left = vec![(from.file(), to.clone())];
+    while let Some((source, target)) = left.pop() {
+        caller.mkdir(target.at()).await?;
+        let said = caller.properties(source.clone()).await?.properties;
+        if !said.is_empty() {
+            caller.set_properties(target.file(), (said, Vec::new()), None, None).await?;
+        }
+        let mut cursor = with_content.then_some(None);
+        while let Some(from) = cursor.take() {
+            let page = caller.list(source.clone(), Paging { cursor: from, limit: PAGE }).await?;
+            cursor = page.next.map(Some);
+            let (files, directories): (Vec<Stat>, Vec<Stat>) =
+                page.stats.into_iter().partition(|stat| stat.content.is_some());
+            for directory in directories {
+                let target = target.child(name_of(&directory))?;
+                left.push((FileRef::Id(directory.file_id), target));
+            }
+            let copies = stream::iter(files).map(|file| {
+                let target = target.child(name_of(&file));
+                async move { copy_file(caller, &file, &target?).await }
+            });
+            copies.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+        }
+    }
+    Ok(())
+}
+
+fn name_of(stat: &Stat) -> &str {
+    stat.path.split_last().map_or("", |(_, name)| name)
+}
+
+async fn copy_file(caller: &Caller, file: &Stat, to: &Place) -> ApiResult<()> {
+    let copy = Copy {
+        from: FileRef::Id(file.file_id),
+        to: to.at(),
+        described: None,
+        tags: None,
+        precondition: None,
+        over: Over::Nothing,
+    };
+    match caller.copy(copy).await {
+        // It was deleted since it was listed.
+        Err(error) if error.code == Code::NotFound => Ok(()),
+        copied => copied.map(drop),
+    }
+}

@@ -1,0 +1,109 @@
+//! When a file was changed, as HTTP tells and asks for it (RFC 9110, sections 8.8.2 and 13.1.3): whole seconds, and so
+//! weaker than the ETag, which goes first wherever both are sent.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use axum::http::{HeaderMap, header};
+
+use super::condition::Verdict;
+use ringmaster_domain::WallTime;
+use ringmaster_protocol::api::MTIME;
+
+/// The end of the year 9999, the last second that an HTTP date can express.
+const LAST_SECOND: u64 = 253_402_300_799;
+
+/// When a file was changed where it comes from. What cannot be read is passed over: the file is none the worse for it.
+pub(crate) fn mtime(headers: &HeaderMap) -> Option<WallTime> {
+    headers.get(MTIME).and_then(|value| read_seconds(value.to_str().ok()?))
+}
+
+/// Seconds since 1970, with a fraction or without.
+pub(crate) fn read_seconds(text: &str) -> Option<WallTime> {
+    let (seconds, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
+    let thousandths: String = fraction.chars().chain("000".chars()).take(3).collect();
+    let (seconds, thousandths): (u64, u64) = (seconds.parse().ok()?, thousandths.parse().ok()?);
+    seconds.checked_mul(1000)?.checked_add(thousandths).map(WallTime)
+}
+
+/// The value of `Last-Modified`.
+pub(crate) fn http_date(at: WallTime) -> String {
+    httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs((at.0 / 1000).min(LAST_SECOND)))
+}
+
+/// What the conditions of a read come to, where those by tag come to `by_tag`. A date that cannot be read is passed over,
+/// as the RFC has it.
+pub(crate) fn verdict(headers: &HeaderMap, by_tag: Verdict, modified_at: WallTime) -> Verdict {
+    let date = |name| headers.get(name).and_then(|value| parse(value.to_str().ok()?));
+    let changed_since = |seconds: u64| modified_at.0 / 1000 > seconds;
+    if by_tag != Verdict::Proceed {
+        return by_tag;
+    }
+    if !headers.contains_key(header::IF_MATCH) && date(header::IF_UNMODIFIED_SINCE).is_some_and(changed_since) {
+        return Verdict::Failed;
+    }
+    let unchanged = date(header::IF_MODIFIED_SINCE).is_some_and(|seconds| !changed_since(seconds));
+    if !headers.contains_key(header::IF_NONE_MATCH) && unchanged { Verdict::NotModified } else { Verdict::Proceed }
+}
+
+/// Seconds since the Unix epoch, from any of the three date formats of RFC 9110.
+fn parse(text: &str) -> Option<u64> {
+    Some(httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::HeaderName;
+
+    use super::*;
+
+    const AT: WallTime = WallTime(784_111_777_999);
+    const DATE: &str = "Sun, 06 Nov 1994 08:49:37 GMT";
+
+    fn of(pairs: &[(HeaderName, &str)], by_tag: Verdict) -> Verdict {
+        let pairs = pairs.iter().map(|(name, value)| (name.clone(), value.parse().expect("a value")));
+        verdict(&pairs.collect(), by_tag, AT)
+    }
+
+    #[test]
+    fn a_date_is_told_and_read_in_whole_seconds() {
+        assert_eq!(http_date(AT), DATE);
+        assert_eq!(parse(DATE), Some(784_111_777));
+        assert_eq!(parse("Sunday, 06-Nov-94 08:49:37 GMT"), Some(784_111_777));
+        assert_eq!(http_date(WallTime(u64::MAX)), "Fri, 31 Dec 9999 23:59:59 GMT");
+    }
+
+    #[test]
+    fn seconds_are_read_with_and_without_a_fraction() {
+        assert_eq!(read_seconds("12"), Some(WallTime(12_000)));
+        assert_eq!(read_seconds(" 12.5"), Some(WallTime(12_500)));
+        assert_eq!(read_seconds("12.123456789"), Some(WallTime(12_123)));
+        for text in ["", "now", "-1", "1e9", "99999999999999999999", "1.x"] {
+            assert_eq!(read_seconds(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn conditions_by_date_give_way_to_those_by_tag() {
+        use header::{IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
+        let before = "Sun, 06 Nov 1994 08:49:36 GMT";
+        assert_eq!(of(&[], Verdict::Proceed), Verdict::Proceed);
+        assert_eq!(of(&[(IF_MODIFIED_SINCE, DATE)], Verdict::Proceed), Verdict::NotModified);
+        assert_eq!(of(&[(IF_MODIFIED_SINCE, before)], Verdict::Proceed), Verdict::Proceed);
+        assert_eq!(of(&[(IF_MODIFIED_SINCE, "yesterday")], Verdict::Proceed), Verdict::Proceed);
+        assert_eq!(of(&[(IF_MODIFIED_SINCE, DATE), (IF_NONE_MATCH, "\"1-1\"")], Verdict::Proceed), Verdict::Proceed);
+        assert_eq!(of(&[(IF_UNMODIFIED_SINCE, before)], Verdict::Proceed), Verdict::Failed);
+        assert_eq!(of(&[(IF_UNMODIFIED_SINCE, DATE)], Verdict::Proceed), Verdict::Proceed);
+        assert_eq!(of(&[(IF_UNMODIFIED_SINCE, before), (IF_MATCH, "*")], Verdict::Proceed), Verdict::Proceed);
+        assert_eq!(of(&[(IF_MODIFIED_SINCE, before)], Verdict::NotModified), Verdict::NotModified);
+    }
+
+    #[test]
+    fn dates_that_are_bent() {
+        ringmaster_testkit::fuzz::try_text(&[DATE, "12.5", "Fri, 31 Dec 9999 23:59:59 GMT"], |text| {
+            if let Some(at) = parse(text) {
+                assert_eq!(parse(&http_date(WallTime(at * 1000))), Some(at));
+            }
+            drop(read_seconds(text).map(http_date));
+        });
+    }
+}

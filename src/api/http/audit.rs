@@ -1,0 +1,28 @@
+//! Who did what, for admins to see.
+
+use axum::Json as Body;
+
+use super::request::Query;
+use super::view;
+use crate::http::error::HttpResult;
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::query;
+use ringmaster_protocol::accounts::{Audit, AuditEntry, AuditQuery};
+
+const DEFAULT_PAGE: u32 = 100;
+
+pub(crate) async fn audit(caller: Caller, Query(asked): Query<AuditQuery>) -> HttpResult<Body<Audit>> {
+    let limit = usize::try_from(asked.limit.unwrap_or(DEFAULT_PAGE)).unwrap_or(usize::MAX);
+    let page = caller.audit(asked.from.unwrap_or_default(), limit).await?;
+    let entry = |stat: query::AuditStat| AuditEntry {
+        number: stat.number,
+        at: view::time(stat.row.wall),
+        by: stat.by,
+        what: stat.row.what,
+        on: stat.row.on,
+        detail: stat.row.detail,
+        from: stat.row.from,
+        hash: stat.hash.to_string(),
+    };
+    Ok(Body(Audit { entries: page.rows.into_iter().map(entry).collect(), next: page.next }))
+}

@@ -1,0 +1,70 @@
+//! Who is calling: a user with a login token, or a program with an access key. Members of the cluster are in
+//! `doors::members`.
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use axum::http::{Extensions, HeaderMap, header};
+
+use super::App;
+use crate::connection;
+use crate::headers::basic;
+use crate::http::error::HttpError;
+use crate::http::state::ApiState;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::{Caller, Proof};
+use ringmaster_domain::UserId;
+use ringmaster_protocol::problem::Code;
+use ringmaster_trust::Proven;
+
+impl FromRequestParts<ApiState> for Caller {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
+        Ok(sent(node, &parts.headers, &parts.extensions)?)
+    }
+}
+
+/// Whoever has sent a request.
+///
+/// # Errors
+/// When it has neither a login token nor an access key.
+pub(crate) fn sent(node: &App, headers: &HeaderMap, extensions: &Extensions) -> ApiResult<Caller> {
+    let proof = proof(headers).ok_or_else(no_token)??;
+    Ok(Caller::new(node.clone(), proof, connection(extensions)))
+}
+
+/// Whose a request is, as far as this node knows by itself.
+pub(crate) async fn user(node: &App, parts: &Parts) -> Option<UserId> {
+    sent(node, &parts.headers, &parts.extensions).ok()?.known_here().await.ok()
+}
+
+/// Checks who sends a body before more of it is read than a stranger may send.
+pub(crate) async fn sender_is_known(node: &App, parts: &Parts) -> ApiResult<()> {
+    if parts.extensions.get::<Proven>().is_some() {
+        return Ok(());
+    }
+    sent(node, &parts.headers, &parts.extensions)?.is_known().await
+}
+
+fn proof(headers: &HeaderMap) -> Option<ApiResult<Proof>> {
+    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, shown) = value.split_once(' ')?;
+    if scheme.eq_ignore_ascii_case("bearer") {
+        return Some(Ok(Proof::token(shown.trim())));
+    }
+    scheme.eq_ignore_ascii_case("basic").then(|| basic::key(shown).ok_or_else(no_key))
+}
+
+fn no_token() -> ApiError {
+    ApiError::new(
+        Code::Unauthenticated,
+        "no login token was sent: log in with POST /login, then send `Authorization: Bearer <token>`; programs send an access key and its secret as username and password",
+    )
+}
+
+fn no_key() -> ApiError {
+    ApiError::new(
+        Code::Unauthenticated,
+        "the username is no access key, and passwords are for POST /login alone: make a key with `ringmaster key make`, and send its two halves as username and password",
+    )
+}

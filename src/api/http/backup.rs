@@ -1,0 +1,48 @@
+//! `/admin/backup/…`: the index at one log position, the bytes that it names, and the hold that keeps them meanwhile.
+
+use axum::body::Body;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+
+use super::request::{Json, Query};
+use crate::http::error::HttpResult;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::{BlobId, HoldId};
+use ringmaster_protocol::admin::{BlobOfBackup, Hold, Release};
+
+pub(crate) async fn hold(caller: Caller, Json(asked): Json<Hold>) -> HttpResult<StatusCode> {
+    caller.hold(hold_id(&asked.hold_id)?, asked.ttl_ms, asked.renew).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(crate) async fn release(caller: Caller, Json(asked): Json<Release>) -> HttpResult<StatusCode> {
+    caller.release(hold_id(&asked.hold_id)?).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn hold_id(text: &str) -> ApiResult<HoldId> {
+    HoldId::parse(text)
+        .ok_or_else(|| ApiError::invalid("a hold_id is 32 lower-case hexadecimal digits: make a random one"))
+}
+
+pub(crate) async fn index(caller: Caller) -> HttpResult<Response> {
+    Ok(octets(Body::from_stream(caller.backup_index().await?)))
+}
+
+pub(crate) async fn blob(caller: Caller, Query(asked): Query<BlobOfBackup>) -> HttpResult<Response> {
+    let blob_id = BlobId::parse(&asked.blob_id)
+        .ok_or_else(|| ApiError::invalid("a blob_id is 32 lower-case hexadecimal digits: take it from the index"))?;
+    let left = asked
+        .size
+        .checked_sub(asked.offset)
+        .ok_or_else(|| ApiError::invalid("the offset is behind the end: leave it out to begin at the start"))?;
+    let bytes = caller.backup_blob(blob_id, asked.offset..asked.size).await?;
+    let mut response = octets(bytes.map_or_else(Body::empty, Body::from_stream));
+    response.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(left));
+    Ok(response)
+}
+
+fn octets(body: Body) -> Response {
+    ([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response()
+}

@@ -1,0 +1,30 @@
+//! The state of the cluster, for people, load balancers and monitoring.
+
+use axum::Json as Body;
+use axum::extract::State;
+
+use super::App;
+use crate::http::error::HttpResult;
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_protocol::api::{Cluster, Replication, Ring};
+
+pub(crate) async fn cluster(caller: Caller) -> HttpResult<Body<Cluster>> {
+    Ok(Body(caller.cluster().await?))
+}
+
+pub(crate) async fn ring(caller: Caller) -> HttpResult<Body<Ring>> {
+    Ok(Body(caller.ring().await?))
+}
+
+pub(crate) async fn replication(caller: Caller) -> HttpResult<Body<Replication>> {
+    Ok(Body(caller.replication().await?))
+}
+
+pub(crate) async fn healthz() -> &'static str {
+    "ok\n"
+}
+
+pub(crate) async fn readyz(State(node): State<App>) -> HttpResult<&'static str> {
+    node.is_ready()?;
+    Ok("ready\n")
+}

@@ -1,0 +1,92 @@
+//! Looking at entries, and changing the tree: everything about files that moves no bytes.
+
+use axum::Json as Body;
+use axum::http::{HeaderMap, StatusCode};
+use serde::Deserialize;
+
+use super::request::{Json, Keyed, LockHeader, Query, file_ref, paging, precondition};
+use super::view;
+use crate::http::error::HttpResult;
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_directory::service::files::{self, Deletion, Move, Over, path_ref};
+use ringmaster_domain::query;
+use ringmaster_domain::terms::{FileRef, Replace};
+use ringmaster_protocol::api::{self, FileName, Listing, Mkdir, Stat};
+use ringmaster_protocol::versions::Copy;
+
+#[derive(Deserialize)]
+pub(crate) struct ListQuery {
+    file_id: Option<u64>,
+    path: Option<String>,
+    owner: Option<String>,
+    cursor: Option<String>,
+    limit: Option<usize>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct AllQuery {
+    prefix: Option<String>,
+    cursor: Option<String>,
+    limit: Option<usize>,
+}
+
+pub(crate) async fn stat(caller: Caller, Query(name): Query<FileName>) -> HttpResult<Body<Stat>> {
+    Ok(Body(view::stat(&caller.stat(file_ref(&name)?).await?)))
+}
+
+pub(crate) async fn list(caller: Caller, Query(asked): Query<ListQuery>) -> HttpResult<Body<Listing>> {
+    let page = paging(asked.cursor, asked.limit)?;
+    let mut name = FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner };
+    if name.file_id.is_none() && name.path.is_none() {
+        name.path = Some("/".to_owned());
+    }
+    Ok(Body(listing(caller.list(file_ref(&name)?, page).await?)))
+}
+
+pub(crate) async fn all(caller: Caller, Query(asked): Query<AllQuery>) -> HttpResult<Body<Listing>> {
+    let page = paging(asked.cursor, asked.limit)?;
+    Ok(Body(listing(caller.all(asked.prefix, page).await?)))
+}
+
+pub(super) fn listing(page: query::Page) -> Listing {
+    Listing { files: page.stats.iter().map(view::listed).collect(), next_cursor: page.next }
+}
+
+pub(crate) async fn mkdir(Keyed(caller): Keyed, Json(body): Json<Mkdir>) -> HttpResult<(StatusCode, Body<Stat>)> {
+    let made = caller.mkdir(path_ref(&body.path, body.owner.as_deref())?).await?;
+    Ok((StatusCode::CREATED, Body(view::stat(&made))))
+}
+
+pub(crate) async fn r#move(
+    Keyed(caller): Keyed,
+    lock: LockHeader,
+    Json(body): Json<api::Move>,
+) -> HttpResult<Body<Stat>> {
+    let from = path_ref(&body.from, body.owner.as_deref())?;
+    let to = path_ref(&body.to, body.owner.as_deref())?;
+    let lock = lock.proof(body.lock_token);
+    let (from, break_locks, over) = (FileRef::Path(from), body.break_locks, Over::Nothing);
+    let moved = Move { from, to, lock, break_locks, precondition: None, over };
+    Ok(Body(view::stat(&caller.rename(moved).await?)))
+}
+
+pub(crate) async fn copy(Keyed(caller): Keyed, Json(body): Json<Copy>) -> HttpResult<(StatusCode, Body<Stat>)> {
+    let (from, to) = (file_ref(&body.file)?, path_ref(&body.to, body.to_owner.as_deref())?);
+    let over = if body.replace { Over::File(Replace::default()) } else { Over::Nothing };
+    let copied = files::Copy { from, to, described: None, tags: None, precondition: None, over };
+    let copied = caller.copy(copied).await?;
+    Ok((StatusCode::CREATED, Body(view::stat(&copied))))
+}
+
+pub(crate) async fn delete(
+    Keyed(caller): Keyed,
+    lock: LockHeader,
+    headers: HeaderMap,
+    Json(body): Json<api::Delete>,
+) -> HttpResult<StatusCode> {
+    let api::Delete { file, recursive, permanently, break_locks, lock_token } = body;
+    let (file, precondition) = (file_ref(&file)?, precondition(&headers)?);
+    let lock = lock.proof(lock_token);
+    caller.delete(Deletion { file, recursive, permanently, precondition, lock, break_locks }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,172 @@
+//! The HTTP API for users. Each file has the handlers of one family of routes.
+
+pub(crate) mod accounts;
+pub(crate) mod admin;
+pub(crate) mod audit;
+pub(crate) mod auth;
+pub(crate) mod backup;
+pub(crate) mod body;
+pub(crate) mod cluster;
+pub(crate) mod entries;
+pub(crate) mod error;
+pub(crate) mod finish;
+pub(crate) mod groups;
+pub(crate) mod invites;
+pub(crate) mod keys;
+#[cfg(feature = "next-schema")]
+mod labels;
+pub(crate) mod linger;
+pub(crate) mod links;
+pub(crate) mod locks;
+pub(crate) mod nodes;
+pub(crate) mod oidc;
+pub(crate) mod properties;
+pub(crate) mod read;
+pub(crate) mod request;
+pub(crate) mod retention;
+pub(super) mod route;
+pub(crate) mod routing;
+pub(crate) mod sessions;
+pub(crate) mod sharing;
+mod shed;
+pub(crate) mod state;
+pub(crate) mod tickets;
+pub(crate) mod uploads;
+pub(crate) mod usage;
+pub(crate) mod users;
+pub(crate) mod versions;
+pub(crate) mod view;
+pub(crate) mod write;
+pub(crate) mod zip;
+
+use axum::Router;
+use axum::middleware;
+use axum::routing::{delete, get, head};
+
+use super::web;
+use ringmaster_directory::node::App;
+use ringmaster_directory::service::shedding::Class;
+use route::{Route, router_of};
+
+/// The endpoints of the users' port. `docs/openapi.json` and `docs/API.md` describe them, and a test compares them with this table.
+fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/signup", accounts::signup).of(Class::Logins),
+        Route::post("/login", accounts::login).of(Class::Logins),
+        Route::post("/logout", accounts::logout),
+        Route::post("/password", sessions::change_password).of(Class::Logins),
+        Route::get("/oidc/begin", oidc::begin).of(Class::Logins),
+        Route::get("/oidc/callback", oidc::callback).of(Class::Logins),
+        Route::post("/oidc/login", oidc::login).of(Class::Logins),
+        Route::post("/oidc/link", oidc::link).of(Class::Logins),
+        Route::post("/oidc/unlink", oidc::unlink),
+        Route::get("/oidc/identity", oidc::identity),
+        Route::get_and_post("/account", sessions::account, sessions::set_account),
+        Route::get("/sessions", sessions::list),
+        Route::post("/sessions/end", sessions::end),
+        Route::get_and_post("/keys", keys::list, keys::make),
+        Route::with("/keys/{access_key}", "DELETE", delete(keys::revoke)),
+        Route::get_and_post("/link/{link}", links::open, links::visit).of(Class::Reads),
+        Route::get("/groups", groups::own),
+        Route::get_and_post("/groups/members", groups::members, groups::set_member),
+        Route::post("/groups/members/remove", groups::remove_member),
+        Route::get("/admin/audit", audit::audit).of(Class::Listings),
+        Route::get_and_post("/admin/invites", invites::list, invites::make).of(Class::Cluster),
+        Route::post("/admin/invites/revoke", invites::revoke).of(Class::Cluster),
+        Route::put_or_post("/write", write::write),
+        Route::put_or_post("/update", write::update),
+        Route::get("/read", read::read),
+        Route::get("/zip", zip::zip),
+        Route::post("/ticket", tickets::make).of(Class::Reads),
+        Route::get_and_post("/share", sharing::shares, sharing::share),
+        Route::post("/unshare", sharing::unshare),
+        Route::get("/shared", sharing::shared).of(Class::Listings),
+        Route::post("/shares/leave", sharing::leave),
+        Route::get("/shares/waiting", sharing::waiting),
+        Route::post("/shares/answer", sharing::answer),
+        Route::get("/all", entries::all).of(Class::Listings),
+        Route::get("/list", entries::list).of(Class::Listings),
+        Route::get("/stat", entries::stat),
+        Route::get_and_post("/properties", properties::list, properties::set),
+        Route::post("/mkdir", entries::mkdir),
+        #[cfg(feature = "next-schema")]
+        Route::get_and_post("/label", labels::show, labels::set),
+        #[cfg(feature = "next-schema")]
+        Route::post("/label/mkdir", labels::mkdir),
+        Route::post("/move", entries::r#move),
+        Route::post("/copy", entries::copy),
+        Route::post("/delete", entries::delete),
+        // What tus calls the creation.
+        Route::with("/uploads", "GET, HEAD, POST", get(uploads::list).post(uploads::create).options(uploads::options)),
+        Route::with(
+            "/uploads/{upload_id}",
+            "HEAD, PATCH, DELETE",
+            head(uploads::head).patch(uploads::patch).delete(uploads::delete),
+        ),
+        Route::post("/uploads/finish", uploads::finish),
+        Route::post("/uploads/parts", uploads::parts::begin),
+        Route::with(
+            "/uploads/parts/{upload_id}",
+            "GET, HEAD, PUT, DELETE",
+            get(uploads::parts::list).put(uploads::parts::put).delete(uploads::delete),
+        ),
+        Route::post("/uploads/parts/{upload_id}/complete", uploads::parts::complete),
+        Route::get("/extents", uploads::extents).of(Class::Listings),
+        Route::get("/versions", versions::versions).of(Class::Listings),
+        Route::post("/versions/restore", versions::restore_version),
+        Route::get("/trash", versions::trash).of(Class::Listings),
+        Route::post("/trash/restore", versions::restore_trashed),
+        Route::post("/trash/empty", versions::empty_trash),
+        Route::get_and_post("/retention", retention::show, retention::set),
+        Route::get("/retention/all", retention::all),
+        Route::get("/usage", usage::usage),
+        Route::post("/lock", locks::lock),
+        Route::post("/renew", locks::renew),
+        Route::post("/unlock", locks::unlock),
+        Route::post("/locks/break", locks::break_lock),
+        Route::get("/locks", locks::locks).of(Class::Listings),
+        Route::get("/cluster", cluster::cluster).of(Class::Cluster),
+        Route::get("/ring", cluster::ring).of(Class::Cluster),
+        Route::get("/replication", cluster::replication).of(Class::Cluster),
+        Route::get_and_post("/admin/policy", admin::policy, admin::set_policy).of(Class::Cluster),
+        Route::get_and_post("/admin/users", users::list, users::add).of(Class::Listings),
+        Route::post("/admin/users/set", users::set).of(Class::Cluster),
+        Route::post("/admin/users/reset", users::reset).of(Class::Cluster),
+        Route::post("/admin/users/remove", users::remove).of(Class::Cluster),
+        Route::get_and_post("/admin/groups", groups::all, groups::add).of(Class::Listings),
+        Route::post("/admin/groups/remove", groups::remove).of(Class::Cluster),
+        Route::post("/admin/quota", users::set_quota).of(Class::Cluster),
+        Route::post("/admin/drain", admin::drain).of(Class::Cluster),
+        Route::post("/admin/restart", admin::restart).of(Class::Cluster),
+        Route::post("/admin/remove", admin::remove).of(Class::Cluster),
+        Route::post("/admin/rebalance", admin::rebalance).of(Class::Cluster),
+        Route::post("/admin/scrub", admin::scrub).of(Class::Cluster),
+        Route::get("/admin/ring-plan", admin::ring_plan).of(Class::Listings),
+        Route::post("/admin/backup/hold", backup::hold).of(Class::Cluster),
+        Route::post("/admin/backup/release", backup::release).of(Class::Cluster),
+        Route::get("/admin/backup/index", backup::index).of(Class::Cluster),
+        Route::get("/admin/backup/blob", backup::blob).of(Class::Cluster),
+        Route::post("/admin/members", nodes::add).of(Class::Cluster),
+        Route::post("/admin/members/address", nodes::set_address).of(Class::Cluster),
+        Route::post("/admin/members/remove", nodes::remove).of(Class::Cluster),
+        Route::post("/admin/transfer", nodes::transfer).of(Class::Cluster),
+        Route::post("/admin/join-token", admin::make_join_token).of(Class::Cluster),
+        Route::get_and_post("/admin/secret", admin::secret_change, admin::change_secret).of(Class::Cluster),
+        Route::get("/healthz", cluster::healthz).of(Class::Cluster),
+        Route::get("/readyz", cluster::readyz).of(Class::Cluster),
+        Route::get("/", web::page).of(Class::Cluster),
+        Route::get("/docs", web::page).of(Class::Cluster),
+        Route::get("/openapi.json", web::description).of(Class::Cluster),
+        Route::get("/web/{folder}/{file}", web::file).of(Class::Cluster),
+    ]
+}
+
+/// Every path that users may call, with the methods that it takes.
+pub fn calls() -> Vec<(&'static str, &'static str)> {
+    routes().iter().map(Route::call).collect()
+}
+
+/// What answers users, by pages that other nodes of the cluster served too.
+pub(crate) fn router(node: App) -> Router {
+    router_of("http", routes(), node.clone()).layer(middleware::from_fn_with_state(node, web::admit))
+}

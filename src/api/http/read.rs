@@ -1,0 +1,135 @@
+//! `/read`: bytes out, as conditions and a range ask for them.
+
+use std::ops::Range;
+
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+
+use super::request::{Query, conditions, file_ref};
+use super::tickets::{Reader, attachment};
+use crate::headers::condition::{ETag, Verdict, range_applies};
+use crate::headers::dates;
+use crate::headers::range::{Wanted, content_range, unsatisfied_range, wanted};
+use crate::http::error::{HttpError, HttpResult};
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::Version;
+use ringmaster_domain::response::{ContentStat, Stat};
+use ringmaster_domain::terms::FileRef;
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::versions::ReadName;
+
+pub(crate) async fn read(
+    Reader(caller): Reader,
+    method: Method,
+    headers: HeaderMap,
+    Query(name): Query<ReadName>,
+) -> HttpResult<Response> {
+    let version = name.version.map(Version);
+    let file = file_ref(&FileName { file_id: name.file_id, path: name.path, owner: name.owner })?;
+    let mut response = content(&caller, file, version, method, headers).await?;
+    if let Some(name) = &name.download {
+        response.headers_mut().insert(header::CONTENT_DISPOSITION, attachment(name)?);
+    }
+    Ok(response)
+}
+
+/// The bytes of a file as conditions and a range ask for them, for every door that speaks HTTP.
+pub(crate) async fn content(
+    caller: &Caller,
+    file: FileRef,
+    version: Option<Version>,
+    method: Method,
+    headers: HeaderMap,
+) -> ApiResult<Response> {
+    let asked = Asked { method, headers };
+    let (head, bytes) = caller.open(file, version, |stat, content| asked.answer(stat, content)).await?;
+    Ok(match bytes {
+        Some(bytes) => Response::from_parts(head.into_parts().0, Body::from_stream(bytes)),
+        None => head,
+    })
+}
+
+/// What a request wants of whatever version it meets.
+struct Asked {
+    method: Method,
+    headers: HeaderMap,
+}
+
+/// An answer without bytes of the file.
+const NONE: Range<u64> = 0..0;
+
+impl Asked {
+    /// The answer's head, and which bytes go with it.
+    fn answer(&self, stat: &Stat, content: &ContentStat) -> ApiResult<(Response, Range<u64>)> {
+        let etag = ETag { file_id: stat.file_id, version: content.version };
+        match dates::verdict(&self.headers, conditions(&self.headers)?.verdict(Some(etag), true), stat.modified_at) {
+            Verdict::Proceed => {}
+            Verdict::NotModified => {
+                let (etag, date) = (etag.to_string(), dates::http_date(stat.modified_at));
+                let head = [(header::ETAG, etag), (header::LAST_MODIFIED, date)];
+                return Ok(((StatusCode::NOT_MODIFIED, head).into_response(), NONE));
+            }
+            Verdict::Failed => {
+                return Err(ApiError::new(
+                    Code::VersionConflict,
+                    "the file is at another version than If-Match names, or was changed since If-Unmodified-Since: read it again",
+                ));
+            }
+        }
+        let size = content.size;
+        let range = self
+            .headers
+            .get(header::RANGE)
+            .filter(|_| self.method == Method::GET && range_applies(&self.headers, etag));
+        let (status, range) =
+            match range.and_then(|value| value.to_str().ok()).map_or(Wanted::Whole, |text| wanted(text, size)) {
+                Wanted::Whole => (StatusCode::OK, 0..size),
+                Wanted::Part(range) => (StatusCode::PARTIAL_CONTENT, range),
+                Wanted::Unsatisfiable => return Ok((outside(size), NONE)),
+            };
+        let head = head(status, (stat, content, etag), &range)?;
+        Ok((head, if self.method == Method::HEAD { NONE } else { range }))
+    }
+}
+
+fn head(
+    status: StatusCode,
+    (stat, content, etag): (&Stat, &ContentStat, ETag),
+    range: &Range<u64>,
+) -> ApiResult<Response> {
+    let value = |text: String| HeaderValue::from_str(&text).map_err(ApiError::internal);
+    let mut response = status.into_response();
+    let headers = response.headers_mut();
+    let content_type = HeaderValue::from_str(&content.content_type);
+    headers.insert(header::CONTENT_TYPE, content_type.unwrap_or(HeaderValue::from_static("application/octet-stream")));
+    headers.insert(header::CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
+    headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+    headers.insert(header::ETAG, value(etag.to_string())?);
+    headers.insert(header::LAST_MODIFIED, value(dates::http_date(stat.modified_at))?);
+    if let Some(sha256) = content.sha256 {
+        let digest = base64::engine::general_purpose::STANDARD.encode(sha256.0);
+        headers.insert("repr-digest", value(format!("sha-256=:{digest}:"))?);
+    }
+    // A user's file is shown by a browser as what it says it is and nothing more: it runs no script in this origin.
+    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("private, no-cache, no-transform"));
+    if status == StatusCode::PARTIAL_CONTENT {
+        headers.insert(header::CONTENT_RANGE, value(content_range(range, content.size))?);
+    }
+    Ok(response)
+}
+
+fn outside(size: u64) -> Response {
+    let error =
+        ApiError::new(Code::RangeNotSatisfiable, format!("the file has {size} bytes: ask for a range inside it"));
+    let mut response = HttpError(error).into_response();
+    if let Ok(value) = HeaderValue::from_str(&unsatisfied_range(size)) {
+        response.headers_mut().insert(header::CONTENT_RANGE, value);
+    }
+    response
+}

@@ -1,0 +1,266 @@
+//! Reading requests: JSON bodies, queries, file names, operation ids, lock tokens. What is wrong with one is said in
+//! words, never by a framework's default page.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, header};
+use futures_util::StreamExt;
+use serde::de::DeserializeOwned;
+
+use super::App;
+use super::auth::sender_is_known;
+use super::linger::linger;
+use crate::headers::condition::Conditions;
+use crate::http::error::HttpError;
+use crate::http::state::ApiState;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_directory::service::files::{LockToken, Paging, path_ref};
+use ringmaster_directory::service::request_budget::Unfinished;
+use ringmaster_domain::terms::{FileRef, LockProof, Precondition};
+use ringmaster_domain::{FileId, FilePath};
+use ringmaster_protocol::api::{FileName, IDEMPOTENCY_KEY, LOCK_TOKEN, MAX_JSON_BYTES};
+use ringmaster_protocol::problem::Code;
+
+/// How long a JSON body may take to arrive.
+const JSON_BODY_DEADLINE: Duration = Duration::from_secs(8);
+/// Rows of a page where the caller names no limit, and the most that one may ask for.
+const PAGE: usize = 100;
+const LARGEST_PAGE: usize = 1000;
+
+/// How much of a body is read before its sender is known: more than any request of a stranger has.
+pub(crate) const STRANGERS_BYTES: usize = 16 * 1024;
+
+/// A JSON body. The media type is not asked for: `curl -d` says that it sends a form. What is longer than a stranger's may
+/// be is read when its sender is known.
+pub(crate) struct Json<T>(pub(crate) T);
+
+impl<T: DeserializeOwned> FromRequest<ApiState> for Json<T> {
+    type Rejection = HttpError;
+
+    async fn from_request(request: Request, node: &ApiState) -> Result<Self, HttpError> {
+        Ok(Self(parse_json(read_bounded(node, request, MAX_JSON_BYTES).await?)?))
+    }
+}
+
+/// The same of a caller who need not be known.
+pub(crate) struct StrangersJson<T>(pub(crate) T);
+
+impl<T: DeserializeOwned> FromRequest<ApiState> for StrangersJson<T> {
+    type Rejection = HttpError;
+
+    async fn from_request(request: Request, node: &ApiState) -> Result<Self, HttpError> {
+        Ok(Self(parse_json(read_bounded(node, request, STRANGERS_BYTES).await?)?))
+    }
+}
+
+fn parse_json<T: DeserializeOwned>(body: Unfinished) -> ApiResult<T> {
+    let bytes = body.bytes();
+    let text: &[u8] = if bytes.iter().all(u8::is_ascii_whitespace) { b"{}" } else { bytes };
+    serde_json::from_slice(text).map_err(|error| {
+        ApiError::invalid(format!("the body is not the JSON that this call takes ({error}): send a JSON object"))
+    })
+}
+
+pub(crate) async fn read_bounded(node: &App, request: Request, most: usize) -> ApiResult<Unfinished> {
+    let (parts, body) = request.into_parts();
+    let mut rest = body.into_data_stream();
+    let mut held = node.unfinished.begin();
+    let mut is_known = false;
+    let read = async {
+        while let Some(piece) = rest.next().await {
+            let piece = piece.map_err(|error| {
+                ApiError::invalid("the body broke off: send it again, with its right length").because(error)
+            })?;
+            let length = held.bytes().len() + piece.len();
+            if length > most {
+                let most = most / 1024;
+                return Err(ApiError::new(
+                    Code::TooLarge,
+                    format!("the body is larger than {most} KiB: send less at once"),
+                ));
+            }
+            if length > STRANGERS_BYTES && !is_known {
+                sender_is_known(node, &parts).await?;
+                is_known = true;
+            }
+            held.add(&piece)?;
+        }
+        Ok(())
+    };
+    let outcome = tokio::time::timeout(JSON_BODY_DEADLINE, read).await;
+    let refused = match outcome {
+        Ok(Ok(())) => return Ok(held),
+        Ok(Err(error)) => error,
+        Err(_) => ApiError::invalid("the body did not arrive in time: send it again"),
+    };
+    linger(Body::from_stream(rest), &parts.headers);
+    Err(refused)
+}
+
+/// The query, decoded.
+pub(crate) struct Query<T>(pub(crate) T);
+
+impl<T: DeserializeOwned + Send> FromRequestParts<ApiState> for Query<T> {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &ApiState) -> Result<Self, HttpError> {
+        Ok(Self(parse_query(&parts.uri)?))
+    }
+}
+
+pub(crate) fn parse_query<T: DeserializeOwned>(uri: &axum::http::Uri) -> ApiResult<T> {
+    // The form decoder would put replacement characters in the place of what is no UTF-8, and name another file.
+    if percent_encoding::percent_decode_str(uri.query().unwrap_or("")).decode_utf8().is_err() {
+        return Err(ApiError::invalid("the query is not UTF-8: percent-encode the UTF-8 bytes of its values"));
+    }
+    axum::extract::Query::try_from_uri(uri).map(|query| query.0).map_err(|error| {
+        ApiError::invalid(format!(
+            "the query is not what this call takes ({}): percent-encode its values",
+            error.body_text()
+        ))
+    })
+}
+
+/// Who sends a change, which its client may name with an `Idempotency-Key`.
+pub(crate) struct Keyed(pub(crate) Caller);
+
+impl FromRequestParts<ApiState> for Keyed {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
+        let caller = Caller::from_request_parts(parts, node).await?;
+        let lock = LockHeader::read(&parts.headers)?.proof(None);
+        Ok(Self(caller.showing(lock).under(idempotency_key(&parts.headers)?)?))
+    }
+}
+
+/// The client's own name for its change.
+pub(crate) fn idempotency_key(headers: &HeaderMap) -> ApiResult<Option<String>> {
+    text(headers, IDEMPOTENCY_KEY)
+}
+
+/// The token of a lock, as the header has it. Where there is none, the body may have it.
+pub(crate) struct LockHeader(Option<String>);
+
+impl FromRequestParts<ApiState> for LockHeader {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &ApiState) -> Result<Self, HttpError> {
+        Ok(Self::read(&parts.headers)?)
+    }
+}
+
+impl LockHeader {
+    pub(crate) fn read(headers: &HeaderMap) -> ApiResult<Self> {
+        text(headers, LOCK_TOKEN).map(Self)
+    }
+
+    pub(crate) fn proof(&self, in_body: Option<String>) -> Option<LockProof> {
+        self.0.as_deref().or(in_body.as_deref()).map(LockToken::proof_of)
+    }
+
+    /// For a call that is about the lock itself.
+    pub(crate) fn required(self, in_body: Option<String>) -> ApiResult<String> {
+        let detail = "no lock token was sent: give lock_token, or the header Lock-Token";
+        self.0.or(in_body).ok_or_else(|| ApiError::new(Code::InvalidRequest, detail))
+    }
+}
+
+/// What a browser has been given to bring along.
+pub(crate) fn cookie<'a>(headers: &'a HeaderMap, called: &str) -> Option<&'a str> {
+    let lines = headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
+    let mut pairs = lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
+    pairs.find(|(name, _)| *name == called).map(|(_, value)| value)
+}
+
+fn text(headers: &HeaderMap, name: &str) -> ApiResult<Option<String>> {
+    let Some(value) = headers.get(name) else { return Ok(None) };
+    let text = value.to_str().map_err(|_| ApiError::invalid(format!("the header {name} must be plain ASCII")))?;
+    Ok(Some(text.trim().to_owned()))
+}
+
+/// Which page of a list is asked for.
+pub(crate) fn paging(cursor: Option<String>, limit: Option<usize>) -> ApiResult<Paging> {
+    match limit.unwrap_or(PAGE) {
+        limit @ 1..=LARGEST_PAGE => Ok(Paging { cursor, limit }),
+        _ => Err(ApiError::invalid("limit must be 1 to 1,000: follow next_cursor for more")),
+    }
+}
+
+pub(crate) fn path(text: &str) -> ApiResult<FilePath> {
+    Ok(FilePath::parse(text)?)
+}
+
+/// The file that a body or a query names.
+pub(crate) fn file_ref(name: &FileName) -> ApiResult<FileRef> {
+    match (name.file_id, name.path.as_deref()) {
+        (Some(_), Some(_)) => Err(ApiError::invalid("both file_id and path are given: name the file by one of them")),
+        (Some(id), None) => Ok(FileRef::Id(FileId(id))),
+        (None, Some(text)) => Ok(FileRef::Path(path_ref(text, name.owner.as_deref())?)),
+        (None, None) => Err(ApiError::invalid("no file is named: give path=… or file_id=…")),
+    }
+}
+
+/// `If-Match`, in the form that a command carries. A condition that no command can carry is refused, since a change that
+/// passed it by would be made against the client's will.
+pub(crate) fn precondition(headers: &HeaderMap) -> ApiResult<Option<Precondition>> {
+    for name in [header::IF_NONE_MATCH, header::IF_MODIFIED_SINCE, header::IF_UNMODIFIED_SINCE] {
+        if headers.contains_key(&name) {
+            return Err(ApiError::invalid(format!(
+                "{name} is not looked at here: send If-Match with the ETag that the file has to have"
+            )));
+        }
+    }
+    Ok(conditions(headers)?.precondition())
+}
+
+pub(crate) fn conditions(headers: &HeaderMap) -> ApiResult<Conditions> {
+    Conditions::of(headers).map_err(|error| ApiError::invalid(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::{HeaderName, HeaderValue, Uri};
+
+    use super::*;
+    use ringmaster_protocol::uploads::Target;
+    use ringmaster_protocol::versions::{ReadName, ZipName};
+    use ringmaster_testkit::fuzz::{try_bytes, try_text};
+
+    #[test]
+    fn queries_that_are_bent() {
+        let valid = ["path=%2Fa%20b%2Fc&owner=ann&version=3&download=c", "file_id=7&limit=10&cursor=AA", "update=true"];
+        try_text(&valid, |text| {
+            let Ok(uri) = format!("/read?{text}").parse::<Uri>() else { return };
+            drop((parse_query::<ReadName>(&uri), parse_query::<ZipName>(&uri), parse_query::<Target>(&uri)));
+            let Ok(name) = parse_query::<FileName>(&uri) else { return };
+            let written = name.path.as_ref().map(|path| {
+                url::form_urlencoded::Serializer::new(String::from("/read?")).append_pair("path", path).finish()
+            });
+            if let Some(written) = written {
+                let again = parse_query::<FileName>(&written.parse().expect("a url")).expect("what was written");
+                assert_eq!(again.path, name.path);
+            }
+            drop(file_ref(&name));
+        });
+    }
+
+    #[test]
+    fn headers_that_are_bent() {
+        let names = [header::IF_MATCH.as_str(), header::IF_NONE_MATCH.as_str(), IDEMPOTENCY_KEY, LOCK_TOKEN];
+        let names = names.map(|name| HeaderName::from_bytes(name.as_bytes()).expect("a name"));
+        let token = format!("7.{}", "2a".repeat(32));
+        try_bytes(&["\"7-3\", W/\"8-1\"", "*", "a-name", &token], |bytes| {
+            let Ok(value) = HeaderValue::from_bytes(bytes) else { return };
+            let headers: HeaderMap = names.iter().map(|name| (name.clone(), value.clone())).collect();
+            drop((idempotency_key(&headers), conditions(&headers), precondition(&headers)));
+            if let Ok(header) = LockHeader::read(&headers) {
+                header.proof(None).expect("there is one");
+            }
+        });
+    }
+}

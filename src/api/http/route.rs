@@ -1,0 +1,96 @@
+//! The table of calls: one path, what it takes, what answers, and what it asks of the node.
+
+use axum::Router;
+use axum::handler::Handler;
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::middleware;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get, post, put};
+
+use super::{finish, shed};
+use crate::http::error::HttpError;
+use crate::http::state::ApiState;
+use ringmaster_directory::error::ApiError;
+use ringmaster_directory::node::App;
+use ringmaster_directory::service::shedding::Class;
+use ringmaster_protocol::problem::Code;
+
+/// One path and what answers there.
+pub(crate) struct Route {
+    path: &'static str,
+    /// The methods that it takes, as `Allow` has them.
+    allow: &'static str,
+    answer: MethodRouter<ApiState>,
+    /// What it asks of the node: by its method, where it does not say otherwise.
+    class: Class,
+}
+
+impl Route {
+    pub(crate) fn get<T: 'static>(path: &'static str, answer: impl Handler<T, ApiState>) -> Self {
+        Self { path, allow: "GET, HEAD", answer: get(answer), class: Class::Reads }
+    }
+
+    pub(crate) fn post<T: 'static>(path: &'static str, answer: impl Handler<T, ApiState>) -> Self {
+        Self { path, allow: "POST", answer: post(answer), class: Class::Writes }
+    }
+
+    pub(crate) fn put<T: 'static>(path: &'static str, answer: impl Handler<T, ApiState>) -> Self {
+        Self { path, allow: "PUT", answer: put(answer), class: Class::Uploads }
+    }
+
+    pub(crate) fn put_or_post<T: 'static>(path: &'static str, answer: impl Handler<T, ApiState>) -> Self {
+        Self { path, allow: "PUT, POST", answer: put(answer.clone()).post(answer), class: Class::Uploads }
+    }
+
+    /// Methods of its own, as `allow` has them.
+    pub(crate) const fn with(path: &'static str, allow: &'static str, answer: MethodRouter<ApiState>) -> Self {
+        Self { path, allow, answer, class: Class::Uploads }
+    }
+
+    pub(crate) fn get_and_post<T: 'static, U: 'static>(
+        path: &'static str,
+        shows: impl Handler<T, ApiState>,
+        changes: impl Handler<U, ApiState>,
+    ) -> Self {
+        Self { path, allow: "GET, HEAD, POST", answer: get(shows).post(changes), class: Class::Writes }
+    }
+
+    /// The path, and the methods that it takes.
+    pub(crate) const fn call(&self) -> (&'static str, &'static str) {
+        (self.path, self.allow)
+    }
+
+    pub(crate) fn of(self, class: Class) -> Self {
+        Self { class, ..self }
+    }
+}
+
+/// Answers those calls, each with its layers. `door` is its name in the counts.
+pub(crate) fn router_of(door: &'static str, routes: Vec<Route>, node: App) -> Router {
+    let add = |router: Router<ApiState>, Route { path, allow, answer, class }| {
+        let answer = answer.fallback(move |method: Method| other_method(method, allow));
+        router.route(path, answer.layer(middleware::from_fn_with_state((node.clone(), class), shed::shed)))
+    };
+    routes
+        .into_iter()
+        .fold(Router::new(), add)
+        .fallback(no_such_call)
+        .layer(middleware::from_fn_with_state((node.clone(), door), finish::finish))
+        .with_state(ApiState(node))
+}
+
+/// What a call answers to a method that it does not take. `OPTIONS` asks for just that.
+async fn other_method(method: Method, allowed: &'static str) -> Response {
+    let mut response = if method == Method::OPTIONS {
+        StatusCode::NO_CONTENT.into_response()
+    } else {
+        let detail = format!("this call takes {allowed}: use one of these methods");
+        HttpError(ApiError::new(Code::MethodNotAllowed, detail)).into_response()
+    };
+    response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(allowed));
+    response
+}
+
+async fn no_such_call(method: Method) -> HttpError {
+    ApiError::new(Code::NotFound, format!("there is no such call ({method}): docs/API.md lists them all")).into()
+}

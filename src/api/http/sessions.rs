@@ -1,0 +1,64 @@
+//! A user's own sessions and password.
+
+use axum::Json as Body;
+use axum::http::StatusCode;
+
+use super::request::{Json, Keyed};
+use super::view;
+use crate::http::error::HttpResult;
+use ringmaster_directory::error::ApiError;
+use ringmaster_directory::service::accounts::{Ended, no_session};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::query::SessionStat;
+use ringmaster_protocol::accounts::{CallerInfo, ChangePassword, EndSessions, SessionInfo, Sessions, SetAccount};
+
+/// Who calls.
+pub(crate) async fn account(caller: Caller) -> HttpResult<Body<CallerInfo>> {
+    let session = caller.session().await?;
+    Ok(Body(CallerInfo {
+        user_id: session.user.0,
+        username: session.username,
+        admin: session.admin,
+        asks_first: session.asks_first,
+        expires_at: view::time(session.wall_expires_at),
+    }))
+}
+
+pub(crate) async fn set_account(Keyed(caller): Keyed, Json(body): Json<SetAccount>) -> HttpResult<StatusCode> {
+    caller.set_asks_first(body.asks_first).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(crate) async fn list(caller: Caller) -> HttpResult<Body<Sessions>> {
+    let (found, own) = caller.sessions().await?;
+    let row = |SessionStat { mark, token }: SessionStat| SessionInfo {
+        session_id: hex::encode(mark),
+        created_at: view::time(token.wall_created_at),
+        seen_at: view::time(token.wall_seen_at),
+        expires_at: view::time(token.wall_expires_at),
+        from: token.from,
+        agent: token.agent,
+        current: mark == own,
+    };
+    Ok(Body(Sessions { sessions: found.into_iter().map(row).collect() }))
+}
+
+pub(crate) async fn end(caller: Caller, Json(body): Json<EndSessions>) -> HttpResult<StatusCode> {
+    let which = match (&body.session_id, body.others, body.all) {
+        (Some(id), false, false) => {
+            let mut mark = [0; 16];
+            hex::decode_to_slice(id, &mut mark).map_err(|_| no_session())?;
+            Ended::One(mark)
+        }
+        (None, true, false) => Ended::Others,
+        (None, false, true) => Ended::All,
+        _ => return Err(ApiError::invalid("say which sessions end: send session_id, or others, or all").into()),
+    };
+    caller.end_sessions(which).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(crate) async fn change_password(Keyed(caller): Keyed, Json(body): Json<ChangePassword>) -> HttpResult<StatusCode> {
+    caller.change_password(body.old_password, body.new_password).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

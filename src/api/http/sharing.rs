@@ -1,0 +1,83 @@
+//! Grants: what one user lets another do with a file or a whole directory.
+
+use axum::Json as Body;
+use axum::http::StatusCode;
+use serde::Deserialize;
+
+use super::entries::listing;
+use super::request::{Json, Keyed, Query, file_ref, paging};
+use super::view;
+use crate::http::error::HttpResult;
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::{FileId, Permission, query};
+use ringmaster_protocol::accounts::LeaveShare;
+use ringmaster_protocol::api::{FileName, Listing};
+use ringmaster_protocol::sharing::{
+    AnswerShare, Granted, Share, ShareInfo, SharePermission, Shares, Unshare, WaitingShare, WaitingShares,
+};
+
+#[derive(Deserialize)]
+pub(crate) struct SharedQuery {
+    cursor: Option<String>,
+    limit: Option<usize>,
+}
+
+/// Who has access to a file or a directory.
+pub(crate) async fn shares(caller: Caller, Query(name): Query<FileName>) -> HttpResult<Body<Shares>> {
+    let shown = |share: query::ShareStat| ShareInfo {
+        username: share.username,
+        group: share.group,
+        permission: view::permission(share.permission),
+        file_id: share.file_id.0,
+        path: share.path.to_string(),
+        waits: share.waits,
+    };
+    Ok(Body(Shares { shares: caller.shares(file_ref(&name)?).await?.into_iter().map(shown).collect() }))
+}
+
+/// What others have shared with the caller.
+pub(crate) async fn shared(caller: Caller, Query(asked): Query<SharedQuery>) -> HttpResult<Body<Listing>> {
+    Ok(Body(listing(caller.shared(paging(asked.cursor, asked.limit)?).await?)))
+}
+
+/// What strangers have shared with the caller, who has not answered yet.
+pub(crate) async fn waiting(caller: Caller) -> HttpResult<Body<WaitingShares>> {
+    let shown = |share: query::WaitingShare| WaitingShare {
+        file_id: share.file_id.0,
+        owner: share.owner,
+        name: share.name,
+        size: share.size,
+        permission: view::permission(share.permission),
+    };
+    Ok(Body(WaitingShares { shares: caller.waiting_shares().await?.into_iter().map(shown).collect() }))
+}
+
+pub(crate) async fn answer(Keyed(caller): Keyed, Json(body): Json<AnswerShare>) -> HttpResult<StatusCode> {
+    caller.answer_share(FileId(body.file_id), body.accept).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(crate) async fn share(Keyed(caller): Keyed, Json(body): Json<Share>) -> HttpResult<Body<Granted>> {
+    let permission = match body.permission {
+        SharePermission::Read => Permission::Read,
+        SharePermission::Write => Permission::Write,
+    };
+    let granted = caller.share(file_ref(&body.file)?, body.username, permission).await?;
+    Ok(Body(Granted {
+        file_id: granted.file_id.0,
+        username: granted.username,
+        group: granted.group,
+        permission: view::permission(granted.permission),
+    }))
+}
+
+pub(crate) async fn unshare(Keyed(caller): Keyed, Json(body): Json<Unshare>) -> HttpResult<StatusCode> {
+    caller.unshare(file_ref(&body.file)?, body.username).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// The receiver's side of `unshare`.
+pub(crate) async fn leave(Keyed(caller): Keyed, Json(body): Json<LeaveShare>) -> HttpResult<StatusCode> {
+    caller.leave_share(file_ref(&body.file)?, body.group).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,93 @@
+//! Tickets of reads, for what a browser fetches by itself: downloads, images, sound and film. It sends no login token with
+//! those, and has no cookie.
+
+use axum::Json as Body;
+use axum::extract::FromRequestParts;
+use axum::http::HeaderValue;
+use axum::http::request::Parts;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use super::request::{Json, file_ref};
+use super::routing::holder;
+use super::view;
+use crate::connection;
+use crate::http::error::{HttpError, HttpResult};
+use crate::http::state::ApiState;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::{Caller, Proof};
+use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::{Version, WallTime};
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::ticket::{Ticket, TicketScope};
+use ringmaster_protocol::versions::{ReadTicket, TicketFor};
+
+/// What a name may have in `filename*` as it is (RFC 8187), and what every list of characters agrees on.
+pub(super) const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// A url that reads one version of a file, the present one where none is named, or a directory as an archive.
+pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpResult<Body<ReadTicket>> {
+    let holder = holder(&caller.session().await?);
+    let stat =
+        caller.stat(file_ref(&FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner })?).await?;
+    let mut query = format!("file_id={}", stat.file_id.0);
+    let mut say = |name: &str, value: &str| {
+        query.push_str(&format!("&{name}={}", utf8_percent_encode(value, PLAIN)));
+    };
+    let path = if let Some(content) = &stat.content {
+        let version = match asked.version {
+            // None of its bytes, but the right to them.
+            Some(version) => {
+                let found = caller
+                    .open(FileRef::Id(stat.file_id), Some(Version(version)), |_, content| Ok((content.version, 0..0)));
+                found.await?.0
+            }
+            None => content.version,
+        };
+        say("version", &version.0.to_string());
+        "/read"
+    } else {
+        if let Some(names) = &asked.names {
+            say("names", names);
+        }
+        "/zip"
+    };
+    if let Some(name) = &asked.download {
+        say("download", name);
+    }
+    let node = caller.node();
+    let ticket = Ticket::mint(&node.data_key(), holder, &TicketScope::read(path, &query), node.clock.agreed_ms());
+    let url = format!("{path}?{}", ticket.map_err(ApiError::internal)?.append_to(&query));
+    Ok(Body(ReadTicket { url, expires_at: view::time(WallTime(holder.session_ends_ms)) }))
+}
+
+/// Who reads: by a login token or an access key, or by a ticket.
+pub(crate) struct Reader(pub(crate) Caller);
+
+impl FromRequestParts<ApiState> for Reader {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
+        let query = parts.uri.query().unwrap_or("");
+        let Some(ticket) = Ticket::find_in(query) else {
+            return Caller::from_request_parts(parts, node).await.map(Self);
+        };
+        let scope = TicketScope::read(parts.uri.path(), query);
+        let holder = Ticket::verify(&node.data_key(), ticket, &scope, node.clock.agreed_ms())
+            .map_err(|error| ApiError::new(Code::Unauthenticated, error.to_string()))?;
+        // Whether the session still holds is asked with the read itself.
+        let proof = Proof::Ticket { user: holder.user_id, session: holder.session };
+        Ok(Self(Caller::new(node.0.clone(), proof, connection(&parts.extensions))))
+    }
+}
+
+/// Has a browser keep the file under this name, rather than show it.
+pub(super) fn attachment(name: &str) -> ApiResult<HeaderValue> {
+    disposition("attachment", name)
+}
+
+/// What a browser is to do with a file, and its name where it keeps it (RFC 6266).
+pub(super) fn disposition(kind: &str, name: &str) -> ApiResult<HeaderValue> {
+    let text = format!("{kind}; filename*=UTF-8''{}", utf8_percent_encode(name, PLAIN));
+    HeaderValue::from_str(&text).map_err(ApiError::internal)
+}

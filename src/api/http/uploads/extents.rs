@@ -1,0 +1,45 @@
+//! `/extents`: where the bytes of a file are.
+
+use axum::Json as ResponseBody;
+use serde::Deserialize;
+
+use crate::http::error::HttpResult;
+use crate::http::request::{Query, file_ref, paging};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::query::ExtentStat;
+use ringmaster_protocol::api::{FileName, ReplicaInfo, ReplicaRole};
+use ringmaster_protocol::uploads::{ExtentInfo, Extents};
+
+#[derive(Deserialize)]
+pub(crate) struct ExtentsQuery {
+    file_id: Option<u64>,
+    path: Option<String>,
+    owner: Option<String>,
+    cursor: Option<String>,
+    limit: Option<usize>,
+}
+
+pub(crate) async fn extents(caller: Caller, Query(asked): Query<ExtentsQuery>) -> HttpResult<ResponseBody<Extents>> {
+    let page = paging(asked.cursor, asked.limit)?;
+    let file = file_ref(&FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner })?;
+    let page = caller.extents(file, page).await?;
+    Ok(ResponseBody(Extents { extents: page.extents.iter().map(shown).collect(), next_cursor: page.next }))
+}
+
+fn shown(found: &ExtentStat) -> ExtentInfo {
+    let counts = |id| found.counted.contains(&id);
+    let replicas = &found.extent.replicas;
+    let primary = replicas.iter().position(|replica| counts(replica.server_id)).unwrap_or(0);
+    let role = |at| if at == primary { ReplicaRole::Primary } else { ReplicaRole::Backup };
+    let replicas = replicas.iter().enumerate().map(|(at, replica)| ReplicaInfo {
+        server_id: replica.server_id.0,
+        role: role(at),
+        counts: counts(replica.server_id),
+    });
+    ExtentInfo {
+        offset: found.offset,
+        size: found.extent.size,
+        sha256: found.extent.sha256.to_string(),
+        replicas: replicas.collect(),
+    }
+}

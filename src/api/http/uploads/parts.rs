@@ -1,0 +1,155 @@
+//! `/uploads/parts`: files that come in numbered parts, in any order, at any node.
+
+use axum::Json as ResponseBody;
+use axum::body::Body;
+use axum::extract::{Path, Request};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use serde::Deserialize;
+
+use super::metadata::target;
+use super::{Page, another, known_id, text};
+use crate::http::body::{announced_digest, check_codings, checked_content_type, told};
+use crate::http::error::HttpResult;
+use crate::http::linger::linger;
+use crate::http::request::{Json, Keyed, LockHeader, Query, paging, parse_query, precondition};
+use crate::http::routing::content_length;
+use crate::http::view;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_directory::service::files::NewPart;
+use ringmaster_domain::Sha256;
+use ringmaster_domain::query::PartsStat;
+use ringmaster_domain::rows::PartDigest;
+use ringmaster_domain::terms::{FileRef, Purpose};
+use ringmaster_protocol::api;
+use ringmaster_protocol::uploads::{BeginParts, CompleteParts, PartInfo, PartsInfo, PartsPage, Target as Named};
+
+pub(crate) async fn begin(
+    Keyed(caller): Keyed,
+    lock: LockHeader,
+    headers: HeaderMap,
+    Json(asked): Json<BeginParts>,
+) -> HttpResult<Response> {
+    let BeginParts { file_id, path, owner, update, content_type, lock_token } = asked;
+    let named = Named { file_id, path, owner, update };
+    let target = target(&named, precondition(&headers)?, lock.proof(lock_token))?;
+    let begun = caller.begin_parts(&target, checked_content_type(&content_type)?).await?;
+    let mut response = (StatusCode::CREATED, ResponseBody(shown(&begun))).into_response();
+    response.headers_mut().insert(header::LOCATION, text(format!("/uploads/parts/{}", begun.upload_id))?);
+    Ok(response)
+}
+
+#[derive(Deserialize)]
+struct Numbered {
+    part: Option<String>,
+}
+
+pub(crate) async fn put(
+    caller: Caller,
+    Path(id): Path<String>,
+    request: Request,
+) -> HttpResult<ResponseBody<PartInfo>> {
+    let (parts, body) = request.into_parts();
+    let part = match read_part(&caller, &id, &parts).await {
+        Ok(part) => part,
+        Err(error) => {
+            linger(body, &parts.headers);
+            return Err(error.into());
+        }
+    };
+    let mut stream = told(body.into_data_stream());
+    match caller.put_part(part, None, &mut stream).await {
+        Ok(stored) => Ok(ResponseBody(PartInfo {
+            part: part.number,
+            size: stored.size,
+            sha256: stored.sha256.to_string(),
+            put_at: None,
+        })),
+        Err(error) => {
+            linger(Body::from_stream(stream), &parts.headers);
+            Err(error.into())
+        }
+    }
+}
+
+async fn read_part(caller: &Caller, id: &str, parts: &Parts) -> ApiResult<NewPart> {
+    let upload_id = known_id(caller, id).await?;
+    check_codings(&parts.headers)?;
+    let asked: Numbered = parse_query(&parts.uri)?;
+    let number =
+        asked.part.as_deref().ok_or_else(|| ApiError::invalid("no part is named: give part=… (1 to 10000)"))?;
+    let number: u32 =
+        number.parse().map_err(|_| ApiError::invalid("the part has no number: give part=… from 1 to 10000"))?;
+    let (length, digest) = (content_length(&parts.headers), announced_digest(&parts.headers)?);
+    Ok(NewPart { upload_id, number, length, digest })
+}
+
+pub(crate) async fn list(
+    caller: Caller,
+    Path(id): Path<String>,
+    Query(asked): Query<Page>,
+) -> HttpResult<ResponseBody<PartsPage>> {
+    let id = known_id(&caller, &id).await?;
+    let page = caller.parts(id, paging(asked.cursor, asked.limit)?).await?;
+    let parts = page.parts.iter().map(|(number, part)| PartInfo {
+        part: *number,
+        size: part.size,
+        sha256: part.sha256.to_string(),
+        put_at: Some(view::time(part.put_at)),
+    });
+    Ok(ResponseBody(PartsPage { upload: shown(&page.upload), parts: parts.collect(), next_cursor: page.next }))
+}
+
+pub(crate) async fn complete(
+    Keyed(caller): Keyed,
+    lock: LockHeader,
+    headers: HeaderMap,
+    Path(id): Path<String>,
+    Json(asked): Json<CompleteParts>,
+) -> HttpResult<ResponseBody<api::Stat>> {
+    let upload_id = known_id(&caller, &id).await?;
+    let CompleteParts { parts, file_id, path, owner, update, lock_token } = asked;
+    let target = another(&Named { file_id, path, owner, update }, &headers, &lock, lock_token)?;
+    let list = parts.iter().map(|part| Ok((part.part, PartDigest::Sha256(digest(part.part, &part.sha256)?))));
+    let stat = caller.complete_parts(upload_id, list.collect::<ApiResult<_>>()?, None, target).await?;
+    Ok(ResponseBody(view::stat(&stat)))
+}
+
+fn digest(number: u32, text: &str) -> ApiResult<Sha256> {
+    let mut bytes = [0; 32];
+    hex::decode_to_slice(text, &mut bytes).map_err(|_| {
+        ApiError::invalid(format!(
+            "the sha256 of part {number} is no digest: give the 64 hexadecimal digits that the part was answered with"
+        ))
+    })?;
+    Ok(Sha256(bytes))
+}
+
+fn shown(found: &PartsStat) -> PartsInfo {
+    let upload = &found.upload;
+    let (file_id, at, update) = named(&upload.purpose);
+    PartsInfo {
+        upload_id: found.upload_id.to_string(),
+        parts: found.parts.count,
+        bytes: found.parts.bytes,
+        completing: found.parts.completing.is_some(),
+        content_type: upload.content_type.clone(),
+        path: at.map(|at| at.path.to_string()),
+        owner: at.and_then(|at| at.owner.clone()),
+        file_id,
+        update,
+        expires_at: view::time(upload.wall_expires_at),
+    }
+}
+
+/// What an upload is to become: a file by its id or a path, and whether it is there.
+pub(super) fn named(purpose: &Purpose) -> (Option<u64>, Option<&ringmaster_domain::terms::PathRef>, bool) {
+    match purpose {
+        Purpose::Write { at, .. } => (None, Some(at), false),
+        Purpose::Update { file: FileRef::Path(at), .. } => (None, Some(at), true),
+        Purpose::Update { file: FileRef::Id(id), .. } => (Some(id.0), None, true),
+        Purpose::Restore { .. } | Purpose::Part { .. } => (None, None, false),
+    }
+}

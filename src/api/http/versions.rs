@@ -1,0 +1,83 @@
+//! What files were, and what was deleted: looking at it, and having it back.
+
+use axum::Json as Body;
+use axum::http::HeaderMap;
+use serde::Deserialize;
+
+use super::request::{Json, Keyed, LockHeader, Query, file_ref, paging, path, precondition};
+use super::view;
+use crate::http::error::HttpResult;
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::query;
+use ringmaster_domain::{FileId, Version};
+use ringmaster_protocol::api::{FileName, Kind, Stat};
+use ringmaster_protocol::versions::{
+    Emptied, EmptyTrash, RestoreTrashed, RestoreVersion, Trash, TrashEntry, VersionInfo, Versions,
+};
+
+#[derive(Deserialize)]
+pub(crate) struct VersionsQuery {
+    file_id: Option<u64>,
+    path: Option<String>,
+    owner: Option<String>,
+    cursor: Option<String>,
+    limit: Option<usize>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct TrashQuery {
+    cursor: Option<String>,
+    limit: Option<usize>,
+}
+
+pub(crate) async fn versions(caller: Caller, Query(asked): Query<VersionsQuery>) -> HttpResult<Body<Versions>> {
+    let page = paging(asked.cursor, asked.limit)?;
+    let file = file_ref(&FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner })?;
+    let page = caller.versions(file, page).await?;
+    let row = |version: query::VersionStat| VersionInfo {
+        version: version.version.0,
+        size: version.size,
+        sha256: version.sha256.map(|sha256| sha256.to_string()),
+        content_type: version.content_type,
+        made_by: version.made_by,
+        made_at: view::time(version.made_at),
+        kept_until: version.kept_until.map(view::time),
+    };
+    Ok(Body(Versions { versions: page.versions.into_iter().map(row).collect(), next_cursor: page.next }))
+}
+
+pub(crate) async fn restore_version(
+    Keyed(caller): Keyed,
+    lock: LockHeader,
+    headers: HeaderMap,
+    Json(body): Json<RestoreVersion>,
+) -> HttpResult<Body<Stat>> {
+    let (file, precondition) = (file_ref(&body.file)?, precondition(&headers)?);
+    let lock = lock.proof(body.lock_token);
+    let restored = caller.restore_version(file, Version(body.version), precondition, lock).await?;
+    Ok(Body(view::stat(&restored)))
+}
+
+pub(crate) async fn trash(caller: Caller, Query(asked): Query<TrashQuery>) -> HttpResult<Body<Trash>> {
+    let page = caller.trash(paging(asked.cursor, asked.limit)?).await?;
+    let row = |entry: query::TrashStat| TrashEntry {
+        file_id: entry.file_id.0,
+        path: entry.path.to_string(),
+        kind: if entry.size.is_some() { Kind::File } else { Kind::Directory },
+        size: entry.size,
+        deleted_by: entry.deleted_by,
+        deleted_at: view::time(entry.deleted_at),
+        kept_until: view::time(entry.kept_until),
+    };
+    Ok(Body(Trash { entries: page.entries.into_iter().map(row).collect(), next_cursor: page.next }))
+}
+
+pub(crate) async fn restore_trashed(Keyed(caller): Keyed, Json(body): Json<RestoreTrashed>) -> HttpResult<Body<Stat>> {
+    let to = body.to.as_deref().map(path).transpose()?;
+    Ok(Body(view::stat(&caller.restore_trashed(FileId(body.file_id), to).await?)))
+}
+
+pub(crate) async fn empty_trash(Keyed(caller): Keyed, Json(body): Json<EmptyTrash>) -> HttpResult<Body<Emptied>> {
+    let emptied = caller.empty_trash(body.file_id.map(FileId)).await?;
+    Ok(Body(Emptied { removed: emptied.removed, more: emptied.more }))
+}

@@ -1,0 +1,40 @@
+//! The APIs of a directory node: HTTP, S3, WebDAV, the web page, and the calls of cluster members.
+//!
+//! Each API parses a request, identifies the caller, calls `ringmaster_directory::service` and encodes the result. It holds
+//! no business rules and never proposes a command itself. Start with [`ROUTERS`], then [`http`].
+
+mod dav;
+pub(crate) mod headers;
+pub mod http;
+mod markup;
+pub mod members;
+mod s3;
+mod web;
+
+use std::sync::{Arc, OnceLock};
+
+use ::http::Extensions;
+use axum::Router;
+
+use ringmaster_directory::Routers;
+use ringmaster_directory::node::App;
+use ringmaster_directory::service::caller::Connection;
+use ringmaster_directory::service::shedding::Claim;
+use ringmaster_listener::{Lease, Origin};
+
+/// The routers that a directory node serves.
+pub const ROUTERS: Routers = Routers { users, s3: s3::router, members: members::router };
+
+/// What answers at the users' port.
+fn users(node: App) -> Router {
+    http::router(node.clone()).merge(dav::router(node))
+}
+
+/// What the listener has told of the connection that a request came by.
+pub(crate) fn connection(extensions: &Extensions) -> Connection {
+    Connection {
+        lease: extensions.get::<Lease>().cloned(),
+        address: extensions.get::<Origin>().map(|origin| origin.address),
+        in_hand: Arc::new(extensions.get::<Claim>().cloned().map_or_else(OnceLock::new, OnceLock::from)),
+    }
+}

@@ -1,0 +1,64 @@
+//! Who calls at the cluster's port: members, by what their certificates say.
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+
+use crate::http::error::HttpError;
+use crate::http::state::ApiState;
+use ringmaster_directory::error::ApiError;
+use ringmaster_directory::membership::FileServer;
+use ringmaster_protocol::problem::Code;
+use ringmaster_trust::{Identity, Proven};
+
+/// The lock service.
+pub(crate) struct LockService;
+
+/// A person with the cluster secret.
+pub(crate) struct Operator;
+
+impl FromRequestParts<ApiState> for FileServer {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
+        match parts.extensions.get::<Proven>() {
+            Some(Proven { identity: Identity::FileServer(uuid), key, .. }) => {
+                Ok(Self::new(node.0.clone(), *uuid, *key))
+            }
+            proven => Err(refused(proven, "file servers: give this one a join token").into()),
+        }
+    }
+}
+
+impl FromRequestParts<ApiState> for LockService {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &ApiState) -> Result<Self, HttpError> {
+        match parts.extensions.get::<Proven>() {
+            Some(Proven { identity: Identity::LockService | Identity::FileServer(_), .. }) => Ok(Self),
+            proven => {
+                Err(refused(proven, "the lock service: make its certificate with `ringmaster certificate`").into())
+            }
+        }
+    }
+}
+
+impl FromRequestParts<ApiState> for Operator {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &ApiState) -> Result<Self, HttpError> {
+        match parts.extensions.get::<Proven>() {
+            Some(Proven { identity: Identity::Operator, .. }) => Ok(Self),
+            proven => Err(refused(proven, "operators, who have the cluster secret: use the command line").into()),
+        }
+    }
+}
+
+fn refused(proven: Option<&Proven>, whose: &str) -> ApiError {
+    match proven {
+        None => ApiError::new(Code::Unauthenticated, format!("no certificate was shown; this call is for {whose}")),
+        Some(proven) => {
+            let who = proven.identity.describe();
+            ApiError::new(Code::Forbidden, format!("the certificate is that of {who}; this call is for {whose}"))
+        }
+    }
+}

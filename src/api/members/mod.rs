@@ -1,0 +1,118 @@
+//! The API for file servers, the lock service and operators, served at `node.peer_listen`.
+//!
+//! It is no door for users: who calls has shown a certificate, and both ends are this program. It stands beside the doors since
+//! it parses and answers as they do, with the same documents for errors, the same ids and the same deadlines as `http`; what is
+//! done about a call is `directory::members`'s.
+
+mod callers;
+mod restore;
+
+use axum::extract::{Request, State};
+use axum::{Json as Body, Router};
+use std::time::Duration;
+
+use super::http::nodes;
+use super::http::request::{Json, StrangersJson};
+use super::http::route::{Route, router_of};
+use crate::http::error::HttpResult;
+use callers::{LockService, Operator};
+use ringmaster_directory::error::ApiError;
+use ringmaster_directory::membership::{self, FileServer};
+use ringmaster_directory::node::App;
+use ringmaster_directory::service::accounts;
+use ringmaster_directory::service::shedding::Class;
+use ringmaster_protocol::accounts::AdminReset;
+use ringmaster_protocol::admin::{AddMember, Members};
+use ringmaster_protocol::api::{AccessAnswer, AccessRequest, Account};
+use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
+use ringmaster_protocol::join::{JoinAnswer, JoinRequest, MAX_JOIN_BYTES};
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
+
+/// How long the body of a machine that joins may take: it is a stranger.
+const JOIN_DEADLINE: Duration = Duration::from_secs(10);
+
+/// Described in `docs/openapi.json` and `docs/API.md`, as the users' calls are.
+fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/join", join).of(Class::Cluster),
+        Route::post("/register", register).of(Class::Cluster),
+        Route::post("/heartbeat", heartbeat).of(Class::Cluster),
+        Route::post("/inventory", inventory).of(Class::Cluster),
+        Route::post("/inventory/sum", compare).of(Class::Cluster),
+        Route::post("/access", access).of(Class::Cluster),
+        Route::post("/admin-reset", reset_admin).of(Class::Cluster),
+        Route::get_and_post("/members", known, take_in).of(Class::Cluster),
+        Route::get("/restore", restore::status).of(Class::Cluster),
+        Route::post("/restore/rows", restore::rows).of(Class::Cluster),
+        Route::post("/restore/missing", restore::missing).of(Class::Cluster),
+        Route::put("/restore/content", restore::content).of(Class::Cluster),
+        Route::post("/restore/done", restore::done).of(Class::Cluster),
+    ]
+}
+
+/// The paths that are answered here and nowhere else, with the methods that each takes.
+pub fn calls() -> Vec<(&'static str, &'static str)> {
+    routes().iter().map(Route::call).collect()
+}
+
+pub(crate) fn router(node: App) -> Router {
+    router_of("members", routes(), node)
+}
+
+async fn join(State(node): State<App>, request: Request) -> HttpResult<Body<JoinAnswer>> {
+    let Ok(_place) = node.joining.try_acquire() else {
+        return Err(ApiError::new(Code::Overloaded, "many machines join at once: try again in a moment").into());
+    };
+    let body = axum::body::to_bytes(request.into_body(), MAX_JOIN_BYTES);
+    let body = tokio::time::timeout(JOIN_DEADLINE, body).await;
+    let body = body.ok().and_then(Result::ok).ok_or_else(|| {
+        ApiError::invalid(format!("send at most {MAX_JOIN_BYTES} bytes, within {} s", JOIN_DEADLINE.as_secs()))
+    })?;
+    let asked: JoinRequest = serde_json::from_slice(&body)
+        .map_err(|error| ApiError::invalid(format!("send the JSON that this call asks for: {error}")))?;
+    Ok(Body(membership::join(&node, asked).await?))
+}
+
+async fn register(server: FileServer, Json(asked): Json<RegisterRequest>) -> HttpResult<Body<RegisterAnswer>> {
+    Ok(Body(server.register(asked).await?))
+}
+
+async fn heartbeat(server: FileServer, Json(told): Json<HeartbeatRequest>) -> HttpResult<Body<HeartbeatAnswer>> {
+    Ok(Body(server.heartbeat(told).await?))
+}
+
+async fn inventory(server: FileServer, Json(report): Json<InventoryReport>) -> HttpResult<Body<InventoryAnswer>> {
+    Ok(Body(server.inventory(&report).await?))
+}
+
+async fn compare(server: FileServer, Json(sum): Json<InventorySum>) -> HttpResult<Body<InventoryAgreement>> {
+    Ok(Body(server.compare(sum).await?))
+}
+
+async fn access(
+    State(node): State<App>,
+    _: LockService,
+    Json(asked): Json<AccessRequest>,
+) -> HttpResult<Body<AccessAnswer>> {
+    Ok(Body(membership::access(&node, asked).await?))
+}
+
+/// For a machine that has the cluster secret, and is to be a directory node.
+async fn known(State(node): State<App>, _: Operator) -> HttpResult<Body<Members>> {
+    Ok(Body(membership::members(&node)?))
+}
+
+async fn take_in(State(node): State<App>, _: Operator, Json(asked): Json<AddMember>) -> nodes::Answer {
+    Ok(nodes::shown(membership::take_in(&node, asked).await?))
+}
+
+/// For an operator who has lost the admin.
+async fn reset_admin(
+    State(node): State<App>,
+    _: Operator,
+    StrangersJson(asked): StrangersJson<AdminReset>,
+) -> HttpResult<Body<Account>> {
+    let (user_id, username) = accounts::reset_admin(&node, asked.username, asked.password).await?;
+    Ok(Body(Account { user_id: user_id.0, username }))
+}

@@ -1,0 +1,87 @@
+//! `/restore/…`: an operator makes a new cluster from a backup.
+
+use axum::Json as ResponseBody;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use base64::Engine as _;
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
+
+use super::callers::Operator;
+use crate::http::body;
+use crate::http::error::HttpResult;
+use crate::http::linger::linger;
+use crate::http::request::{Json, parse_query};
+use crate::http::routing::content_length;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::membership::{self, RestoredContent};
+use ringmaster_directory::node::App;
+use ringmaster_domain::terms::RestoredRow;
+use ringmaster_domain::{ClusterTime, ContentId, Sha256, Table};
+use ringmaster_protocol::parse_sha256;
+use ringmaster_protocol::restore::{Content, Contents, Done, Rows, Status};
+
+pub(super) async fn status(State(node): State<App>, _: Operator) -> HttpResult<ResponseBody<Status>> {
+    Ok(ResponseBody(membership::restore_status(&node).await?))
+}
+
+pub(super) async fn rows(State(node): State<App>, _: Operator, Json(asked): Json<Rows>) -> HttpResult<StatusCode> {
+    let mut rows = Vec::with_capacity(asked.rows.len());
+    for row in &asked.rows {
+        let table = Table::named(&row.table).ok_or_else(|| ApiError::invalid("there is no such table"))?;
+        let bytes = |text: &str| BASE64_STANDARD.decode(text).map_err(|_| ApiError::invalid("a row is no base64"));
+        rows.push(RestoredRow { table, key: bytes(&row.key)?, value: bytes(&row.value)? });
+    }
+    membership::restore_rows(&node, digest(&asked.backup)?, ClusterTime(asked.taken_at), rows).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn missing(
+    State(node): State<App>,
+    _: Operator,
+    Json(asked): Json<Contents>,
+) -> HttpResult<ResponseBody<Contents>> {
+    let contents = asked.content_ids.iter().map(|id| content_id(id)).collect::<ApiResult<_>>()?;
+    let missing = membership::missing_contents(&node, contents).await?;
+    Ok(ResponseBody(Contents { content_ids: missing.iter().map(ContentId::to_string).collect() }))
+}
+
+pub(super) async fn done(State(node): State<App>, _: Operator, Json(asked): Json<Done>) -> HttpResult<StatusCode> {
+    membership::restore_done(&node, digest(&asked.backup)?, asked).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn content(State(node): State<App>, _: Operator, request: Request) -> HttpResult<StatusCode> {
+    let (parts, body) = request.into_parts();
+    let content = match read_content(&parts) {
+        Ok(content) => content,
+        Err(error) => {
+            linger(body, &parts.headers);
+            return Err(error.into());
+        }
+    };
+    let mut stream = body::told(body.into_data_stream());
+    let result = membership::restore_content(&node, content, &mut stream).await;
+    if result.is_err() {
+        linger(Body::from_stream(stream), &parts.headers);
+    }
+    Ok(result.map(|()| StatusCode::NO_CONTENT)?)
+}
+
+fn read_content(parts: &Parts) -> ApiResult<RestoredContent> {
+    let asked: Content = parse_query(&parts.uri)?;
+    let (backup, content_id) = (digest(&asked.backup)?, content_id(&asked.content_id)?);
+    let row = BASE64_URL_SAFE_NO_PAD.decode(&asked.row).map_err(|_| ApiError::invalid("the row is no base64"))?;
+    Ok(RestoredContent { backup, content_id, row, length: content_length(&parts.headers) })
+}
+
+fn content_id(text: &str) -> ApiResult<ContentId> {
+    ContentId::parse(text)
+        .ok_or_else(|| ApiError::invalid("a content's id is 32 lower-case hexadecimal digits: take it from the index"))
+}
+
+fn digest(text: &str) -> ApiResult<Sha256> {
+    parse_sha256(text)
+        .ok_or_else(|| ApiError::invalid("a backup is named by the SHA-256 of its index: 64 hexadecimal digits"))
+}

@@ -1,0 +1,80 @@
+//! The calls of S3 that are answered here. What stands not here s3s answers with `NotImplemented`: docs/S3.md says why.
+
+use std::pin::Pin;
+
+use s3s::dto::*;
+use s3s::{S3, S3Request, S3Response, S3Result};
+
+use super::session::S3Session;
+use super::{attributes, buckets, deleting, listing, parts, reading, tagging, writing};
+
+type Answer<'a, T> = Pin<Box<dyn Future<Output = S3Result<S3Response<T>>> + Send + 'a>>;
+
+/// What `async_trait` would make of as many `async fn`s, but for their bodies: these have no future of their own. The compiler
+/// goes through all types of the service for each function that has one, which was a third of its time for the whole crate.
+macro_rules! calls {
+    ($($call:ident: $input:ident => $output:ident, |$door:ident, $request:ident| $answer:expr;)*) => {
+        impl S3 for S3Session {
+            $(fn $call<'door, 'answer>(&'door self, $request: S3Request<$input>) -> Answer<'answer, $output>
+            where
+                'door: 'answer,
+                Self: 'answer,
+            {
+                let $door = self;
+                Box::pin($answer)
+            })*
+        }
+    };
+}
+
+calls! {
+    list_buckets: ListBucketsInput => ListBucketsOutput, |door, request| door.soon(buckets::list(door, request.input));
+    create_bucket: CreateBucketInput => CreateBucketOutput, |door, request| door.soon(buckets::create(door, request));
+    head_bucket: HeadBucketInput => HeadBucketOutput,
+        |door, request| door.soon(buckets::head(door, request.input.bucket));
+    delete_bucket: DeleteBucketInput => DeleteBucketOutput,
+        |door, request| door.soon(buckets::delete(door, request.input.bucket));
+    get_bucket_location: GetBucketLocationInput => GetBucketLocationOutput,
+        |door, request| door.soon(buckets::location(door, request.input.bucket));
+    get_bucket_versioning: GetBucketVersioningInput => GetBucketVersioningOutput,
+        |door, request| door.soon(buckets::versioning(door, request.input.bucket));
+    get_bucket_acl: GetBucketAclInput => GetBucketAclOutput,
+        |door, request| door.soon(buckets::acl(door, request.input.bucket));
+    put_bucket_acl: PutBucketAclInput => PutBucketAclOutput, |door, request| door.soon(buckets::set_acl(door, request));
+    list_objects: ListObjectsInput => ListObjectsOutput, |door, request| door.soon(listing::list(door, request.input));
+    list_objects_v2: ListObjectsV2Input => ListObjectsV2Output,
+        |door, request| door.soon(listing::list_v2(door, request.input));
+    list_object_versions: ListObjectVersionsInput => ListObjectVersionsOutput,
+        |door, request| door.soon(listing::versions(door, request.input));
+    get_object: GetObjectInput => GetObjectOutput, |door, request| door.long(reading::get(door, request.input));
+    head_object: HeadObjectInput => HeadObjectOutput, |door, request| reading::head(door, request.input);
+    get_object_attributes: GetObjectAttributesInput => GetObjectAttributesOutput,
+        |door, request| door.soon(attributes::get(door, request.input));
+    get_object_acl: GetObjectAclInput => GetObjectAclOutput,
+        |door, request| door.soon(reading::acl(door, request.input));
+    put_object_acl: PutObjectAclInput => PutObjectAclOutput, |door, request| door.soon(writing::set_acl(door, request));
+    put_object: PutObjectInput => PutObjectOutput, |door, request| door.long(writing::put(door, request));
+    copy_object: CopyObjectInput => CopyObjectOutput, |door, request| door.soon(writing::copy(door, request));
+    delete_object: DeleteObjectInput => DeleteObjectOutput,
+        |door, request| door.soon(deleting::delete(door, request.input));
+    delete_objects: DeleteObjectsInput => DeleteObjectsOutput,
+        |door, request| door.long(deleting::delete_many(door, request.input));
+    get_object_tagging: GetObjectTaggingInput => GetObjectTaggingOutput,
+        |door, request| door.soon(tagging::get(door, request.input));
+    put_object_tagging: PutObjectTaggingInput => PutObjectTaggingOutput,
+        |door, request| door.soon(tagging::put(door, request.input));
+    delete_object_tagging: DeleteObjectTaggingInput => DeleteObjectTaggingOutput,
+        |door, request| door.soon(tagging::delete(door, request.input));
+    create_multipart_upload: CreateMultipartUploadInput => CreateMultipartUploadOutput,
+        |door, request| door.soon(parts::begin(door, request));
+    upload_part: UploadPartInput => UploadPartOutput, |door, request| door.long(parts::put(door, request));
+    upload_part_copy: UploadPartCopyInput => UploadPartCopyOutput,
+        |door, request| door.long(parts::copy(door, request.input));
+    list_parts: ListPartsInput => ListPartsOutput, |door, request| door.soon(parts::list(door, request.input));
+    list_multipart_uploads: ListMultipartUploadsInput => ListMultipartUploadsOutput,
+        |door, request| door.soon(parts::uploads(door, request.input));
+    complete_multipart_upload: CompleteMultipartUploadInput => CompleteMultipartUploadOutput,
+        |door, request| door.long(parts::complete(door, request.input));
+    abort_multipart_upload: AbortMultipartUploadInput => AbortMultipartUploadOutput,
+        |door, request| door.soon(parts::abort(door, request.input));
+}

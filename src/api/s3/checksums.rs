@@ -1,0 +1,136 @@
+//! The checksum of an object that came in parts: made from theirs, so that no byte is read again.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use crc_fast::{CrcAlgorithm, checksum_combine};
+use s3s::dto::{ChecksumType, CompleteMultipartUploadInput};
+use s3s::{S3Result, s3_error};
+
+use super::body::digest;
+use super::error::{About, of};
+use super::metadata::written;
+use super::session::S3Session;
+use ringmaster_domain::ContentId;
+use ringmaster_domain::attributes::{Algorithm, Checksum};
+use ringmaster_domain::rows::Part;
+use ringmaster_protocol::problem::Code;
+
+/// The kind that an upload was begun for is kept under this name, where its client has chosen one.
+pub(super) const KIND: &str = "x-amz-checksum-type";
+
+/// What the client says that the whole has.
+fn claimed(input: &CompleteMultipartUploadInput) -> Option<&String> {
+    let claims = [&input.checksum_crc32, &input.checksum_crc32c, &input.checksum_crc64nvme];
+    let digests = [&input.checksum_sha1, &input.checksum_sha256];
+    claims.into_iter().chain(digests).find_map(Option::as_ref)
+}
+
+/// The checksum of what is made of these parts, where all of them came with one. One that the client names has to be it, as
+/// has a size.
+///
+/// # Errors
+/// When it is another one, or cannot be told.
+pub(super) async fn whole(
+    door: &S3Session,
+    id: ContentId,
+    numbers: impl Iterator<Item = u32>,
+    input: &CompleteMultipartUploadInput,
+) -> S3Result<Option<Checksum>> {
+    let claimed = claimed(input);
+    let (begun, parts) = match door.caller.all_parts(id).await {
+        Ok(found) => found,
+        Err(error) if error.code == Code::NotFound => return Ok(None),
+        Err(error) => return Err(of(error, About::Upload)),
+    };
+    let chosen: Option<Vec<&Part>> = numbers.map(|number| parts.get(&number)).collect();
+    // Some are pieces already where this completion was begun before, and were looked at then; or there never were such parts.
+    let Some(chosen) = chosen else { return Ok(None) };
+    let size: u64 = chosen.iter().map(|part| part.size).sum();
+    if input.mpu_object_size.is_some_and(|said| u64::try_from(said) != Ok(size)) {
+        return Err(s3_error!(
+            InvalidRequest,
+            "the parts together have {size} bytes, and not as many as the request says"
+        ));
+    }
+    let said = begun.upload.attributes.as_ref();
+    let kind = said.and_then(|said| said.headers.iter().find(|header| header.name == KIND));
+    let sums: Option<Vec<(u64, Checksum)>> = chosen.into_iter().map(of_part).collect();
+    let made = sums.and_then(|sums| Some((joined(&sums, kind.map(|kind| kind.value.as_str()))?, sums.len())));
+    match (made, claimed) {
+        (Some((sum, parts)), Some(said)) => {
+            let text = written(&sum, u32::try_from(parts).unwrap_or(0)).0;
+            // That of parts is also sent without their number.
+            if text == *said || text.split('-').next() == Some(said) {
+                return Ok(Some(sum));
+            }
+            Err(s3_error!(BadDigest, "the parts together have the checksum {text}, and not {said}: send them again"))
+        }
+        (None, Some(_)) => Err(s3_error!(
+            InvalidRequest,
+            "the parts came without checksums of one kind, so that of the whole cannot be compared: leave it out, or send the parts \
+             with theirs"
+        )),
+        (made, None) => Ok(made.map(|(sum, _)| sum)),
+    }
+}
+
+fn of_part(part: &Part) -> Option<(u64, Checksum)> {
+    Some((part.size, part.attributes.as_ref()?.checksums.first()?.clone()))
+}
+
+/// Nothing where the parts have checksums of several algorithms.
+fn joined(parts: &[(u64, Checksum)], kind: Option<&str>) -> Option<Checksum> {
+    let algorithm = parts.first()?.1.algorithm;
+    if parts.iter().any(|(_, part)| part.algorithm != algorithm) {
+        return None;
+    }
+    let crc = match algorithm {
+        Algorithm::Crc32 => Some(CrcAlgorithm::Crc32IsoHdlc),
+        Algorithm::Crc32c => Some(CrcAlgorithm::Crc32Iscsi),
+        Algorithm::Crc64Nvme => Some(CrcAlgorithm::Crc64Nvme),
+        Algorithm::Sha1 | Algorithm::Sha256 => None,
+    };
+    // That of 64 bits is always of the whole.
+    let of_whole = kind == Some(ChecksumType::FULL_OBJECT) || algorithm == Algorithm::Crc64Nvme;
+    match crc.filter(|_| of_whole) {
+        Some(crc) => {
+            let number = |sum: &Checksum| sum.value.iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
+            let (first, rest) = parts.split_first()?;
+            let add = |sum, (size, part): &(u64, Checksum)| checksum_combine(crc, sum, number(part), *size);
+            let sum = rest.iter().fold(number(&first.1), add).to_be_bytes();
+            Some(Checksum { algorithm, value: sum[8 - algorithm.length()..].to_vec(), composite: false })
+        }
+        None => {
+            let sums: Vec<u8> = parts.iter().flat_map(|(_, part)| part.value.iter().copied()).collect();
+            let value = STANDARD.decode(digest(algorithm, &sums)).ok()?;
+            Some(Checksum { algorithm, value, composite: true })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn that_of_a_whole_is_made_of_those_of_its_parts() {
+        let (one, two) = (b"the first part, ".as_slice(), b"and the second".as_slice());
+        let whole = [one, two].concat();
+        for algorithm in [Algorithm::Crc32, Algorithm::Crc32c, Algorithm::Crc64Nvme, Algorithm::Sha1, Algorithm::Sha256]
+        {
+            let value = |bytes: &[u8]| STANDARD.decode(digest(algorithm, bytes)).expect("base64");
+            let part =
+                |bytes: &[u8]| (bytes.len() as u64, Checksum { algorithm, value: value(bytes), composite: false });
+            let parts = [part(one), part(two)];
+            let sum = joined(&parts, Some(ChecksumType::FULL_OBJECT)).expect("a checksum");
+            if sum.composite {
+                assert!(matches!(algorithm, Algorithm::Sha1 | Algorithm::Sha256));
+                assert_eq!(sum.value, value(&[value(one), value(two)].concat()));
+            } else {
+                assert_eq!(sum.value, value(&whole), "{algorithm:?}");
+            }
+            assert_eq!(joined(&parts, None).expect("a checksum").composite, algorithm != Algorithm::Crc64Nvme);
+        }
+        assert_eq!(joined(&[], None), None);
+    }
+}

@@ -1,0 +1,125 @@
+//! What is learnt of one request on its way, for the log and the counts.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use http::StatusCode;
+use s3s::S3Error;
+
+use super::error::Failed;
+use ringmaster_directory::service::shedding::InFlightRequest;
+
+/// What is learnt of a request on its way, for the log.
+#[derive(Clone)]
+pub(super) struct RequestContext {
+    id: Arc<str>,
+    noted: Arc<Mutex<Noted>>,
+}
+
+#[derive(Default)]
+struct Noted {
+    call: &'static str,
+    in_hand: Option<InFlightRequest>,
+    code: String,
+    cause: String,
+}
+
+impl RequestContext {
+    pub(super) fn new(id: &str) -> Self {
+        Self { id: id.into(), noted: Arc::default() }
+    }
+
+    fn with<T>(&self, read: impl FnOnce(&mut Noted) -> T) -> T {
+        read(&mut self.noted.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn begins(&self, call: &str) {
+        self.with(|noted| noted.call = CALLS.iter().find(|known| **known == call).copied().unwrap_or("other"));
+    }
+
+    pub(super) fn holds(&self, in_hand: Option<InFlightRequest>) {
+        self.with(|noted| noted.in_hand = in_hand);
+    }
+
+    pub(super) fn call(&self) -> &'static str {
+        self.with(|noted| if noted.call.is_empty() { "other" } else { noted.call })
+    }
+
+    /// Keeps what the log is to have of an error that goes out, and gives that the request's id.
+    pub(super) fn note(&self, mut error: S3Error) -> S3Error {
+        self.with(|noted| {
+            noted.code = error.code().as_str().to_owned();
+            let failed = error.source().and_then(|source| source.downcast_ref::<Failed>());
+            noted.cause = match (failed, error.source()) {
+                (Some(Failed(failed)), _) => failed.cause.clone().unwrap_or_default(),
+                (None, Some(source)) => source.to_string(),
+                (None, None) => String::new(),
+            };
+        });
+        error.set_request_id(&*self.id);
+        error
+    }
+
+    /// s3s has refused the request itself, and says why in its answer alone.
+    pub(super) fn read_code(&self, answer: &[u8]) {
+        let text = String::from_utf8_lossy(answer);
+        let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>")).map(|(code, _)| code);
+        self.with(|noted| {
+            if noted.code.is_empty() {
+                noted.code = code.unwrap_or_default().to_owned();
+            }
+        });
+    }
+
+    /// The one place where a failed request is logged.
+    pub(super) fn log(&self, span: &tracing::Span, status: StatusCode) {
+        let call = self.call();
+        span.record("call", call);
+        self.with(|noted| {
+            noted.in_hand = None;
+            let (code, cause, status) = (noted.code.as_str(), noted.cause.as_str(), status.as_u16());
+            match status {
+                500 => tracing::error!(code, cause, "request failed"),
+                501.. => tracing::warn!(code, cause, status, "request not served"),
+                400.. => tracing::debug!(code, cause, status, "request refused"),
+                _ => tracing::debug!(status, "request answered"),
+            }
+        });
+    }
+}
+
+/// The calls that are answered, for the counts.
+const CALLS: [&str; 33] = [
+    "AbortMultipartUpload",
+    "CompleteMultipartUpload",
+    "CopyObject",
+    "CreateBucket",
+    "CreateMultipartUpload",
+    "DeleteBucket",
+    "DeleteObject",
+    "DeleteObjectTagging",
+    "DeleteObjects",
+    "GetBucketAcl",
+    "GetBucketLocation",
+    "GetBucketVersioning",
+    "GetObject",
+    "GetObjectAcl",
+    "GetObjectAttributes",
+    "GetObjectTagging",
+    "HeadBucket",
+    "HeadObject",
+    "ListBuckets",
+    "ListMultipartUploads",
+    "ListObjectVersions",
+    "ListObjects",
+    "ListObjectsV2",
+    "ListParts",
+    "PutBucketAcl",
+    "PutObject",
+    "PutObjectAcl",
+    "PutObjectTagging",
+    "UploadPart",
+    "UploadPartCopy",
+    "GetBucketPolicy",
+    "GetBucketTagging",
+    "GetBucketEncryption",
+];

@@ -1,0 +1,132 @@
+//! The entity tags of S3's objects, and conditions on them.
+//!
+//! Clients take 32 hexadecimal digits for the MD5 of the bytes, and compare. So they get it where it is known: of bytes that
+//! came through this door. Of parts S3 has the MD5 of their MD5s, a dash and their number. Where there is no MD5 the tag is made
+//! of what else tells the bytes apart, and ends in `-1`, which nobody takes for an MD5.
+
+use s3s::dto::{ETag, ETagCondition, Timestamp};
+use s3s::{S3Result, s3_error};
+
+use super::time::seconds;
+use ringmaster_domain::attributes::Attributes;
+use ringmaster_domain::response::ContentStat;
+use ringmaster_domain::{ContentId, Md5, Sha256, WallTime};
+
+/// The tag of a file's content.
+pub(super) fn of(content: &ContentStat) -> ETag {
+    ETag::Strong(text(content.attributes.as_deref(), content.sha256, content.content_id))
+}
+
+fn text(attributes: Option<&Attributes>, sha256: Option<Sha256>, id: ContentId) -> String {
+    match (attributes.and_then(|said| Some((said.md5?, said.parts))), sha256) {
+        (Some((md5, 0)), _) => of_md5(md5),
+        (Some((md5, parts)), _) => format!("{}-{parts}", of_md5(md5)),
+        (None, Some(sha256)) => format!("{}-1", hex::encode(&sha256.0[..16])),
+        (None, None) => format!("{:032x}-1", id.0),
+    }
+}
+
+pub(super) fn of_md5(md5: Md5) -> String {
+    format!("{:032x}", md5.0)
+}
+
+/// The conditions of a request.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Conditions {
+    pub(super) matches: Option<ETagCondition>,
+    pub(super) differs: Option<ETagCondition>,
+    pub(super) changed_since: Option<Timestamp>,
+    pub(super) unchanged_since: Option<Timestamp>,
+}
+
+/// What conditions come to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Proceed,
+    /// What is asked for is what the client has already.
+    Same,
+    Failed,
+}
+
+impl Conditions {
+    /// Decides in the order of RFC 9110, section 13.2.2, as S3 does.
+    pub(super) fn verdict(&self, tag: &ETag, changed_at: WallTime) -> Verdict {
+        let since = |date: &Timestamp| i64::try_from(changed_at.0 / 1000).unwrap_or(i64::MAX) > seconds(date);
+        let matches = match (&self.matches, &self.unchanged_since) {
+            (Some(condition), _) => names(condition, tag),
+            (None, Some(date)) => !since(date),
+            (None, None) => true,
+        };
+        if !matches {
+            return Verdict::Failed;
+        }
+        let same = match (&self.differs, &self.changed_since) {
+            (Some(condition), _) => names(condition, tag),
+            (None, Some(date)) => !since(date),
+            (None, None) => false,
+        };
+        if same { Verdict::Same } else { Verdict::Proceed }
+    }
+
+    /// For the source of a copy, which has to be there anew: nothing is said of one that the client has already.
+    pub(super) fn check_source(&self, tag: &ETag, changed_at: WallTime) -> S3Result<()> {
+        match self.verdict(tag, changed_at) {
+            Verdict::Proceed => Ok(()),
+            Verdict::Same | Verdict::Failed => {
+                Err(s3_error!(PreconditionFailed, "the source is not as the conditions of the copy want it"))
+            }
+        }
+    }
+}
+
+/// Whether a condition is about this tag. Several tags come as one, with their quotes between them.
+pub(super) fn names(condition: &ETagCondition, tag: &ETag) -> bool {
+    match condition {
+        ETagCondition::Any => true,
+        ETagCondition::ETag(said) => {
+            said.value().split(',').any(|one| one.trim().trim_start_matches("W/").trim_matches('"') == tag.value())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: ContentId = ContentId(0xabc);
+
+    #[test]
+    fn a_tag_is_the_md5_where_there_is_one_and_no_tag_looks_like_one_that_is_not() {
+        let md5 = Some(Md5(0x5d41_402a_bc4b_2a76_b971_9d91_1017_c592));
+        let said = |md5, parts| Attributes { md5, parts, ..Attributes::default() };
+        assert_eq!(text(Some(&said(md5, 0)), None, ID), "5d41402abc4b2a76b9719d911017c592");
+        assert_eq!(text(Some(&said(md5, 3)), None, ID), "5d41402abc4b2a76b9719d911017c592-3");
+        let sha256 = Some(Sha256([7; 32]));
+        assert_eq!(text(Some(&said(None, 0)), sha256, ID), format!("{}-1", "07".repeat(16)));
+        assert_eq!(text(None, None, ID), format!("{}abc-1", "0".repeat(29)));
+    }
+
+    #[test]
+    fn conditions_go_by_tags_first_and_by_dates_else() {
+        let tag = ETag::Strong("a".to_owned());
+        let one = |text: &str| Some(text.parse::<ETagCondition>().expect("a condition"));
+        let date =
+            |seconds: &str| Some(Timestamp::parse(s3s::dto::TimestampFormat::EpochSeconds, seconds).expect("a time"));
+        let verdict = |conditions: Conditions| conditions.verdict(&tag, WallTime(1_000_500));
+        let none = Conditions::default;
+        assert_eq!(verdict(none()), Verdict::Proceed);
+        assert_eq!(verdict(Conditions { matches: one("\"a\""), ..none() }), Verdict::Proceed);
+        assert_eq!(verdict(Conditions { matches: one("\"b\", \"a\""), ..none() }), Verdict::Proceed);
+        assert_eq!(verdict(Conditions { matches: one("\"b\""), ..none() }), Verdict::Failed);
+        assert_eq!(verdict(Conditions { differs: one("\"a\""), ..none() }), Verdict::Same);
+        assert_eq!(verdict(Conditions { differs: one("*"), ..none() }), Verdict::Same);
+        assert_eq!(verdict(Conditions { unchanged_since: date("999"), ..none() }), Verdict::Failed);
+        assert_eq!(verdict(Conditions { unchanged_since: date("1000"), ..none() }), Verdict::Proceed);
+        assert_eq!(verdict(Conditions { changed_since: date("1000"), ..none() }), Verdict::Same);
+        assert_eq!(verdict(Conditions { changed_since: date("999"), ..none() }), Verdict::Proceed);
+        let tagged = Conditions { matches: one("\"a\""), unchanged_since: date("999"), ..none() };
+        assert_eq!(verdict(tagged), Verdict::Proceed);
+        let tagged = Conditions { differs: one("\"b\""), changed_since: date("1000"), ..none() };
+        assert_eq!(verdict(tagged), Verdict::Proceed);
+    }
+}

@@ -1,0 +1,215 @@
+//! What goes along with an object's bytes: headers, metadata, tags, and the checksum that its client has sent.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::HeaderMap;
+use s3s::dto::{ChecksumType, GetObjectOutput, HeadObjectOutput, Metadata, Tag, Timestamp, TimestampFormat};
+use s3s::{S3Result, s3_error};
+
+use super::etag;
+use super::time::stamp;
+use crate::headers::dates::read_seconds;
+use ringmaster_domain::attributes::{Attributes, Checksum, NamedText};
+use ringmaster_domain::response::{ContentStat, Stat};
+
+/// Puts a checksum into that of S3's five fields which is its own.
+macro_rules! put_checksum {
+    ($into:expr, $algorithm:expr, $value:expr) => {
+        match $algorithm {
+            ringmaster_domain::attributes::Algorithm::Crc32 => $into.checksum_crc32 = $value,
+            ringmaster_domain::attributes::Algorithm::Crc32c => $into.checksum_crc32c = $value,
+            ringmaster_domain::attributes::Algorithm::Crc64Nvme => $into.checksum_crc64nvme = $value,
+            ringmaster_domain::attributes::Algorithm::Sha1 => $into.checksum_sha1 = $value,
+            ringmaster_domain::attributes::Algorithm::Sha256 => $into.checksum_sha256 = $value,
+        }
+    };
+}
+pub(super) use put_checksum;
+
+const METADATA: &str = "x-amz-meta-";
+const CACHE_CONTROL: &str = "cache-control";
+const CONTENT_DISPOSITION: &str = "content-disposition";
+const CONTENT_ENCODING: &str = "content-encoding";
+const CONTENT_LANGUAGE: &str = "content-language";
+const EXPIRES: &str = "expires";
+const REDIRECT: &str = "x-amz-website-redirect-location";
+/// Besides metadata, what goes out as it came in.
+const KEPT: [&str; 6] = [CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_ENCODING, CONTENT_LANGUAGE, EXPIRES, REDIRECT];
+/// What rclone and others call the time at which a file was changed: seconds, with a fraction.
+const MTIME: &str = "x-amz-meta-mtime";
+/// The media type of what does not say its own.
+const OCTETS: &str = "binary/octet-stream";
+/// As many tags as S3 has, in characters.
+const MOST_TAGS: usize = 10;
+const LONGEST_TAG: usize = 128;
+const LONGEST_VALUE: usize = 256;
+
+/// What a request says of the object that it makes, beside its media type.
+pub(super) fn attributes(headers: &HeaderMap, metadata: Option<Metadata>, tags: Vec<NamedText>) -> Attributes {
+    let said = |name: &&str| {
+        let value = headers.get(*name)?.to_str().ok()?;
+        // How the body is sent is no encoding of the object.
+        let value = match *name {
+            CONTENT_ENCODING => {
+                let codings =
+                    value.split(',').map(str::trim).filter(|coding| !coding.eq_ignore_ascii_case("aws-chunked"));
+                codings.collect::<Vec<_>>().join(", ")
+            }
+            _ => value.to_owned(),
+        };
+        (!value.is_empty()).then(|| NamedText { name: (*name).to_owned(), value })
+    };
+    let metadata = metadata.unwrap_or_default().into_iter();
+    let metadata = metadata.map(|(name, value)| NamedText { name: format!("{METADATA}{name}"), value });
+    let mut headers: Vec<NamedText> = KEPT.iter().filter_map(said).chain(metadata).collect();
+    headers.sort_by(|one, other| one.name.cmp(&other.name));
+    let mtime = headers.iter().find(|header| header.name == MTIME).and_then(|header| read_seconds(&header.value));
+    Attributes { mtime, headers, tags, ..Attributes::default() }
+}
+
+/// The media type that a request gives its object.
+pub(super) fn media_type(said: Option<String>) -> String {
+    said.filter(|said| !said.is_empty()).unwrap_or_else(|| OCTETS.to_owned())
+}
+
+/// Refuses what would be a promise that nobody keeps.
+pub(super) fn refuse_promises(headers: &HeaderMap) -> S3Result<()> {
+    let names = || headers.keys().map(http::HeaderName::as_str);
+    if names().any(|name| {
+        name.starts_with("x-amz-server-side-encryption") || name.contains("-server-side-encryption-customer-")
+    }) {
+        return Err(s3_error!(
+            NotImplemented,
+            "objects are not encrypted by their own keys here: leave server-side encryption out"
+        ));
+    }
+    if names().any(|name| name.starts_with("x-amz-object-lock-")) {
+        return Err(s3_error!(
+            NotImplemented,
+            "objects have no retention of their own here: leave the object lock out"
+        ));
+    }
+    let acl = headers.get("x-amz-acl").map_or(&b"private"[..], |value| value.as_bytes());
+    let is_private = matches!(acl, b"private" | b"bucket-owner-read" | b"bucket-owner-full-control" | b"");
+    if !is_private || names().any(|name| name.starts_with("x-amz-grant-")) {
+        return Err(s3_error!(
+            AccessControlListNotSupported,
+            "objects are private here: share a file or a directory with somebody, or make a presigned url"
+        ));
+    }
+    Ok(())
+}
+
+/// Tags as they stand in a header, in the form of a query.
+pub(super) fn read_tags(text: Option<&str>) -> S3Result<Vec<NamedText>> {
+    let pairs = url::form_urlencoded::parse(text.unwrap_or_default().as_bytes());
+    check_tags(pairs.map(|(name, value)| NamedText { name: name.into_owned(), value: value.into_owned() }).collect())
+}
+
+/// Tags as they stand in a document.
+pub(super) fn tags_of(set: Vec<Tag>) -> S3Result<Vec<NamedText>> {
+    let named = |tag: Tag| NamedText { name: tag.key.unwrap_or_default(), value: tag.value.unwrap_or_default() };
+    check_tags(set.into_iter().map(named).collect())
+}
+
+fn check_tags(tags: Vec<NamedText>) -> S3Result<Vec<NamedText>> {
+    let mut names: Vec<&str> = tags.iter().map(|tag| tag.name.as_str()).collect();
+    names.sort_unstable();
+    names.dedup();
+    let fits = |tag: &NamedText| {
+        (1..=LONGEST_TAG).contains(&tag.name.chars().count()) && tag.value.chars().count() <= LONGEST_VALUE
+    };
+    if names.len() != tags.len() || tags.len() > MOST_TAGS || !tags.iter().all(fits) {
+        return Err(s3_error!(
+            InvalidTag,
+            "an object has at most {MOST_TAGS} tags of different names, of 1 to {LONGEST_TAG} characters and values of at most \
+             {LONGEST_VALUE}"
+        ));
+    }
+    Ok(tags)
+}
+
+/// In the order of their names, as Amazon's.
+pub(super) fn tag_set(tags: &[NamedText]) -> Vec<Tag> {
+    let mut tags: Vec<&NamedText> = tags.iter().collect();
+    tags.sort_by(|one, other| one.name.cmp(&other.name));
+    tags.iter().map(|tag| Tag { key: Some(tag.name.clone()), value: Some(tag.value.clone()) }).collect()
+}
+
+/// The head of an answer about an object: all but its length.
+pub(super) fn head(stat: &Stat, content: &ContentStat, with_checksum: bool) -> GetObjectOutput {
+    let nothing = Attributes::default();
+    let said = content.attributes.as_deref().unwrap_or(&nothing);
+    let header = |name: &str| said.headers.iter().find(|header| header.name == name).map(|header| header.value.clone());
+    let metadata = said
+        .headers
+        .iter()
+        .filter_map(|header| Some((header.name.strip_prefix(METADATA)?.to_owned(), header.value.clone())));
+    let mut metadata: Metadata = metadata.collect();
+    // A file that came by another door has its time all the same.
+    if let Some(mtime) = said.mtime {
+        let time = || format!("{}.{:03}", mtime.0 / 1000, mtime.0 % 1000);
+        metadata.entry("mtime".to_owned()).or_insert_with(time);
+    }
+    let mut output = GetObjectOutput {
+        accept_ranges: Some("bytes".to_owned()),
+        cache_control: header(CACHE_CONTROL),
+        content_disposition: header(CONTENT_DISPOSITION),
+        content_encoding: header(CONTENT_ENCODING),
+        content_language: header(CONTENT_LANGUAGE),
+        content_type: Some(media_type(Some(content.content_type.clone()))),
+        e_tag: Some(etag::of(content)),
+        expires: header(EXPIRES).and_then(|text| Timestamp::parse(TimestampFormat::HttpDate, &text).ok()),
+        last_modified: Some(stamp(stat.modified_at)),
+        metadata: Some(metadata).filter(|metadata| !metadata.is_empty()),
+        tag_count: i32::try_from(said.tags.len()).ok().filter(|count| *count > 0),
+        website_redirect_location: header(REDIRECT),
+        ..GetObjectOutput::default()
+    };
+    if let Some(checksum) = said.checksums.first().filter(|_| with_checksum) {
+        let (value, kind) = written(checksum, said.parts);
+        put_checksum!(output, checksum.algorithm, Some(value));
+        output.checksum_type = Some(kind);
+    }
+    output
+}
+
+/// A checksum as S3 writes it: that of parts tells their number.
+pub(super) fn written(checksum: &Checksum, parts: u32) -> (String, ChecksumType) {
+    let value = STANDARD.encode(&checksum.value);
+    if checksum.composite {
+        (format!("{value}-{parts}"), ChecksumType::from_static(ChecksumType::COMPOSITE))
+    } else {
+        (value, ChecksumType::from_static(ChecksumType::FULL_OBJECT))
+    }
+}
+
+/// The same for who asks for the head alone.
+pub(super) fn only_head(got: GetObjectOutput) -> HeadObjectOutput {
+    HeadObjectOutput {
+        accept_ranges: got.accept_ranges,
+        cache_control: got.cache_control,
+        checksum_crc32: got.checksum_crc32,
+        checksum_crc32c: got.checksum_crc32c,
+        checksum_crc64nvme: got.checksum_crc64nvme,
+        checksum_sha1: got.checksum_sha1,
+        checksum_sha256: got.checksum_sha256,
+        checksum_type: got.checksum_type,
+        content_disposition: got.content_disposition,
+        content_encoding: got.content_encoding,
+        content_language: got.content_language,
+        content_length: got.content_length,
+        content_range: got.content_range,
+        content_type: got.content_type,
+        e_tag: got.e_tag,
+        expires: got.expires,
+        last_modified: got.last_modified,
+        metadata: got.metadata,
+        parts_count: got.parts_count,
+        website_redirect_location: got.website_redirect_location,
+        ..HeadObjectOutput::default()
+    }
+}
+
+#[cfg(test)]
+mod tests;

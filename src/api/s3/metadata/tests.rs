@@ -1,0 +1,110 @@
+use super::*;
+use ringmaster_domain::WallTime;
+use ringmaster_domain::attributes::Algorithm;
+
+fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
+    let pairs =
+        pairs.iter().map(|(name, value)| (http::HeaderName::from_static(name), http::HeaderValue::from_static(value)));
+    pairs.collect()
+}
+
+fn named(attributes: &Attributes) -> Vec<(&str, &str)> {
+    attributes.headers.iter().map(|header| (header.name.as_str(), header.value.as_str())).collect()
+}
+
+#[test]
+fn headers_and_metadata_are_kept_and_how_the_body_came_is_not() {
+    let headers = headers(&[
+        ("content-encoding", "aws-chunked, gzip"),
+        ("cache-control", "max-age=60"),
+        ("x-amz-date", "20260101T000000Z"),
+    ]);
+    let metadata =
+        Metadata::from([("colour".to_owned(), "rot".to_owned()), ("mtime".to_owned(), "1577836800.0421".to_owned())]);
+    let said = attributes(&headers, Some(metadata), Vec::new());
+    let all = [
+        ("cache-control", "max-age=60"),
+        ("content-encoding", "gzip"),
+        ("x-amz-meta-colour", "rot"),
+        ("x-amz-meta-mtime", "1577836800.0421"),
+    ];
+    assert_eq!(named(&said), all);
+    assert_eq!(said.mtime, Some(WallTime(1_577_836_800_042)));
+}
+
+#[test]
+fn an_encoding_that_is_of_the_body_alone_is_none() {
+    assert!(attributes(&headers(&[("content-encoding", "aws-chunked")]), None, Vec::new()).headers.is_empty());
+}
+
+#[test]
+fn what_would_not_be_kept_is_refused() {
+    let code =
+        |name, value| refuse_promises(&headers(&[(name, value)])).err().map(|error| error.code().as_str().to_owned());
+    assert_eq!(code("x-amz-server-side-encryption", "AES256").as_deref(), Some("NotImplemented"));
+    assert_eq!(code("x-amz-object-lock-mode", "COMPLIANCE").as_deref(), Some("NotImplemented"));
+    assert_eq!(code("x-amz-acl", "public-read").as_deref(), Some("AccessControlListNotSupported"));
+    assert_eq!(code("x-amz-grant-read", "id=1").as_deref(), Some("AccessControlListNotSupported"));
+    assert_eq!(code("x-amz-acl", "private"), None);
+    assert_eq!(code("x-amz-storage-class", "STANDARD"), None);
+}
+
+#[test]
+fn tags_are_as_many_and_as_long_as_those_of_s3() {
+    let tags = read_tags(Some("colour=red+wine&empty=")).expect("they are tags");
+    assert_eq!(tags[0], NamedText { name: "colour".into(), value: "red wine".into() });
+    assert_eq!(tags[1].value, "");
+    let many: Vec<String> = (0..11).map(|number| format!("{number}=x")).collect();
+    for text in ["a=1&a=2", "=1", &format!("{}=1", "x".repeat(129)), &format!("a={}", "x".repeat(257)), &many.join("&")]
+    {
+        assert_eq!(read_tags(Some(text)).expect_err("they are none").code().as_str(), "InvalidTag", "{text}");
+    }
+    assert_eq!(tag_set(&tags).len(), 2);
+}
+
+#[test]
+fn a_checksum_of_parts_tells_their_number() {
+    let checksum = |composite| Checksum { algorithm: Algorithm::Crc32, value: vec![0; 4], composite };
+    assert_eq!(written(&checksum(false), 3).0, "AAAAAA==");
+    assert_eq!(written(&checksum(true), 3).0, "AAAAAA==-3");
+}
+
+/// What s3s reads of a request's body. It does so before it asks whether the call is known here.
+#[test]
+fn documents_that_are_bent() {
+    use s3s::dto::{CompletedMultipartUpload, CreateBucketConfiguration, Delete, Tagging};
+    use s3s::xml::{Deserialize, Deserializer, Serialize, Serializer};
+
+    fn read<T: for<'xml> Deserialize<'xml> + Serialize + PartialEq>(xml: &[u8]) {
+        let of = |xml: &[u8]| T::deserialize(&mut Deserializer::new(xml)).ok();
+        let Some(document) = of(xml) else { return };
+        let mut written = Vec::new();
+        document.serialize(&mut Serializer::new(&mut written)).expect("memory takes all");
+        assert!(of(&written) == Some(document), "{}", written.escape_ascii());
+    }
+    let valid = [
+        "<CompleteMultipartUpload><Part><ETag>\"0cc175b9c0f1b6a831c399e269772661\"</ETag><PartNumber>1</PartNumber></Part></CompleteMultipartUpload>",
+        "<Delete><Object><Key>a &lt;b</Key></Object><Quiet>true</Quiet></Delete>",
+        "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>",
+        "<CreateBucketConfiguration><LocationConstraint>eu</LocationConstraint></CreateBucketConfiguration>",
+    ];
+    ringmaster_testkit::fuzz::try_bytes(&valid, |xml| {
+        read::<CompletedMultipartUpload>(xml);
+        read::<Delete>(xml);
+        read::<Tagging>(xml);
+        read::<CreateBucketConfiguration>(xml);
+    });
+}
+
+#[test]
+fn tags_that_are_bent() {
+    ringmaster_testkit::fuzz::try_text(&["a=b&c%20d=e", "x=&y"], |text| {
+        if let Ok(tags) = read_tags(Some(text)) {
+            let mut written = url::form_urlencoded::Serializer::new(String::new());
+            for tag in &tags {
+                written.append_pair(&tag.name, &tag.value);
+            }
+            assert_eq!(read_tags(Some(&written.finish())).ok(), Some(tags));
+        }
+    });
+}

@@ -1,0 +1,130 @@
+//! The files of the page, which are part of the program.
+
+use ringmaster_platform::hashing::sha256;
+use std::fmt::Write as _;
+use std::sync::LazyLock;
+
+/// One file of the page.
+pub(super) struct Asset {
+    /// Its folder and its name.
+    at: (&'static str, &'static str),
+    pub(super) content_type: &'static str,
+    pub(super) bytes: &'static [u8],
+    /// As `ETag` has it.
+    pub(super) tag: String,
+}
+
+macro_rules! page {
+    ($($folder:ident: $($name:literal)*;)*) => {
+        /// All of them but the page itself. A test compares them with the folder.
+        const FILES: &[(&str, &str, &[u8])] = &[$($(
+            (stringify!($folder), $name, include_bytes!(concat!("page/", stringify!($folder), "/", $name))),
+        )*)*];
+    };
+}
+
+page! {
+    account: "AccountPage.js" "AskFirst.js" "Identity.js" "Keys.js" "Locks.js" "Returned.js" "Settings.js" "SignIn.js" "Usage.js";
+    app: "App.js" "Passage.js" "Top.js" "main.js" "ring.svg";
+    base: "format.js" "poll.js" "preact.js" "route.js" "store.js" "task.js" "words.js";
+    calls: "call.js" "issuer.js" "nodes.js" "session.js" "tickets.js" "vigil.js";
+    cluster: "ClusterPage.js" "Events.js" "Nodes.js" "Repairs.js" "RingView.js" "Servers.js" "verdict.js" "watch.js";
+    files: "CompareDialog.js" "Details.js" "DropZone.js" "FilesPage.js" "Keeping.js" "LinkMaker.js" "MoveDialog.js" "NewFolderDialog.js" "Preview.js" "Properties.js" "Row.js" "Section.js" "ShareDialog.js" "SharedPage.js" "Table.js" "Tools.js" "Trail.js" "TrashPage.js" "Versions.js" "Viewer.js" "Waiting.js" "actions.js" "drag.js" "listing.js" "shared.js" "text.js";
+    parts: "Confirm.js" "Dialog.js" "Form.js" "Icon.js" "Menu.js" "Notes.js" "RingMark.js";
+    people: "Audit.js" "GroupDialog.js" "Groups.js" "Invites.js" "Policy.js" "QuotaDialog.js" "RemoveDialog.js" "Secret.js" "Users.js";
+    reference: "Call.js" "ReferencePage.js" "Try.js" "shapes.js";
+    style: "base.css" "cluster.css" "details.css" "files.css" "link.css" "people.css" "reference.css" "shell.css";
+    uploads: "Tray.js" "begun.js" "names.js" "pick.js" "queue.js" "send.js" "slices.js" "whole.js";
+    vendor: "diff.js" "preact.js";
+    words: "de.js" "en.js";
+}
+
+static ASSETS: LazyLock<Vec<Asset>> = LazyLock::new(|| {
+    let asset = |&(folder, name, bytes): &(&'static str, &'static str, &'static [u8])| Asset {
+        at: (folder, name),
+        content_type: content_type(name),
+        bytes,
+        tag: format!("\"{}\"", hex::encode(&sha256(bytes).0[..12])),
+    };
+    FILES.iter().map(asset).collect()
+});
+
+/// The page, which is told where the members are, and where one logs in by an issuer and what host that is. Both are parsed
+/// urls, so there is nothing to be escaped.
+pub(super) fn page(members: &str, entrance: Option<(String, String)>) -> String {
+    let (begin, issuer) = entrance.unwrap_or_default();
+    PAGE.replace("<!-- members -->", members).replace("<!-- begin -->", &begin).replace("<!-- issuer -->", &issuer)
+}
+
+/// It names all of its parts: a browser that found them out one by one would wait for each in turn.
+static PAGE: LazyLock<String> = LazyLock::new(|| {
+    let mut parts = String::new();
+    for (folder, name, _) in FILES {
+        let link = match content_type(name) {
+            SCRIPT => "modulepreload",
+            STYLE => "stylesheet",
+            _ => continue,
+        };
+        // Writing to a text does not fail.
+        let _ = writeln!(parts, "  <link rel=\"{link}\" href=\"/web/{folder}/{name}\">");
+    }
+    include_str!("page/index.html").replace("  <!-- parts -->\n", &parts)
+});
+
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+const STYLE: &str = "text/css; charset=utf-8";
+
+fn content_type(name: &str) -> &'static str {
+    match name.rsplit_once('.').map(|(_, ending)| ending) {
+        Some("js") => SCRIPT,
+        Some("css") => STYLE,
+        Some("svg") => "image/svg+xml",
+        _ => "text/plain; charset=utf-8",
+    }
+}
+
+pub(super) fn find(folder: &str, name: &str) -> Option<&'static Asset> {
+    ASSETS.iter().find(|asset| asset.at == (folder, name))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::fs;
+    use std::path::Path;
+
+    use super::*;
+
+    /// A longer file is a design question that nobody has answered yet.
+    const MAX_LINES: usize = 300;
+
+    #[test]
+    fn all_files_of_the_page_are_part_of_the_program_and_short() {
+        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("web/page");
+        let names = |folder: &Path| -> BTreeSet<String> {
+            let entries = fs::read_dir(folder).expect("the folder is there").map(|entry| entry.expect("an entry"));
+            entries.map(|entry| entry.file_name().into_string().expect("a plain name")).collect()
+        };
+        let mut there = BTreeSet::new();
+        for folder in names(&page).into_iter().filter(|name| page.join(name).is_dir()) {
+            there.extend(names(&page.join(&folder)).into_iter().map(|name| (folder.clone(), name)));
+        }
+        there.remove(&("vendor".to_owned(), "README.md".to_owned()));
+        let listed = FILES.iter().map(|(folder, name, _)| ((*folder).to_owned(), (*name).to_owned())).collect();
+        assert_eq!(there, listed, "compare the folder with the list in assets.rs");
+        for (folder, name, bytes) in FILES {
+            let lines = bytes.iter().filter(|byte| **byte == b'\n').count();
+            assert!(lines <= MAX_LINES, "{folder}/{name} has {lines} lines: split it by what it does");
+            // Else names that hide something would be shown as they are.
+            let own = *name == "preact.js" || !String::from_utf8_lossy(bytes).contains("vendor/preact.js");
+            assert!(own, "{folder}/{name} goes by vendor/preact.js: import base/preact.js");
+        }
+    }
+
+    #[test]
+    fn the_page_names_its_parts_and_the_members() {
+        let page = page("http://a:1 http://b:1", None);
+        assert!(page.contains("content=\"http://a:1 http://b:1\""), "{page}");
+        assert!(page.contains("href=\"/web/vendor/preact.js\"") && !page.contains("<!--"), "{page}");
+    }
+}

@@ -1,0 +1,55 @@
+//! Serves the web page and its assets. The page calls the HTTP API of any node.
+//!
+//! The page has to outlive the node that served it. So it fetches nothing of itself after its start, and goes on at the next
+//! member, which has another origin: `origins` names the members to the browser, on the page (what it may call) and on each
+//! answer (who may read it). No cookie says who somebody is, so no other site's page can do anything in a user's name.
+
+mod assets;
+mod origins;
+
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+
+pub(crate) use origins::admit;
+
+use crate::http::error::HttpResult;
+use ringmaster_directory::error::ApiError;
+use ringmaster_directory::node::App;
+use ringmaster_directory::service::accounts::entrance;
+use ringmaster_protocol::problem::Code;
+
+/// The page.
+pub(crate) async fn page(State(node): State<App>) -> HttpResult<Response> {
+    let members = origins::members(&node);
+    let mut response = (StatusCode::OK, assets::page(&members, entrance(&node))).into_response();
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    headers.insert("cross-origin-opener-policy", HeaderValue::from_static("same-origin"));
+    let policy = HeaderValue::from_str(&origins::policy(&members)).map_err(ApiError::internal)?;
+    headers.insert(header::CONTENT_SECURITY_POLICY, policy);
+    Ok(response)
+}
+
+/// What there is to call, in the words of OpenAPI. The page shows it to people.
+pub(crate) async fn description() -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-cache")], DESCRIPTION)
+}
+
+const DESCRIPTION: &str = include_str!("../../../docs/openapi.json");
+
+/// A part of the page.
+pub(crate) async fn file(Path((folder, name)): Path<(String, String)>, headers: HeaderMap) -> HttpResult<Response> {
+    let asset = assets::find(&folder, &name)
+        .ok_or_else(|| ApiError::new(Code::NotFound, "the page has no such part: load / again"))?;
+    let known = headers.get(header::IF_NONE_MATCH).is_some_and(|tag| tag.as_bytes() == asset.tag.as_bytes());
+    let mut response = if known { StatusCode::NOT_MODIFIED.into_response() } else { asset.bytes.into_response() };
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(asset.content_type));
+    headers.insert(header::ETAG, HeaderValue::from_str(&asset.tag).map_err(ApiError::internal)?);
+    // Asked for again at each start of the page: parts of two releases do not go together.
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    Ok(response)
+}

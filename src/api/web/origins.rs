@@ -1,0 +1,75 @@
+//! Who may call whom from within a browser: the pages that members of this cluster have served, and nobody else.
+//!
+//! The files of users are no such pages: `/read` has them sandboxed, and their origin is none.
+
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+
+use ringmaster_directory::node::App;
+
+/// What a page may send, beside what every page may.
+const SENT: &str = "authorization, content-type, idempotency-key, if-match, lock-token, range, repr-digest, \
+                    ringmaster-routing, tus-resumable, upload-length, upload-metadata, upload-offset, x-request-id";
+/// What it may read of an answer, likewise.
+const TOLD: &str = "accept-ranges, content-range, etag, location, repr-digest, retry-after, ringmaster-file-id, \
+                    tus-resumable, upload-expires, upload-length, upload-offset, x-request-id";
+const METHODS: &str = "GET, HEAD, POST, PUT, PATCH, DELETE";
+/// Seconds for which a browser need not ask again. Members come and go seldom.
+const REMEMBERED: &str = "600";
+
+/// The layer around the calls of users: lets the pages of other members read the answers. Without credentials, as a browser
+/// calls cookies: the login token is sent by the page itself.
+pub(crate) async fn admit(State(node): State<App>, request: Request, next: Next) -> Response {
+    let Some(origin) = request.headers().get(header::ORIGIN).filter(|origin| is_member(&node, origin)).cloned() else {
+        return next.run(request).await;
+    };
+    let asks_first =
+        request.method() == Method::OPTIONS && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
+    let mut response = if asks_first { may_call() } else { next.run(request).await };
+    let headers = response.headers_mut();
+    headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(TOLD));
+    headers.append(header::VARY, HeaderValue::from_static("origin"));
+    response
+}
+
+fn may_call() -> Response {
+    let mut headers = HeaderMap::new();
+    headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(METHODS));
+    headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(SENT));
+    headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(REMEMBERED));
+    (StatusCode::NO_CONTENT, headers).into_response()
+}
+
+fn is_member(node: &App, origin: &HeaderValue) -> bool {
+    origin.to_str().is_ok_and(|origin| members(node).split(' ').any(|member| member == origin))
+}
+
+/// Where the members are, as a browser writes origins, with a space between two.
+pub(super) fn members(node: &App) -> String {
+    let origin = |url: &str| Some(url::Url::parse(url).ok()?.origin()).filter(url::Origin::is_tuple);
+    let urls = node.urls_of_members();
+    let origins: Vec<String> =
+        urls.iter().filter_map(|url| origin(url)).map(|origin| origin.ascii_serialization()).collect();
+    origins.join(" ")
+}
+
+/// What the page may load and call: its own node, and the other members. No script but its own files, none within the page.
+pub(super) fn policy(members: &str) -> String {
+    [
+        "default-src 'none'",
+        "script-src 'self'",
+        "style-src 'self'",
+        &format!("connect-src 'self' {members}"),
+        &format!("img-src 'self' blob: {members}"),
+        &format!("media-src 'self' {members}"),
+        // A PDF is shown by the browser's own viewer, from bytes that the page has fetched.
+        "frame-src blob:",
+        "base-uri 'none'",
+        "form-action 'none'",
+        "frame-ancestors 'none'",
+    ]
+    .join("; ")
+}

@@ -1,0 +1,41 @@
+//! HTTP clients for directory nodes ([`Directory`]), file servers ([`blobs`]) and identity providers ([`oidc`]).
+//!
+//! This crate depends on no server code. Start with [`Directory`]. It sends a call to one node and retries at the next if
+//! that node is unreachable, interrupts the response, or reports 503 or an unknown outcome. Every retry carries the same
+//! `Idempotency-Key`, so a change takes effect once. Every call ends by its deadline.
+
+mod accounts;
+mod admin;
+mod attempt;
+mod backup;
+pub mod blobs;
+mod calls;
+mod directory;
+mod download;
+mod error;
+mod groups;
+mod liveness;
+mod nodes;
+pub mod oidc;
+mod parts;
+mod probes;
+mod properties;
+mod request;
+pub mod request_id;
+mod response;
+mod resumable;
+mod retention;
+mod retry;
+mod source;
+mod spool;
+mod upload;
+mod versions;
+
+pub use backup::restored_row;
+pub use calls::Page;
+pub use directory::Directory;
+pub use download::{Downloaded, ReadHead, ReadOptions};
+pub use error::{ClientError, ErrorKind};
+pub use retry::Limits;
+pub use source::{Progress, Source, SourceReader};
+pub use upload::{UpdateOptions, WriteOptions, etag};

@@ -1,0 +1,308 @@
+//! A client for an OpenID Connect identity provider: discovery, signing keys, code exchange and token validation.
+//!
+//! An issuer may be down, slow, or lie. So each answer is bounded in size and time, what was fetched is kept, and nobody's
+//! tokens make this side ask more often than `kept` allows. What an issuer says of itself is believed as far as it goes by
+//! its own name: another issuer's tokens, and algorithms by which whoever knows the public key could sign, are refused.
+
+mod cache;
+mod signatures;
+mod token;
+
+pub use token::{Claims, Fault};
+
+use std::time::Duration;
+
+use reqwest::{RequestBuilder, Response, header};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, Deserializer, Error as _};
+use url::Url;
+use url::form_urlencoded::{Serializer, byte_serialize};
+
+use cache::{Kept, Pace};
+use ringmaster_platform::clock::SharedClock;
+use token::{Expected, Keys};
+
+/// For an answer, its body included.
+const ANSWER: Duration = Duration::from_secs(5);
+/// The longest answer that is read.
+const MOST_BYTES: usize = 256 * 1024;
+/// What was fetched is fetched again after an hour, and an issuer that has failed is left alone for some seconds.
+const HOURLY: Pace = Pace { fresh: Duration::from_secs(3600), between: Duration::from_secs(5) };
+/// For a key that is not known: whoever sends made-up tokens has the issuer asked once a minute.
+const UNKNOWN_KEY: Pace = Pace { fresh: Duration::from_secs(60), between: Duration::from_secs(60) };
+
+/// Why a login by the issuer came to nothing. The texts are for the log alone.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum IdentityProviderError {
+    #[error("the issuer cannot be reached: {0}")]
+    Unreachable(String),
+    /// Somebody has to look at the issuer, or at what is configured here.
+    #[error("the issuer answers, and not as it should: {0}")]
+    Wrong(String),
+    /// The code was used, has ended, or is none.
+    #[error("the issuer has refused the code: {0}")]
+    Refused(String),
+    #[error("{0}")]
+    Token(#[from] Fault),
+}
+
+/// As whom this side is known to the issuer.
+#[derive(Clone)]
+pub struct Client {
+    /// As the issuer writes it.
+    pub issuer: String,
+    pub client_id: String,
+    /// Nothing for a client that the issuer knows by its name alone.
+    pub secret: Option<String>,
+    /// What the issuer is asked to say of its users, as OAuth has it.
+    pub scope: &'static str,
+    /// One more scope, asked for where the issuer says that it has one of that name; empty for none.
+    pub more: String,
+}
+
+pub struct IdentityProvider {
+    client: Client,
+    http: reqwest::Client,
+    clock: SharedClock,
+    description: Kept<Description>,
+    keys: Kept<Keys>,
+}
+
+/// What an issuer says of itself (OpenID Connect Discovery 1.0), as far as it is used here.
+#[derive(Clone, Debug, Deserialize)]
+struct Description {
+    issuer: String,
+    #[serde(deserialize_with = "url")]
+    authorization_endpoint: Url,
+    #[serde(deserialize_with = "url")]
+    token_endpoint: Url,
+    #[serde(deserialize_with = "url")]
+    jwks_uri: Url,
+    #[serde(default = "rs256")]
+    id_token_signing_alg_values_supported: Vec<String>,
+    #[serde(default)]
+    token_endpoint_auth_methods_supported: Vec<String>,
+    #[serde(default)]
+    scopes_supported: Vec<String>,
+    #[serde(default)]
+    authorization_response_iss_parameter_supported: bool,
+}
+
+fn url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Url, D::Error> {
+    Url::parse(&String::deserialize(deserializer)?).map_err(D::Error::custom)
+}
+
+/// What every issuer has to support.
+fn rs256() -> Vec<String> {
+    vec!["RS256".to_owned()]
+}
+
+/// The answer to a code.
+#[derive(Deserialize)]
+struct Tokens {
+    id_token: String,
+}
+
+/// A refusal (RFC 6749, section 5.2).
+#[derive(Default, Deserialize)]
+struct Refusal {
+    #[serde(default)]
+    error: String,
+}
+
+/// What goes along to the issuer, and has to come back.
+#[derive(Clone, Copy, Debug)]
+pub struct Attempt<'a> {
+    pub state: &'a str,
+    pub nonce: &'a str,
+    /// SHA-256 of the verifier, in base64url.
+    pub challenge: &'a str,
+    pub redirect_uri: &'a str,
+}
+
+impl IdentityProvider {
+    /// # Errors
+    /// When no HTTP client can be made.
+    pub fn new(client: Client, clock: SharedClock) -> anyhow::Result<Self> {
+        // No redirects: the issuer says where each of its endpoints is.
+        let http = ringmaster_trust::for_users(None)?
+            .retry(reqwest::retry::never())
+            .connect_timeout(ANSWER)
+            .timeout(ANSWER)
+            .user_agent(concat!("ringmaster/", env!("CARGO_PKG_VERSION")))
+            .build()?;
+        Ok(Self { client, http, clock, description: Kept::default(), keys: Kept::default() })
+    }
+
+    pub fn name(&self) -> &str {
+        &self.client.issuer
+    }
+
+    /// Where a browser logs in, to come back with a code.
+    ///
+    /// # Errors
+    /// When the issuer does not say where.
+    pub async fn authorization(&self, attempt: Attempt<'_>) -> Result<String, IdentityProviderError> {
+        let Description { authorization_endpoint: mut url, scopes_supported, .. } = self.description().await?;
+        let Client { scope, more, .. } = &self.client;
+        let scope = if scopes_supported.contains(more) { format!("{scope} {more}") } else { (*scope).to_owned() };
+        url.query_pairs_mut()
+            .append_pair("response_type", "code")
+            .append_pair("client_id", &self.client.client_id)
+            .append_pair("redirect_uri", attempt.redirect_uri)
+            .append_pair("scope", &scope)
+            .append_pair("state", attempt.state)
+            .append_pair("nonce", attempt.nonce)
+            .append_pair("code_challenge", attempt.challenge)
+            .append_pair("code_challenge_method", "S256");
+        Ok(url.into())
+    }
+
+    /// Whether an answer is this issuer's, by the name that came with it (RFC 9207): a browser may have been sent here with the
+    /// code of another one.
+    ///
+    /// # Errors
+    /// When the issuer does not say whether it names itself.
+    pub async fn is_named(&self, said: Option<&str>) -> Result<bool, IdentityProviderError> {
+        match said {
+            Some(said) => Ok(said == self.client.issuer),
+            None => Ok(!self.description().await?.authorization_response_iss_parameter_supported),
+        }
+    }
+
+    /// Exchanges a code for what the issuer says of whoever has logged in.
+    ///
+    /// # Errors
+    /// When the issuer refuses it, or its token does not hold.
+    pub async fn redeem(
+        &self,
+        code: &str,
+        verifier: &str,
+        attempt: Attempt<'_>,
+    ) -> Result<Claims, IdentityProviderError> {
+        let description = self.description().await?;
+        let request = self.redemption(
+            &description,
+            &[
+                ("grant_type", "authorization_code"),
+                ("code", code),
+                ("redirect_uri", attempt.redirect_uri),
+                ("code_verifier", verifier),
+            ],
+        );
+        let answer = request.send().await.map_err(|error| unreachable(&error))?;
+        let (status, body) = (answer.status(), read(answer).await?);
+        if status.is_success() {
+            let tokens: Tokens = parse("the answer to a code", &body)?;
+            return self.verify(&tokens.id_token, Some(attempt.nonce)).await;
+        }
+        let refusal: Refusal = serde_json::from_slice(&body).unwrap_or_default();
+        let said = format!("{status}, {:.100?}", refusal.error);
+        Err(match refusal.error.as_str() {
+            "invalid_grant" => IdentityProviderError::Refused(said),
+            _ if status.is_server_error() => IdentityProviderError::Unreachable(said),
+            _ => IdentityProviderError::Wrong(format!(
+                "{said} to a code: compare client_id, secret and redirect url with the issuer's"
+            )),
+        })
+    }
+
+    /// A form for the issuer, with what shows who sends it: in the header, where the issuer does not ask for it in the form.
+    fn redemption(&self, description: &Description, fields: &[(&str, &str)]) -> RequestBuilder {
+        let mut form = Serializer::new(String::new());
+        form.extend_pairs(fields);
+        let mut request = self.http.post(description.token_endpoint.clone()).header(header::ACCEPT, "application/json");
+        let methods = &description.token_endpoint_auth_methods_supported;
+        let in_form = methods.iter().any(|method| method == "client_secret_post")
+            && !methods.iter().any(|method| method == "client_secret_basic");
+        match &self.client.secret {
+            Some(secret) if !in_form => {
+                let encoded = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
+                request = request.basic_auth(encoded(&self.client.client_id), Some(encoded(secret)));
+            }
+            secret => {
+                form.append_pair("client_id", &self.client.client_id);
+                if let Some(secret) = secret {
+                    form.append_pair("client_secret", secret);
+                }
+            }
+        }
+        request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(form.finish())
+    }
+
+    /// What a token says, once it is certain that this issuer says it, now, and to this client. `nonce` is that of the login
+    /// which it answers; nothing for one that a program has brought.
+    ///
+    /// # Errors
+    /// When the token does not hold, or the issuer's keys cannot be had.
+    pub async fn verify(&self, token: &str, nonce: Option<&str>) -> Result<Claims, IdentityProviderError> {
+        let description = self.description().await?;
+        let head = token::head(token, &description.id_token_signing_alg_values_supported)?;
+        let mut keys = self.keys(&description, HOURLY).await?;
+        if keys.find(&head).is_none() {
+            keys = self.keys(&description, UNKNOWN_KEY).await?;
+        }
+        let key = keys.find(&head).ok_or(Fault::Key)?;
+        let (issuer, client_id, now) = (&self.client.issuer, &self.client.client_id, self.clock.agreed_ms() / 1000);
+        Ok(token::read(token, &head, key, Expected { issuer, client_id, nonce, now })?)
+    }
+
+    async fn description(&self) -> Result<Description, IdentityProviderError> {
+        self.description.get(HOURLY, &self.clock, self.describe()).await
+    }
+
+    async fn describe(&self) -> Result<Description, IdentityProviderError> {
+        let issuer = &self.client.issuer;
+        let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+        let found: Description = self.fetch(&url).await?;
+        if found.issuer != *issuer {
+            let said =
+                format!("it calls itself {:.200?}: write `oidc.issuer` just so, if that is the one", found.issuer);
+            return Err(IdentityProviderError::Wrong(said));
+        }
+        let own = Url::parse(issuer).map(|url| url.origin()).ok();
+        for endpoint in [&found.authorization_endpoint, &found.token_endpoint, &found.jwks_uri] {
+            if endpoint.scheme() != "https" && Some(endpoint.origin()) != own {
+                return Err(IdentityProviderError::Wrong(format!("{endpoint} is to be called without TLS")));
+            }
+        }
+        Ok(found)
+    }
+
+    async fn keys(&self, description: &Description, pace: Pace) -> Result<Keys, IdentityProviderError> {
+        let fetch = async { Ok(Keys::of(self.fetch(description.jwks_uri.as_str()).await?)) };
+        self.keys.get(pace, &self.clock, fetch).await
+    }
+
+    async fn fetch<T: DeserializeOwned>(&self, url: &str) -> Result<T, IdentityProviderError> {
+        let answer = self.http.get(url).send().await.map_err(|error| unreachable(&error))?;
+        match answer.status() {
+            status if status.is_success() => parse(url, &read(answer).await?),
+            status if status.is_server_error() => {
+                Err(IdentityProviderError::Unreachable(format!("{url} answers {status}")))
+            }
+            status => Err(IdentityProviderError::Wrong(format!("{url} answers {status}"))),
+        }
+    }
+}
+
+/// No more than is bounded.
+async fn read(mut answer: Response) -> Result<Vec<u8>, IdentityProviderError> {
+    let mut body = Vec::new();
+    while let Some(piece) = answer.chunk().await.map_err(|error| unreachable(&error))? {
+        if body.len() + piece.len() > MOST_BYTES {
+            return Err(IdentityProviderError::Wrong(format!("an answer is longer than {MOST_BYTES} bytes")));
+        }
+        body.extend_from_slice(&piece);
+    }
+    Ok(body)
+}
+
+fn parse<T: DeserializeOwned>(what: &str, body: &[u8]) -> Result<T, IdentityProviderError> {
+    serde_json::from_slice(body)
+        .map_err(|error| IdentityProviderError::Wrong(format!("{what} is not as it should be: {error}")))
+}
+
+fn unreachable(error: &reqwest::Error) -> IdentityProviderError {
+    IdentityProviderError::Unreachable(ringmaster_trust::why(error))
+}

@@ -1,0 +1,4 @@
+//! Tests of the directory client against scripted nodes on real sockets.
+
+mod calls;
+mod transfers;

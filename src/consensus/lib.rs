@@ -1,0 +1,46 @@
+//! Raft replication of the state machine: the log and the state in RocksDB, snapshots, the transport between directory
+//! nodes, and cluster formation.
+//!
+//! This is the only crate that knows openraft. It knows nothing about users or file servers. Start with [`Handle`], the
+//! interface to the layers above; `NOTES.md` beside this file explains the design.
+
+#![cfg_attr(test, allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "tests use real threads"))]
+
+mod acknowledged;
+mod apply;
+mod damage;
+mod deferral;
+mod environment;
+mod files;
+mod formation;
+mod handle;
+mod log;
+mod machine;
+mod media;
+mod membership;
+mod offline;
+mod options;
+mod production;
+mod published;
+mod records;
+mod runtime;
+mod snapshot;
+mod state;
+mod status;
+mod stopper;
+mod storage;
+mod tasks;
+#[cfg(test)]
+mod tests;
+mod transport;
+mod types;
+
+pub use handle::{Handle, QueryKind, Seen};
+pub use log::KeepLog;
+pub use membership::{MembershipChange, MembershipError, MembershipProgress, Stage};
+pub use offline::{Inspection, inspect};
+pub use options::{Member, Options, Tuning};
+pub use status::{
+    AskError, MemberStatus, Metrics, PeerService, ProposeError, ReadError, Role, Room, Status, StepDownReason,
+};
+pub use transport::{AnswerBody, MemberCalls};

@@ -1,0 +1,88 @@
+//! The list of file servers that heartbeats are answered with.
+//!
+//! It is kept ready, since each server sends one to each node every second, and told only to those who know another one: a
+//! thousand servers would have a node send a hundred megabytes a second otherwise. Its revision follows from what is in it,
+//! so that it is the same at all nodes, and after a restart.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use sha2::{Digest as _, Sha256};
+
+use super::monitor::address;
+use ringmaster_domain::rows::Server;
+use ringmaster_protocol::registration::ServerEntry;
+
+#[derive(Debug, Default)]
+pub(crate) struct ServerListCache {
+    list: Mutex<Arc<ServerList>>,
+}
+
+/// All file servers, and the revision of that; nothing of either before the first look.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ServerList {
+    pub(crate) revision: u64,
+    pub(crate) entries: Vec<ServerEntry>,
+}
+
+impl ServerList {
+    pub(crate) fn of(servers: &[Server]) -> Self {
+        let entries = entries(servers);
+        Self { revision: revision(&entries), entries }
+    }
+}
+
+impl ServerListCache {
+    /// The servers as this node has just read them.
+    pub(crate) fn note(&self, servers: &[Server]) {
+        let entries = entries(servers);
+        let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        if list.revision == 0 || list.entries != entries {
+            *list = Arc::new(ServerList { revision: revision(&entries), entries });
+        }
+    }
+
+    pub(crate) fn list(&self) -> Arc<ServerList> {
+        Arc::clone(&self.list.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+fn entries(servers: &[Server]) -> Vec<ServerEntry> {
+    let entries = servers.iter().map(address);
+    entries.map(|at| ServerEntry { server_id: at.server_id, uuid: at.uuid, url: at.url, epoch: at.epoch }).collect()
+}
+
+/// Never 0, which stands for no list.
+fn revision(entries: &[ServerEntry]) -> u64 {
+    let mut hash = Sha256::new();
+    for ServerEntry { server_id, uuid, url, epoch } in entries {
+        hash.update(server_id.0.to_be_bytes());
+        hash.update(uuid.0.to_be_bytes());
+        hash.update(epoch.0.to_be_bytes());
+        hash.update((url.len() as u64).to_be_bytes());
+        hash.update(url);
+    }
+    let digest: [u8; 32] = hash.finalize().into();
+    digest.iter().take(8).fold(0, |sum, byte| sum << 8 | u64::from(*byte)).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ringmaster_domain::{ClusterTime, Epoch, ServerId, ServerUuid};
+
+    #[test]
+    fn the_revision_changes_with_the_addresses_and_with_nothing_else() {
+        let latest = ServerListCache::default();
+        assert_eq!(latest.list().revision, 0);
+        let mut servers = vec![Server::new(ServerId(1), ServerUuid(1), ClusterTime(1))];
+        latest.note(&servers);
+        let first = latest.list();
+        servers[0].bytes = 7;
+        latest.note(&servers);
+        assert!(Arc::ptr_eq(&first, &latest.list()), "what it holds is not in the list");
+        servers[0].epoch = Epoch(2);
+        latest.note(&servers);
+        assert_ne!(first.revision, latest.list().revision);
+        assert_eq!(ServerList::of(&servers), *latest.list(), "the same at every node");
+    }
+}

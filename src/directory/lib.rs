@@ -1,0 +1,473 @@
+//! A directory node above consensus: the operations behind every API, the data path between users and file servers, and
+//! the leader's background jobs.
+//!
+//! This crate knows no user-facing protocol; HTTP, S3 and WebDAV are in `ringmaster-api`. The replicated state is the only
+//! source of truth and changes only through proposals. Whatever a node keeps in memory (heartbeats, uploads in flight) may
+//! be lost at any time, at no cost except balance.
+//!
+//! Start with [`start`], then [`service`].
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `service` | the operations that the APIs call: files, accounts, administration, status |
+//! | `transfer` | streaming file contents to and from file servers |
+//! | `placement` | choosing file servers for new data |
+//! | `repair` | the leader's jobs: restoring copies, rebalancing, garbage collection, expiry |
+//! | `health` | failure detection for file servers, and clock comparison between nodes |
+//! | `membership` | calls from file servers, other nodes and operators |
+//! | `security` | the cluster secret, certificates, the setup code |
+//! | `metrics` | Prometheus metrics |
+//! | `node` | the state that all of these share |
+
+pub mod error;
+mod health;
+pub mod membership;
+pub mod metrics;
+pub mod node;
+pub mod placement;
+mod repair;
+mod security;
+pub mod service;
+pub mod transfer;
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use anyhow::Context;
+use axum::Router;
+use hyper_util::service::TowerToHyperService;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use health::clocks::Clocks;
+use health::monitor::{HealthMonitor, Prober, ServerWatch};
+use health::server_list::ServerListCache;
+use membership::MembersPort;
+use membership::peer_router::{PeerCalls, PeerRouter};
+use metrics::endpoint::Watch;
+use node::{App, Counters, Node, Settings};
+use placement::allocator::Allocator;
+use repair::progress::Progress;
+use repair::suspects::Suspects;
+use ringmaster_client::blobs::http::HttpBlobs;
+use ringmaster_config::DirectoryConfig;
+use ringmaster_consensus::{Handle, KeepLog, Tuning};
+use ringmaster_listener::monitoring::Monitoring;
+use ringmaster_listener::{Gate, Limits, Port, Proxies, Purpose};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_rocks::Backlog;
+use ringmaster_telemetry::Metrics;
+pub use security::reload::Reload;
+use security::secrets::Secrets;
+use security::users_certificate::UsersCertificate;
+use service::logins::Touches;
+use service::logins::guesses::Guesses;
+use service::logins::oidc::OidcLogins;
+use service::logins::passwords::Passwords;
+use service::logins::signups::Signups;
+use service::request_budget::Budget;
+use service::shedding::Shedding;
+use transfer::active_reads::Reads;
+use transfer::cache::BlobCache;
+
+/// How long a stopping node waits for the bodies in hand.
+const DRAIN_DEADLINE: Duration = Duration::from_secs(20);
+
+/// How long a node that starts again keeps its port closed until it can serve. Requests that came earlier would hang
+/// in its queue; so they are refused, and clients find another node at once.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
+const CATCH_UP_POLL: Duration = Duration::from_millis(10);
+/// Connections that wait to be accepted.
+const BACKLOG: u32 = 1024;
+
+/// What a directory node is started with. The sockets are bound by the caller, so that a port in use is reported
+/// before anything is touched on the disk; the one for clients does not listen yet.
+#[derive(Debug)]
+pub struct Options {
+    pub config: DirectoryConfig,
+    pub clock: SharedClock,
+    pub socket: tokio::net::TcpSocket,
+    /// The one for clients of S3.
+    pub s3: Option<tokio::net::TcpSocket>,
+    pub peer_listener: std::net::TcpListener,
+    pub monitoring: Monitoring,
+    pub doors: Routers,
+}
+
+/// What answers the requests to a node.
+pub struct Routers {
+    pub users: fn(App) -> Router,
+    /// Answers at `s3.listen`.
+    pub s3: fn(App, ringmaster_config::S3) -> Router,
+    /// Answers at `node.peer_listen`, after consensus.
+    pub members: fn(App) -> Router,
+}
+
+impl std::fmt::Debug for Routers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Doors")
+    }
+}
+
+/// A running directory node.
+pub struct Directory {
+    handle: Handle,
+    node: App,
+    address: SocketAddr,
+    close: CancellationToken,
+    /// What serves each of its ports.
+    servers: Vec<JoinHandle<()>>,
+    leader: JoinHandle<()>,
+    endings: JoinHandle<()>,
+    detection: JoinHandle<()>,
+    clocks: JoinHandle<()>,
+    secrets: JoinHandle<()>,
+    witness: JoinHandle<()>,
+    switchboard: Arc<PeerRouter>,
+    monitoring: Watch,
+    users_certificate: Option<UsersCertificate>,
+}
+
+/// Starts a directory node. It returns when the node listens, which is before the cluster has a leader.
+///
+/// # Errors
+/// When the data directory is in use, damaged, or of another node, cluster or role. The message says what to do.
+pub async fn start(options: Options) -> anyhow::Result<Directory> {
+    let Options { config, clock, socket, s3, peer_listener, monitoring, doors } = options;
+    let servers = Arc::new(ServerWatch::new(config.detection.heartbeat));
+    let secrets = Arc::new(Secrets::open(&config.cluster.secret_file, config.node.node_id(), clock.clone())?);
+    let lookout = Arc::new(HealthMonitor::new(servers.clone(), Prober::new(secrets.credentials.clone())));
+    let allocator = Arc::new(Allocator::new(servers.clone(), config.placement.by, clock.clone()));
+    let metrics = Metrics::new();
+    let users_certificate = config.tls().map(|(certificate, key)| {
+        UsersCertificate::start(certificate.to_owned(), key.to_owned(), clock.clone(), &metrics)
+    });
+    let users_certificate = users_certificate.transpose()?;
+    let handshake = users_certificate.as_ref().map(UsersCertificate::handshake);
+    let progress = Arc::new(Progress::new(&metrics));
+    let reads = Reads::default();
+    let told = (progress.clone(), reads.clone());
+    let switchboard = PeerRouter::new(allocator.clone(), lookout.clone(), told, (clock.clone(), secrets.clone()));
+    let switchboard = Arc::new(switchboard);
+    let connections = metrics::endpoint::connection_counts(&metrics);
+    // Nodes know one another's times: what is configured is for users.
+    let peers = Gate::new("peers", Limits::default(), connections.clone());
+    let proxies = Proxies::new(&config.trusted_proxies);
+    let gate = Gate::behind(proxies, "users", Limits::new(Purpose::Users, &config.connections), connections.clone());
+    let members = Arc::new(MembersPort::new());
+    let consensus = consensus_options(&config, &secrets, (&clock, members.clone()), peer_listener, peers);
+    let handle = Handle::start(consensus, Arc::new(PeerCalls(switchboard.clone()))).await?;
+    switchboard.open(handle.clone());
+
+    observe(&metrics, &handle);
+    let cluster_id = {
+        let handle = handle.clone();
+        move || handle.cluster_id()
+    };
+    let signer = {
+        let secrets = secrets.clone();
+        Arc::new(move || secrets.capabilities())
+    };
+    let blobs = HttpBlobs::new(secrets.credentials.clone(), Some(signer), cluster_id, clock.clone());
+    let node = Arc::new(Node {
+        allocator,
+        node_id: config.node.node_id(),
+        repair_blobs: Arc::new(blobs.in_background()),
+        blobs: Arc::new(blobs),
+        blob_ids: transfer::blob_ids::BlobIds::default(),
+        by_issuer: OidcLogins::new(&config, clock.clone())?,
+        secrets,
+        clock,
+        settings: Settings::of(&config),
+        servers,
+        lookout: lookout.clone(),
+        kept_blobs: Arc::new(BlobCache::new(config.storage.file_cache, &metrics)),
+        joining: tokio::sync::Semaphore::new(node::MOST_JOINING),
+        counters: Counters::new(&metrics),
+        progress,
+        latest_servers: ServerListCache::default(),
+        reads,
+        doubts: Suspects::new(),
+        clocks: Clocks::default(),
+        passwords: Passwords::start(&metrics)?,
+        guesses: Guesses::new(config.logins.clone(), &metrics),
+        signups: Signups::new(config.logins.address_signups),
+        touches: Touches::default(),
+        unfinished: Budget::new(config.connections.unfinished, &metrics),
+        shedding: Shedding::new(&config.shedding, &metrics),
+        metrics,
+        handle: OnceLock::from(handle.clone()),
+        index_streams: Arc::new(tokio::sync::Semaphore::new(2)),
+        stopping: false.into(),
+    });
+
+    members.open((doors.members)(node.clone()));
+    let monitoring = Watch::start(monitoring, connections, &node);
+    caught_up(&handle).await;
+    health::timekeeping::first(&node).await;
+    security::rotation::first(&node).await;
+    let (mut servers, close) = (Vec::new(), CancellationToken::new());
+    let mut open = |socket: tokio::net::TcpSocket, router: Router| -> anyhow::Result<SocketAddr> {
+        let listener = socket.listen(BACKLOG).context("cannot listen")?;
+        let address = listener.local_addr()?;
+        let port = Port { listener, gate: gate.clone(), handshake: handshake.clone() };
+        let service = TowerToHyperService::new(router);
+        servers.push(tokio::spawn(ringmaster_listener::serve(port, service, close.clone(), DRAIN_DEADLINE)));
+        Ok(address)
+    };
+    let address = open(socket, (doors.users)(node.clone()))?;
+    if let Some(socket) = s3 {
+        let address = open(socket, (doors.s3)(node.clone(), config.s3.clone()))?;
+        tracing::info!(%address, "S3 is spoken");
+    }
+    let leader = tokio::spawn(vital("the leader's loop", node.clone(), repair::leader::run(node.clone())));
+    let endings = tokio::spawn(vital("the end of what has run out", node.clone(), repair::expiry::run(node.clone())));
+    let detection = tokio::spawn(vital(
+        "the detection of dead servers",
+        node.clone(),
+        health::detection::run(node.clone(), lookout),
+    ));
+    let clocks = tokio::spawn(vital(
+        "the asking for the other nodes' clocks",
+        node.clone(),
+        health::timekeeping::run(node.clone()),
+    ));
+    let secrets = tokio::spawn(vital("the care for its secrets", node.clone(), security::rotation::run(node.clone())));
+    tracing::info!(node_id = %node.node_id, %address, "directory node listens");
+    tokio::spawn(security::setup_code::tell(node.clone()));
+    let witness = tokio::spawn(security::audit_head::run(node.clone()));
+    Ok(Directory {
+        handle,
+        node,
+        address,
+        close,
+        servers,
+        leader,
+        endings,
+        detection,
+        clocks,
+        secrets,
+        witness,
+        switchboard,
+        monitoring,
+        users_certificate,
+    })
+}
+
+/// Waits until a node of a cluster that has formed before can serve, or for `CATCH_UP_LIMIT`.
+async fn caught_up(handle: &Handle) {
+    let stopped = handle.stopped();
+    let waits = || handle.status().cluster_id.is_some() && !handle.status().ready && stopped.borrow().is_none();
+    let wait = async {
+        while waits() {
+            tokio::time::sleep(CATCH_UP_POLL).await;
+        }
+    };
+    // Without a majority it listens as well, and says so to whoever asks.
+    let _ = tokio::time::timeout(CATCH_UP_LIMIT, wait).await;
+}
+
+impl Directory {
+    /// Where it listens.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// The node below.
+    pub fn handle(&self) -> &Handle {
+        &self.handle
+    }
+
+    /// By which it takes another cluster secret, and another certificate for users, at once.
+    pub fn reload(&self) -> Reload {
+        let certificate = self.users_certificate.as_ref().map(UsersCertificate::reload);
+        Reload { secrets: self.node.secrets.clone(), certificate }
+    }
+
+    /// Holds a message once the node must end by itself.
+    pub fn stopped(&self) -> watch::Receiver<Option<String>> {
+        self.handle.stopped()
+    }
+
+    /// Not ready, leadership handed over, bodies in hand finished, stopped: in this order, so that clients find another
+    /// node while this one still answers.
+    pub async fn shutdown(self) {
+        self.node.stop();
+        if let Err(error) = self.handle.transfer_leadership().await {
+            tracing::warn!(%error, "leadership was not handed over: the others will elect a leader");
+        }
+        self.close.cancel();
+        for server in self.servers {
+            if let Err(error) = server.await {
+                tracing::error!(%error, "the serving of requests ended by itself: this is a bug");
+            }
+        }
+        self.leader.abort();
+        self.endings.abort();
+        self.detection.abort();
+        self.clocks.abort();
+        self.secrets.abort();
+        self.witness.abort();
+        self.switchboard.close();
+        self.handle.shutdown().await;
+        self.monitoring.end();
+    }
+
+    /// Ends all tasks at once, as a crash would: for tests.
+    pub async fn abort(self) {
+        self.servers.iter().for_each(JoinHandle::abort);
+        self.leader.abort();
+        self.detection.abort();
+        self.clocks.abort();
+        self.secrets.abort();
+        self.witness.abort();
+        self.switchboard.close();
+        self.monitoring.end();
+        self.handle.shutdown().await;
+    }
+}
+
+/// Runs a loop without which a node must not go on leading. Should it end, by a panic or otherwise, the node does, too, and
+/// another one leads. In a node that stops it ends first, and the bodies in hand need the node for longer.
+async fn vital(name: &'static str, node: App, run: impl Future<Output = ()> + Send + 'static) {
+    struct Ends(&'static str, App, bool);
+    impl Drop for Ends {
+        fn drop(&mut self) {
+            // One that is aborted when the node stops is dropped without having ended.
+            if self.2 || std::thread::panicking() {
+                self.1.handle().stop(format!("{} ended unexpectedly: this is a bug, see the log for where", self.0));
+            }
+        }
+    }
+    let mut ends = Ends(name, node, false);
+    run.await;
+    ends.2 = !ends.1.is_stopping();
+}
+
+fn consensus_options(
+    config: &DirectoryConfig,
+    secrets: &Secrets,
+    (clock, others): (&SharedClock, Arc<MembersPort>),
+    peer_listener: std::net::TcpListener,
+    gate: Gate,
+) -> ringmaster_consensus::Options {
+    let member = |member: &ringmaster_config::Member| ringmaster_consensus::Member {
+        id: ringmaster_domain::NodeId(member.id),
+        url: member.url.as_str().to_owned(),
+        peer: member.peer.as_str().to_owned(),
+    };
+    ringmaster_consensus::Options {
+        node_id: config.node.node_id(),
+        data_dir: config.node.data_dir.clone(),
+        peer_listener,
+        url: config.node.advertise().as_str().to_owned(),
+        peer_url: config.node.peer_advertise().as_str().to_owned(),
+        cluster_name: config.cluster.name.clone(),
+        members: config.cluster.members.iter().map(member).collect(),
+        join: config.cluster.join,
+        credentials: secrets.credentials.clone(),
+        others: Some(others),
+        policy: config.bootstrap_policy(),
+        clock: clock.clone(),
+        tuning: Tuning {
+            heartbeat: config.raft.heartbeat,
+            election_min: config.raft.election_min,
+            election_max: config.raft.election_max,
+            snapshot_after: config.raft.snapshot_after,
+            snapshot_after_bytes: config.raft.snapshot_after_bytes,
+            keep_log: KeepLog { bytes: config.raft.keep_log, time: config.raft.keep_log_for },
+            snapshot_chunk_bytes: usize::try_from(config.raft.snapshot_piece).unwrap_or(usize::MAX),
+            cache_bytes: config.storage.cache,
+            disk_reserve: config.storage.reserve,
+            gate,
+            sync_delay: Some(config.raft.sync_delay).filter(|delay| !delay.is_zero()),
+            ..Tuning::default()
+        },
+    }
+}
+
+/// Registers what consensus counts.
+fn observe(metrics: &Metrics, handle: &Handle) {
+    let counter = |name: &str, help: &str, read: fn(&ringmaster_consensus::Metrics) -> u64| {
+        let handle = handle.clone();
+        metrics.observe_counter(name, help, move || read(&handle.metrics()));
+    };
+    let gauge = |name: &str, help: &str, read: fn(&ringmaster_consensus::Metrics) -> u64| {
+        let handle = handle.clone();
+        metrics.observe_gauge(name, help, move || i64::try_from(read(&handle.metrics())).unwrap_or(i64::MAX));
+    };
+    counter("ringmaster_raft_log_syncs_total", "Syncs of the Raft log to the disk", |raft| raft.log_syncs);
+    metrics.keep_histogram(
+        "ringmaster_raft_sync_seconds",
+        "How long syncs of the Raft log to the disk took",
+        &handle.sync_seconds(),
+    );
+    metrics.keep_histogram(
+        "ringmaster_raft_batch_proposals",
+        "How many changes went into one entry of the log, of those that this node made as the leader",
+        &handle.batches(),
+    );
+    let backlog = |name: &str, help: &str, read: fn(Backlog) -> u64| {
+        let handle = handle.clone();
+        metrics.observe_gauge(name, help, move || i64::try_from(read(handle.backlog())).unwrap_or(i64::MAX));
+    };
+    backlog("ringmaster_state_memory_bytes", "Changes of the index that are not in its files yet", |state| {
+        state.memory
+    });
+    backlog("ringmaster_state_compaction_bytes", "What compactions of the index have still to go through", |state| {
+        state.compactions
+    });
+    backlog("ringmaster_state_stopped", "1 while the index takes no changes because its disk is behind", |state| {
+        u64::from(state.is_stopped)
+    });
+    counter("ringmaster_raft_commits_total", "Changes applied", |raft| raft.commits);
+    counter("ringmaster_raft_snapshots_total", "Snapshots taken", |raft| raft.snapshots);
+    counter("ringmaster_raft_read_rounds_total", "Rounds that confirmed the leader for reads", |raft| raft.read_rounds);
+    counter("ringmaster_raft_reads_total", "Linearizable reads that these rounds served", |raft| raft.reads);
+    gauge("ringmaster_raft_reads_waiting", "Reads that wait for such a round to begin", |raft| raft.reads_waiting);
+    gauge("ringmaster_raft_proposals_waiting", "Changes that wait for an entry of the log", |raft| {
+        raft.proposals_waiting
+    });
+    gauge("ringmaster_raft_is_leader", "1 where this node leads", |raft| u64::from(raft.is_leader));
+    gauge("ringmaster_raft_term", "The Raft term", |raft| raft.term);
+    gauge("ringmaster_raft_applied_index", "Index of the last applied log entry", |raft| raft.applied_index);
+    gauge("ringmaster_raft_last_log_index", "Index of the last log entry", |raft| raft.last_log_index);
+    gauge("ringmaster_raft_lag_entries", "Entries that are committed and not applied here", |raft| raft.lag);
+    gauge("ringmaster_raft_snapshot_index", "Index that the newest snapshot covers", |raft| raft.snapshot_index);
+    counter("ringmaster_raft_snapshot_received_bytes_total", "Bytes of snapshots that came from other nodes", |raft| {
+        raft.snapshot_received
+    });
+    counter(
+        "ringmaster_raft_snapshot_resumed_bytes_total",
+        "Bytes of snapshots that did not come again, because a transfer that broke off went on where it was",
+        |raft| raft.snapshot_resumed,
+    );
+    gauge("ringmaster_raft_purged_index", "Index up to which the log is gone", |raft| raft.purged_index);
+    counter(
+        "ringmaster_raft_leader_changes_total",
+        "Times that this node came to know a leader, another one or one that it had lost",
+        |raft| raft.leader_changes,
+    );
+    counter("ringmaster_raft_leader_losses_total", "Times that this node knew no leader any more", |raft| {
+        raft.leader_losses
+    });
+    counter("ringmaster_directory_full_changes_total", "Times that ringmaster_directory_full changed", |raft| {
+        raft.full_changes
+    });
+    gauge("ringmaster_raft_members", "Members of the cluster, voters and learners", |raft| raft.members);
+    gauge("ringmaster_raft_members_unreachable", "Members that do not answer this node", |raft| raft.unreachable);
+    gauge(
+        "ringmaster_raft_members_went_back",
+        "Members whose disk is older than what they have acknowledged: they take no part, and are to be replaced",
+        |raft| raft.in_trouble,
+    );
+    gauge(
+        "ringmaster_directory_full",
+        "1 while the disks of most voters are below their floors and only deletions are taken",
+        |raft| u64::from(raft.is_full),
+    );
+    gauge("ringmaster_node_disk_floor_bytes", "Bytes of that disk that are to stay free", |raft| raft.disk_floor);
+    gauge("ringmaster_node_disk_free_bytes", "Bytes left on the disk of the data directory", |raft| raft.disk_free);
+}

@@ -1,0 +1,42 @@
+//! Who calls: a file server, by the key that it has shown.
+
+use crate::error::{ApiError, ApiResult};
+use crate::node::App;
+use ringmaster_domain::{PublicKey, ReadStore, ServerUuid, query};
+use ringmaster_protocol::problem::Code;
+
+/// A file server that calls. Whether the cluster knows it by its key is asked in each call.
+pub struct FileServer {
+    pub(super) node: App,
+    uuid: ServerUuid,
+    key: PublicKey,
+}
+
+impl FileServer {
+    pub const fn new(node: App, uuid: ServerUuid, key: PublicKey) -> Self {
+        Self { node, uuid, key }
+    }
+
+    /// Whether it is the server that it speaks for, and the cluster knows it by its key. Removal and a new key end that at
+    /// once.
+    pub(super) async fn is_known(&self, speaks_for: ServerUuid) -> ApiResult<()> {
+        if speaks_for != self.uuid {
+            let detail = format!(
+                "the certificate is that of the file server with the UUID {}, and the call speaks for {speaks_for}: a data directory is one server's",
+                self.uuid
+            );
+            return Err(ApiError::new(Code::Forbidden, detail));
+        }
+        let (uuid, handle) = (self.uuid, self.node.handle());
+        let look = move |store: &dyn ReadStore| query::member_key(store, uuid);
+        // One that has just joined may not be known here yet: then all are asked.
+        if handle.read_local(look).await? == Some(self.key) || handle.read(look).await? == Some(self.key) {
+            return Ok(());
+        }
+        Err(ApiError::new(
+            Code::Forbidden,
+            "the cluster does not know this file server by its key: it was removed, or another one has taken its place. \
+             Empty the data directory and give it a new join token (`ringmaster join-token`)",
+        ))
+    }
+}

@@ -1,0 +1,23 @@
+//! Calls from other parts of the cluster: file servers that join, register and send inventories, other directory nodes,
+//! the lock service, and operators who restore a backup.
+//!
+//! Every caller has presented a certificate; users never reach this module. Arguments and responses are the types of
+//! `ringmaster-protocol`. Start with `registration`.
+
+mod access;
+mod file_server;
+mod inventory;
+mod join;
+mod newcomers;
+pub(crate) mod peer_router;
+pub(crate) mod peers;
+mod port;
+mod registration;
+mod restore;
+
+pub use access::access;
+pub use file_server::FileServer;
+pub use join::join;
+pub use newcomers::{members, take_in};
+pub(super) use port::MembersPort;
+pub use restore::{RestoredContent, missing_contents, restore_content, restore_done, restore_rows, restore_status};

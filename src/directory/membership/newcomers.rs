@@ -1,0 +1,28 @@
+//! A machine with the cluster secret takes part in the directory. Who has the secret has the cluster, so no admin is asked.
+
+use crate::error::{ApiError, ApiResult};
+use crate::node::App;
+use crate::service::admin::add_node;
+use ringmaster_protocol::admin::{AddMember, MemberProgress, Members};
+
+/// Who is there, and an id for one more.
+///
+/// # Errors
+/// When the cluster has not formed yet.
+pub fn members(node: &App) -> ApiResult<Members> {
+    let status = node.handle().status();
+    if status.cluster_id.is_none() {
+        return Err(ApiError::no_leader());
+    }
+    let members = status.members.into_iter();
+    let members = members.map(|member| AddMember { node_id: member.id.0, url: member.url, peer: member.peer });
+    Ok(Members { free_id: node.handle().free_id().map_err(ApiError::internal)?.0, members: members.collect() })
+}
+
+/// Takes a directory node in, or says how far that is.
+///
+/// # Errors
+/// As of an admin who asks for it.
+pub async fn take_in(node: &App, asked: AddMember) -> ApiResult<MemberProgress> {
+    add_node(node, asked.node_id, &asked.url, &asked.peer).await
+}

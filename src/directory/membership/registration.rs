@@ -1,0 +1,203 @@
+//! File servers register, and show that they live.
+
+use std::time::Duration;
+
+use super::FileServer;
+use crate::error::{ApiError, ApiResult};
+use crate::health::server_list::ServerList;
+use crate::node::{App, Node};
+use crate::service::status;
+use ringmaster_domain::command::MAX_AWAITED_MS;
+use ringmaster_domain::query;
+use ringmaster_domain::rows::Server;
+use ringmaster_domain::{Command, Epoch, Outcome, Proposal, ServerUuid, command};
+use ringmaster_protocol::api;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
+
+/// How long a file server may take to answer at the address that it names.
+const ANSWER_DEADLINE: Duration = Duration::from_secs(3);
+/// The same at the address where the server was before: mostly nobody is there any more.
+const RECORDED_DEADLINE: Duration = Duration::from_secs(1);
+/// The longest url and zone, in bytes.
+const MAX_TEXT: usize = 1024;
+
+impl FileServer {
+    /// Takes the server into the ring, at the address where it answers.
+    ///
+    /// # Errors
+    /// When it is not known, is not there, or there are two of it.
+    pub async fn register(&self, asked: RegisterRequest) -> ApiResult<RegisterAnswer> {
+        let node = &self.node;
+        if asked.url.len() > MAX_TEXT || asked.zone.len() > MAX_TEXT {
+            return Err(ApiError::invalid(
+                "url and zone have at most 1,024 bytes: shorten server.advertise or server.zone",
+            ));
+        }
+        // Trying again would not mend it, so it is told as what ends a file server.
+        self.is_known(asked.uuid).await.map_err(|error| match error.code {
+            Code::Forbidden => ApiError::invalid(error.detail),
+            _ => error,
+        })?;
+        is_there(node, &asked).await?;
+        is_alone(node, &asked).await?;
+        let command = Command::RegisterServer(command::RegisterServer {
+            uuid: asked.uuid,
+            url: asked.url.clone(),
+            zone: asked.zone.clone(),
+            capacity: asked.capacity,
+            last: asked.last,
+            next: asked.next,
+            doubts: asked.doubts,
+        });
+        let outcome = node.propose(Proposal { operation: None, key: None, session: None, command }).await?;
+        let Outcome::Server { server_id, epoch } = outcome else { return Err(ApiError::unexpected(&outcome)) };
+        tracing::info!(%server_id, %epoch, url = asked.url, zone = asked.zone, "file server registered");
+        let cluster_id =
+            node.handle().status().cluster_id.ok_or_else(|| ApiError::internal("a cluster that applies has an id"))?;
+        let ServerList { revision, entries } =
+            ServerList::of(&node.handle().read(|store| query::servers(store)).await?);
+        Ok(RegisterAnswer {
+            cluster_id,
+            server_id,
+            epoch,
+            heartbeat_ms: millis(node.settings.heartbeat),
+            inventory_ms: millis(node.settings.inventory),
+            directory: node.directory_urls(),
+            servers: entries,
+            servers_revision: revision,
+            now_ms: node.clock.told_ms(),
+        })
+    }
+
+    /// The server lives.
+    ///
+    /// # Errors
+    /// When it is not known.
+    pub async fn heartbeat(&self, heartbeat: HeartbeatRequest) -> ApiResult<HeartbeatAnswer> {
+        let node = &self.node;
+        self.is_known(heartbeat.uuid).await?;
+        let server_id = heartbeat.server_id;
+        let found = node.handle().read_local(move |store| query::server(store, server_id)).await?;
+        let known = found.filter(|server| server.uuid == heartbeat.uuid);
+        let list = node.latest_servers.list();
+        let is_new = list.revision != 0 && list.revision != heartbeat.servers_revision;
+        // A follower that is a little behind may not know a server yet that has just registered.
+        let answer = HeartbeatAnswer {
+            known: known.is_some(),
+            epoch: known.as_ref().map_or(Epoch(0), |server| server.epoch),
+            state: known.as_ref().map_or(api::ServerState::Down, status::state),
+            directory: node.directory_urls(),
+            servers: is_new.then(|| list.entries.clone()),
+            servers_revision: list.revision,
+            now_ms: node.clock.told_ms(),
+            // One speaks for all: while the secret is being changed they may differ.
+            authorities: match node.handle().leader() {
+                Some(leader) if leader == node.node_id => node.secrets.credentials.authorities(),
+                _ => Vec::new(),
+            },
+        };
+        if let Some(server) = known.filter(|server| server.epoch == heartbeat.epoch) {
+            if heartbeat.stops {
+                self.await_return(&server).await;
+            }
+            let vouches = !heartbeat.doubts;
+            node.servers.heard(heartbeat);
+            if vouches && server.doubt.is_some() && node.handle().leader() == Some(node.node_id) {
+                self.confirm(&server).await;
+            }
+        }
+        Ok(answer)
+    }
+
+    /// A server that ends in good order is coming back, unless it was said otherwise. Whichever node hears it has it written
+    /// down: the leader may be on the same machine, and end with it.
+    async fn await_return(&self, server: &Server) {
+        let (node, within_ms) = (&self.node, self.node.settings.patience.out_ms.min(MAX_AWAITED_MS));
+        let is_announced = server.awaited_until.is_some_and(|until| until > node.handle().cluster_time());
+        if within_ms == 0 || is_announced || !server.is_serving() {
+            return;
+        }
+        let server_id = server.server_id;
+        tracing::info!(%server_id, within_ms, "a file server stops in good order, and is waited for");
+        if let Err(error) = node.command(command::AwaitReturn { server_id, within_ms }.into()).await {
+            tracing::warn!(%server_id, ?error, "that a file server stops could not be entered: it is missed as one that died");
+        }
+    }
+
+    /// The server vouches for what it held before its machine went down.
+    async fn confirm(&self, server: &Server) {
+        let Server { server_id, epoch, .. } = *server;
+        match self.node.command(command::Confirm { server_id, epoch }.into()).await {
+            Ok(_) => tracing::info!(%server_id, %epoch, "what the file server held counts again"),
+            Err(error) => {
+                tracing::warn!(%server_id, ?error, "that a file server vouches for what it held is entered later")
+            }
+        }
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Whoever answers at the address must be the server that asks, or bytes would be sent to a stranger.
+async fn is_there(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
+    answers(node, asked.uuid, &asked.url, ANSWER_DEADLINE).await.map_err(|cause| {
+        let detail = format!(
+            "the file server does not answer at its own address {} ({cause}): set server.advertise to where directory nodes reach it",
+            asked.url
+        );
+        ApiError::new(Code::Forbidden, detail)
+    })
+}
+
+/// Two processes must not be one file server. A data directory that was copied along with its identity has the UUID of
+/// the original; while the original still answers where it was admitted, the other one is refused. A server that has
+/// moved is let in: at its old address nobody answers, or one who says that it is somewhere else.
+async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
+    let own = node.handle().status().cluster_id;
+    if let (Some(own), Some(theirs)) = (own, asked.cluster_id)
+        && own != theirs
+    {
+        return Err(ApiError::invalid(format!(
+            "this data directory belongs to cluster {theirs}, and this is cluster {own}: correct server.data_dir or cluster.directory"
+        )));
+    }
+    let servers = node.handle().read(|store| query::servers(store)).await?;
+    let Some(known) = servers.into_iter().find(|server| server.uuid == asked.uuid) else {
+        let Some(server_id) = asked.server_id else { return Ok(()) };
+        return Err(ApiError::invalid(format!(
+            "this data directory belonged to file server {server_id}, which was removed from the cluster: empty the directory to join as a new one"
+        )));
+    };
+    let moved = known.url.trim_end_matches('/') != asked.url.trim_end_matches('/');
+    if known.is_serving() && moved && answers(node, known.uuid, &known.url, RECORDED_DEADLINE).await.is_ok() {
+        return Err(ApiError::new(
+            Code::Forbidden,
+            format!(
+                "two processes have the identity of file server {} in their data directories, one at {} and one at {}: stop one of them; a disk that was copied must be emptied before it joins",
+                known.server_id, known.url, asked.url
+            ),
+        ));
+    }
+    Ok(())
+}
+
+/// Whether the server with that UUID, advertising that url, answers there; if not, why. Only what this server itself has
+/// proven to be is told, nothing of what else may answer there.
+async fn answers(node: &App, uuid: ServerUuid, url: &str, deadline: Duration) -> Result<(), String> {
+    let health = node.lookout.prober.ask(uuid, url, deadline).await?;
+    if health.url.trim_end_matches('/') == url.trim_end_matches('/') {
+        Ok(())
+    } else {
+        Err("it is there, and says that it is reached elsewhere".to_owned())
+    }
+}
+
+impl Node {
+    /// Where members of the cluster reach every directory node.
+    fn directory_urls(&self) -> Vec<String> {
+        self.handle().status().members.into_iter().map(|member| member.peer).collect()
+    }
+}

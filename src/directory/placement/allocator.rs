@@ -1,0 +1,159 @@
+//! Where new files go. The leader decides for all nodes, because it alone sees everything that is in flight: writers
+//! who decided for themselves would all pick the server that was least loaded a moment ago.
+//!
+//! The leader keeps the account of what is in flight in memory. A new one starts with an empty account and is even
+//! again after a few files; nothing that must hold depends on it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+
+use super::placer::message::{PlacementAnswer, PlacerCall, PlacerReply, Release, Renew};
+use super::placer::{NoPlace, Placer, Survey, Wish, space};
+use crate::health::monitor::{ServerWatch, address};
+use ringmaster_client::blobs::ServerAddress;
+use ringmaster_consensus::{Handle, ReadError};
+use ringmaster_domain::placement::LevelBy;
+use ringmaster_domain::query;
+use ringmaster_domain::rows::{Server, ServerState};
+use ringmaster_domain::{BlobId, ServerId};
+use ringmaster_platform::clock::SharedClock;
+
+/// For how long the servers' rows serve after they were read.
+const FRESH: Duration = Duration::from_millis(50);
+
+/// Answers placement calls where this node leads.
+pub(crate) struct Allocator {
+    placer: Placer,
+    servers: Arc<ServerWatch>,
+    level_by: LevelBy,
+    clock: SharedClock,
+    /// Whoever comes while the rows are read anew waits for them.
+    fleet: Mutex<Option<Arc<Fleet>>>,
+}
+
+/// The servers of the ring, in its order, as they were a moment ago.
+struct Fleet {
+    survey: Survey,
+    members: Vec<Member>,
+    copies: usize,
+    /// By the monotonic clock.
+    read_at: Duration,
+}
+
+struct Member {
+    at: ServerAddress,
+    is_up: bool,
+    is_eligible: bool,
+    /// Suspect, dying again and again, or with a disk that refuses.
+    is_doubtful: bool,
+    /// The bytes for which it has room, where it has said so lately.
+    room: Option<u64>,
+}
+
+impl Allocator {
+    pub(crate) fn new(servers: Arc<ServerWatch>, level_by: LevelBy, clock: SharedClock) -> Self {
+        Self { placer: Placer::new(clock.clone()), servers, level_by, clock, fleet: Mutex::default() }
+    }
+
+    pub(crate) async fn answer(&self, handle: &Handle, call: PlacerCall) -> PlacerReply {
+        if !leads(handle) {
+            self.placer.clear();
+            return PlacerReply::NotLeader;
+        }
+        match call {
+            PlacerCall::Place(request) => PlacerReply::Placement(self.place(handle, request.into()).await),
+            PlacerCall::Renew(Renew { blob_id }) => PlacerReply::Known(self.placer.renew(blob_id)),
+            PlacerCall::Release(Release { blob_id }) => PlacerReply::Known(self.placer.release(blob_id)),
+        }
+    }
+
+    /// An upload of this node is in flight no more.
+    pub(crate) fn release(&self, blob_id: BlobId) {
+        self.placer.release(blob_id);
+    }
+
+    async fn place(&self, handle: &Handle, mut wish: Wish) -> PlacementAnswer {
+        let fleet = match self.fleet(handle).await {
+            Ok(fleet) => fleet,
+            Err(error) => {
+                tracing::error!(%error, "the file servers' rows cannot be read");
+                return PlacementAnswer::Failed;
+            }
+        };
+        fleet.exclude_doubtful(&mut wish.excluded);
+        match fleet.too_small(&wish) {
+            Some(small) => wish.excluded.extend(small),
+            None => {
+                self.servers.room_is_wanted();
+                return PlacementAnswer::Full;
+            }
+        }
+        match fleet.survey.lease(&wish) {
+            Ok(chosen) => {
+                let find = |id: &ServerId| fleet.members.iter().find(|member| member.at.server_id == *id);
+                let targets: Vec<ServerAddress> =
+                    chosen.iter().filter_map(find).map(|found| found.at.clone()).collect();
+                PlacementAnswer::placed(&targets, handle.cluster_time())
+            }
+            Err(NoPlace::NoFileServer) => PlacementAnswer::NoFileServer,
+            Err(NoPlace::Full) => {
+                self.servers.room_is_wanted();
+                PlacementAnswer::Full
+            }
+            Err(NoPlace::Busy) => PlacementAnswer::Busy,
+        }
+    }
+
+    async fn fleet(&self, handle: &Handle) -> Result<Arc<Fleet>, ReadError> {
+        let mut kept = self.fleet.lock().await;
+        let now = self.clock.monotonic();
+        if let Some(fleet) = kept.as_ref().filter(|fleet| now.saturating_sub(fleet.read_at) < FRESH) {
+            return Ok(Arc::clone(fleet));
+        }
+        let reading = self.placer.reading();
+        let ring = handle.read_local(|store| query::ring(store)).await?;
+        let at = handle.cluster_time();
+        let member = |server: &Server| Member {
+            at: address(server),
+            is_up: server.state == ServerState::Up,
+            is_eligible: server.is_eligible(),
+            is_doubtful: self.servers.is_unfit(server.server_id) || server.is_unsteady(at),
+            room: self.servers.last(server.server_id).map(|heartbeat| heartbeat.free),
+        };
+        let fleet = Arc::new(Fleet {
+            members: ring.members().into_iter().map(member).collect(),
+            copies: usize::try_from(ring.copies).unwrap_or(usize::MAX),
+            survey: reading.saw(&ring, self.level_by),
+            read_at: now,
+        });
+        *kept = Some(Arc::clone(&fleet));
+        Ok(fleet)
+    }
+}
+
+impl Fleet {
+    /// The servers that could take a file, but have too little room for this one; nothing where too few have. What is in
+    /// flight is not subtracted: a server counts it as taken as it comes, and would be found too small for a file that fits.
+    fn too_small(&self, wish: &Wish) -> Option<BTreeSet<ServerId>> {
+        let fit = self.members.iter().filter(|member| member.is_eligible);
+        let fit = fit.filter(|member| !wish.excluded.contains(&member.at.server_id));
+        let space = fit.map(|member| (member.at.server_id, member.room)).collect();
+        space::too_small(&space, wish.size_hint, self.copies)
+    }
+
+    /// Doubtful servers are taken only where there are too few others: they may do after all.
+    fn exclude_doubtful(&self, excluded: &mut BTreeSet<ServerId>) {
+        let up = || self.members.iter().filter(|member| member.is_up && !excluded.contains(&member.at.server_id));
+        if up().filter(|member| !member.is_doubtful).take(self.copies).count() == self.copies {
+            let doubtful: Vec<_> = up().filter(|member| member.is_doubtful).map(|member| member.at.server_id).collect();
+            excluded.extend(doubtful);
+        }
+    }
+}
+
+pub(crate) fn leads(handle: &Handle) -> bool {
+    handle.leader() == Some(handle.node_id())
+}

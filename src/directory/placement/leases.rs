@@ -1,0 +1,150 @@
+//! How a node gets places for its uploads from the leader's [`Allocator`], and keeps them in its account.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::allocator::{Allocator, leads};
+use super::placer::message::{PlacementAnswer, PlacementRequest, PlacerCall, PlacerReply, RENEW_EVERY, Release, Renew};
+use crate::error::{ApiError, ApiResult};
+use crate::health::monitor::address;
+use crate::membership::peers::{self, PeerCall, PeerReply};
+use crate::node::Node;
+use ringmaster_client::blobs::ServerAddress;
+use ringmaster_consensus::Handle;
+use ringmaster_domain::placement::apart;
+use ringmaster_domain::{BlobId, ClusterTime, ServerId, query};
+use ringmaster_protocol::batch::MAX_COPY_BYTES;
+use ringmaster_protocol::problem::Code;
+
+/// Has the leader answer.
+async fn ask(handle: &Handle, call: PlacerCall) -> ApiResult<PlacerReply> {
+    match peers::ask_leader(handle, &PeerCall::Placer(call)).await? {
+        PeerReply::Placer(reply) => Ok(reply),
+        other => Err(ApiError::internal(format!("the leader answered a placement call with {other:?}"))),
+    }
+}
+
+/// Where one upload goes. It counts as in flight until this is dropped.
+pub(crate) struct Placed {
+    /// The primary first.
+    pub(crate) targets: Vec<ServerAddress>,
+    /// When the leader placed it.
+    pub(crate) cluster_time: ClusterTime,
+    _in_flight: InFlight,
+}
+
+/// Keeps an upload in the leader's account, wherever the leader is.
+struct InFlight {
+    blob_id: BlobId,
+    handle: Handle,
+    allocator: Arc<Allocator>,
+    /// A small file has none: it weighs next to nothing in the account, should it outlast its lease.
+    _renewal: Option<AbortOnDropHandle<()>>,
+}
+
+impl InFlight {
+    fn new(node: &Node, blob_id: BlobId, size_hint: u64) -> Self {
+        let (handle, is_small) = (node.handle().clone(), (1..=MAX_COPY_BYTES).contains(&size_hint));
+        let renewal = (!is_small).then(|| AbortOnDropHandle::new(tokio::spawn(renew(handle.clone(), blob_id))));
+        Self { blob_id, handle, allocator: Arc::clone(&node.allocator), _renewal: renewal }
+    }
+}
+
+async fn renew(handle: Handle, blob_id: BlobId) {
+    loop {
+        tokio::time::sleep(RENEW_EVERY).await;
+        if let Err(error) = ask(&handle, PlacerCall::Renew(Renew { blob_id })).await {
+            tracing::debug!(%blob_id, cause = ?error, "an upload in flight was not renewed");
+        }
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        if leads(&self.handle) {
+            self.allocator.release(self.blob_id);
+            return;
+        }
+        let (blob_id, handle) = (self.blob_id, self.handle.clone());
+        tokio::spawn(async move {
+            if let Err(error) = ask(&handle, PlacerCall::Release(Release { blob_id })).await {
+                tracing::debug!(%blob_id, cause = ?error, "an upload was not released and is forgotten with its lease");
+            }
+        });
+    }
+}
+
+/// How often a leader is asked while there is none, or it turns out not to lead any more: an upload rides out an
+/// election at its start as its commit does at its end.
+const ASKS: u32 = 40;
+/// How long is waited in between.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
+
+impl Node {
+    /// Has the leader choose the servers for a new blob, none of them in `excluded`.
+    pub(crate) async fn place(&self, blob_id: BlobId, size_hint: u64, excluded: Vec<ServerId>) -> ApiResult<Placed> {
+        let request = PlacementRequest { blob_id, size_hint, excluded };
+        let call = PlacerCall::Place(request);
+        for _ in 0..ASKS {
+            // Safe to repeat: a blob that is placed twice counts once.
+            let (handle, call) = (self.handle(), call.clone());
+            let reply = if leads(handle) {
+                Ok(self.allocator.answer(handle, call).await)
+            } else {
+                ask(handle, call).boxed().await
+            };
+            let answer = match reply {
+                Ok(PlacerReply::Placement(answer)) => answer,
+                Err(error) if error.code != Code::NoLeader => return Err(error),
+                Err(error) if self.handle().has_lost_leader() => return Err(error),
+                _ => {
+                    tokio::time::sleep(ASK_AGAIN).await;
+                    continue;
+                }
+            };
+            return match answer {
+                PlacementAnswer::Placed { targets, placed_at } => Ok(Placed {
+                    targets: targets.into_iter().map(ServerAddress::from).collect(),
+                    cluster_time: ClusterTime(placed_at),
+                    _in_flight: InFlight::new(self, blob_id, size_hint),
+                }),
+                PlacementAnswer::Full => Err(self.no_room().await),
+                refused => Err(nowhere(&refused)),
+            };
+        }
+        Err(ApiError::no_leader())
+    }
+
+    /// Where copies may go that a write lost on its way: the servers behind the first of `holders` in the ring, in its
+    /// order, that can take one and hold none; those in other zones first.
+    pub(crate) async fn substitutes(&self, holders: &[ServerId], lost: &[ServerId]) -> ApiResult<Vec<ServerAddress>> {
+        let ring = self.handle().read(|store| query::ring(store)).await?;
+        let start = ring.order.iter().position(|id| Some(id) == holders.first()).unwrap_or(0);
+        let order = ring.order.iter().cycle().skip(start).take(ring.order.len());
+        let fit = order.filter(|id| !holders.contains(id) && !lost.contains(id) && !self.servers.is_unfit(**id));
+        let find = |id: &ServerId| ring.servers.iter().find(|server| server.server_id == *id);
+        let fit = fit.filter_map(find).filter(|server| server.is_eligible());
+        let taken = holders.iter().filter_map(find).map(|server| server.zone.as_str());
+        let order = apart(fit.map(|server| (server.server_id, server.zone.as_str())), taken);
+        Ok(order.iter().filter_map(find).map(address).collect())
+    }
+}
+
+fn nowhere(answer: &PlacementAnswer) -> ApiError {
+    match answer {
+        PlacementAnswer::Busy => {
+            ApiError::new(Code::TooManyRequests, "too many files are being written: try again in a moment")
+        }
+        PlacementAnswer::NoFileServer => ApiError::new(
+            Code::NoFileServer,
+            "no file server is up that could take the file: start one with `ringmaster fileserver`, or try again",
+        ),
+        PlacementAnswer::Failed => ApiError::no_leader().because("the leader could not read the file servers' rows"),
+        PlacementAnswer::Placed { .. } | PlacementAnswer::Full => {
+            ApiError::internal("a placement that was made is told as none")
+        }
+    }
+}

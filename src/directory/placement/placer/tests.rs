@@ -1,0 +1,309 @@
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Barrier, Condvar};
+use std::time::Duration;
+
+use proptest::prelude::*;
+
+use super::*;
+use ringmaster_domain::rows::{Server, ServerState};
+use ringmaster_domain::{ClusterTime, ServerUuid};
+use ringmaster_platform::clock::Clock;
+
+/// A clock that a test moves.
+#[derive(Clone, Default)]
+struct Hand(Arc<AtomicU64>);
+
+impl Hand {
+    fn advance(&self, by: Duration) {
+        self.0.fetch_add(u64::try_from(by.as_millis()).expect("short"), Ordering::SeqCst);
+    }
+}
+
+impl Clock for Hand {
+    fn monotonic(&self) -> Duration {
+        Duration::from_millis(self.0.load(Ordering::SeqCst))
+    }
+
+    fn wall_ms(&self) -> u64 {
+        0
+    }
+
+    fn fill_random(&self, bytes: &mut [u8]) {
+        bytes.fill(0);
+    }
+}
+
+fn ring(servers: u64) -> Ring {
+    let server = |id| Server::new(ServerId(id), ServerUuid(u128::from(id)), ClusterTime(0));
+    Ring { copies: 2, order: (1..=servers).map(ServerId).collect(), servers: (1..=servers).map(server).collect() }
+}
+
+/// What `apply` does to the rows.
+fn commit(ring: &mut Ring, targets: &[ServerId]) {
+    for (at, id) in targets.iter().enumerate() {
+        let server = ring.servers.iter_mut().find(|server| server.server_id == *id).expect("a server of the ring");
+        if at == 0 {
+            server.primaries += 1;
+        } else {
+            server.backups += 1;
+        }
+        server.bytes += 10;
+    }
+}
+
+fn wish(blob: u128) -> Wish {
+    Wish { blob_id: BlobId(blob), size_hint: 10, excluded: BTreeSet::new() }
+}
+
+fn placer() -> (Placer, Hand) {
+    let hand = Hand::default();
+    (Placer::new(SharedClock::new(hand.clone())), hand)
+}
+
+/// One choice by rows that were just read.
+fn lease(placer: &Placer, wish: &Wish, ring: &Ring) -> Result<Vec<ServerId>, NoPlace> {
+    placer.reading().saw(ring, LevelBy::Files).lease(wish)
+}
+
+#[test]
+fn what_is_in_flight_counts_until_it_is_released() {
+    let (placer, _) = placer();
+    let survey = placer.reading().saw(&ring(4), LevelBy::Files);
+    let targets: Vec<_> = (0..4).map(|blob| survey.lease(&wish(blob)).expect("four servers are up")).collect();
+    let primaries: BTreeSet<_> = targets.iter().map(|targets| targets[0]).collect();
+    assert_eq!(primaries.len(), 4, "four writers at once take four servers");
+    for sum in placer.in_flight().values() {
+        assert_eq!(*sum, InFlight { primaries: 1, copies: 2, bytes: 20 });
+    }
+    for blob in 0..4 {
+        assert!(placer.release(BlobId(blob)));
+        assert!(!placer.release(BlobId(blob)));
+    }
+    assert_eq!(placer.in_flight(), BTreeMap::new());
+}
+
+#[test]
+fn a_lease_runs_out_unless_it_is_renewed() {
+    let (placer, hand) = placer();
+    let survey = placer.reading().saw(&ring(2), LevelBy::Files);
+    for blob in [1, 2] {
+        survey.lease(&wish(blob)).expect("servers are up");
+    }
+    hand.advance(LEASE / 2);
+    assert!(placer.renew(BlobId(1)));
+    hand.advance(LEASE / 2);
+    assert!(!placer.renew(BlobId(2)), "it ran out");
+    assert!(placer.renew(BlobId(1)));
+    hand.advance(LEASE);
+    assert!(!placer.release(BlobId(1)), "it ran out");
+    assert_eq!(placer.in_flight(), BTreeMap::new());
+}
+
+#[test]
+fn a_second_lease_of_a_blob_replaces_the_first() {
+    let (placer, _) = placer();
+    let survey = placer.reading().saw(&ring(3), LevelBy::Files);
+    let first = survey.lease(&wish(1)).expect("servers are up");
+    let without = Wish { excluded: first.iter().copied().collect(), ..wish(1) };
+    let second = survey.lease(&without).expect("one server is left");
+    assert!(second.iter().all(|id| !first.contains(id)));
+    assert_eq!(placer.in_flight().len(), 1, "the first one counts no more");
+    assert!(placer.release(BlobId(1)));
+    assert_eq!(placer.in_flight(), BTreeMap::new());
+}
+
+/// What was committed since the rows were read is in neither of them any more but for the survey.
+#[test]
+fn all_that_are_placed_by_one_reading_spread_evenly() {
+    let (placer, _) = placer();
+    let survey = placer.reading().saw(&ring(4), LevelBy::Files);
+    let mut primaries = BTreeMap::<ServerId, u64>::new();
+    for blob in 0..400 {
+        *primaries.entry(survey.lease(&wish(blob)).expect("servers are up")[0]).or_default() += 1;
+        assert!(placer.release(BlobId(blob)));
+    }
+    assert!(primaries.values().all(|count| count.abs_diff(100) <= 1), "{primaries:?}");
+}
+
+/// Then they share a call and a sync. A lone one goes where the fewest are, and so do large ones.
+#[test]
+fn small_files_go_together_where_that_makes_next_to_no_difference() {
+    let runs = |wish: fn(u128) -> Wish| {
+        let (placer, _) = placer();
+        let survey = placer.reading().saw(&ring(4), LevelBy::Files);
+        let primaries: Vec<_> = (0..8_000).map(|blob| survey.lease(&wish(blob)).expect("servers are up")[0]).collect();
+        let count = |id| primaries.iter().filter(|primary| **primary == id).count();
+        assert!(primaries.iter().all(|id| count(*id).abs_diff(2_000) <= 16));
+        [&primaries[..40], &primaries[7_000..]].map(|part| part.chunk_by(PartialEq::eq).count())
+    };
+    assert_eq!(runs(wish)[0], 40);
+    assert!(runs(wish)[1] <= 1_000 / 16 + 2);
+    assert_eq!(runs(|blob| Wish { size_hint: 1 << 20, ..wish(blob) }), [40, 1_000]);
+}
+
+#[test]
+fn no_place_says_why() {
+    let (placer, _) = placer();
+    let mut ring = ring(2);
+    let all = Wish { excluded: ring.order.iter().copied().collect(), ..wish(1) };
+    assert_eq!(lease(&placer, &all, &ring), Err(NoPlace::NoFileServer));
+    ring.servers.iter_mut().for_each(|server| server.full = true);
+    assert_eq!(lease(&placer, &wish(1), &ring), Err(NoPlace::Full));
+    ring.servers.iter_mut().for_each(|server| server.state = ServerState::Down);
+    assert_eq!(lease(&placer, &wish(1), &ring), Err(NoPlace::NoFileServer));
+    assert_eq!(placer.in_flight(), BTreeMap::new());
+}
+
+/// What is announced is compared with the room that there is, and takes none of it.
+#[test]
+fn who_announces_much_leaves_the_room_to_others() {
+    let (placer, _) = placer();
+    let mut ring = ring(2);
+    ring.servers.iter_mut().for_each(|server| server.capacity = 1 << 30);
+    let large = |blob, mib: u64| Wish { size_hint: mib << 20, ..wish(blob) };
+    for blob in 0..100 {
+        lease(&placer, &large(blob, 900), &ring).expect("it would fit");
+    }
+    lease(&placer, &wish(100), &ring).expect("there is room");
+    assert_eq!(lease(&placer, &large(101, 1025), &ring), Err(NoPlace::Full));
+}
+
+#[test]
+fn what_commits_while_the_rows_are_read_is_not_lost_sight_of() {
+    let (placer, _) = placer();
+    let mut rows = ring(4);
+    let taken = lease(&placer, &wish(1), &rows).expect("servers are up");
+
+    let reading = placer.reading();
+    let seen = rows.clone();
+    commit(&mut rows, &taken);
+    assert!(placer.release(BlobId(1)));
+    let targets = reading.saw(&seen, LevelBy::Files).lease(&wish(2)).expect("servers are up");
+    assert_ne!(targets[0], taken[0], "neither the rows that it saw nor the account held the first file any more");
+
+    let account = placer.lock();
+    assert_eq!(account.in_flight_since(0), *account.in_flight(), "nothing is remembered behind the last reading");
+}
+
+#[test]
+fn a_new_term_starts_with_nothing_in_flight() {
+    let (placer, _) = placer();
+    lease(&placer, &wish(1), &ring(2)).expect("servers are up");
+    placer.clear();
+    assert_eq!(placer.in_flight(), BTreeMap::new());
+    assert!(!placer.release(BlobId(1)));
+}
+
+/// The promise of the write path: sixteen clients, a thousand files, four servers, at most two percent apart. The
+/// `apply` of this test runs in the thread of the writer, and the release comes some time later, as it does when the
+/// answer goes to a follower first.
+#[test]
+fn concurrent_writers_spread() {
+    const WRITERS: usize = 16;
+    const FILES: u64 = 1_000;
+    let (placer, _) = placer();
+    let rows = Mutex::new(ring(4));
+    let start = Barrier::new(WRITERS);
+    let next = AtomicU64::new(0);
+    std::thread::scope(|scope| {
+        for writer in 0..WRITERS {
+            let (placer, rows, start, next) = (&placer, &rows, &start, &next);
+            scope.spawn(move || {
+                start.wait();
+                let mut random = writer as u64 + 1;
+                loop {
+                    let file = next.fetch_add(1, Ordering::SeqCst);
+                    if file >= FILES {
+                        break;
+                    }
+                    random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+                    let reading = placer.reading();
+                    let seen = rows.lock().expect("no writer panics").clone();
+                    pause(random >> 56);
+                    let targets =
+                        reading.saw(&seen, LevelBy::Files).lease(&wish(u128::from(file))).expect("servers are up");
+                    pause(random >> 55 & 0xff);
+                    commit(&mut rows.lock().expect("no writer panics"), &targets);
+                    pause(random >> 54 & 0xff);
+                    assert!(placer.release(BlobId(u128::from(file))));
+                }
+            });
+        }
+    });
+    let rows = rows.into_inner().expect("no writer panicked");
+    let spread = |count: fn(&Server) -> u64| {
+        let counts: Vec<_> = rows.servers.iter().map(count).collect();
+        let (most, least) = (counts.iter().max().expect("four"), counts.iter().min().expect("four"));
+        assert_eq!(counts.iter().sum::<u64>(), FILES);
+        assert!((most - least) * 100 <= most * 2, "more than 2 % apart: {counts:?}");
+    };
+    spread(|server| server.primaries);
+    spread(|server| server.backups);
+    assert_eq!(placer.in_flight(), BTreeMap::new());
+}
+
+/// Gives other threads their turn, for about so many microseconds.
+fn pause(micros: u64) {
+    let (lock, never) = (Mutex::new(()), Condvar::new());
+    let guard = lock.lock().expect("just made");
+    let _ = never.wait_timeout(guard, Duration::from_micros(micros)).expect("just made");
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Lease(u8, bool),
+    Renew(u8),
+    Release(u8),
+    Wait(u8),
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    prop_oneof![
+        (0_u8..12, any::<bool>()).prop_map(|(blob, excluded)| Step::Lease(blob, excluded)),
+        (0_u8..12).prop_map(Step::Renew),
+        (0_u8..12).prop_map(Step::Release),
+        (0_u8..40).prop_map(Step::Wait),
+    ]
+}
+
+proptest! {
+    /// The sums that are kept as the account changes are those of its reservations.
+    #[test]
+    fn the_sums_are_those_of_the_leases(steps in proptest::collection::vec(step(), 0..60)) {
+        let (placer, hand) = placer();
+        let ring = ring(5);
+        let mut model: BTreeMap<u8, (Vec<ServerId>, Duration)> = BTreeMap::new();
+        for step in steps {
+            let now = hand.monotonic();
+            model.retain(|_, (_, until)| *until > now);
+            match step {
+                Step::Lease(blob, excluded) => {
+                    let excluded = excluded.then_some(ServerId(2)).into_iter().collect();
+                    let wish = Wish { excluded, ..wish(u128::from(blob)) };
+                    let targets = lease(&placer, &wish, &ring).expect("servers are up");
+                    model.insert(blob, (targets, now + LEASE));
+                }
+                Step::Renew(blob) => {
+                    let known = model.get_mut(&blob).map(|(_, until)| *until = now + LEASE).is_some();
+                    prop_assert_eq!(placer.renew(BlobId(u128::from(blob))), known);
+                }
+                Step::Release(blob) => {
+                    let known = model.remove(&blob).is_some();
+                    prop_assert_eq!(placer.release(BlobId(u128::from(blob))), known);
+                }
+                Step::Wait(seconds) => hand.advance(Duration::from_secs(u64::from(seconds))),
+            }
+            let now = hand.monotonic();
+            let mut sums: BTreeMap<ServerId, InFlight> = BTreeMap::new();
+            for (targets, _) in model.values().filter(|(_, until)| *until > now) {
+                for (at, id) in targets.iter().enumerate() {
+                    let sum = sums.entry(*id).or_default();
+                    sum.primaries += u64::from(at == 0);
+                    sum.copies += 1;
+                    sum.bytes += 10;
+                }
+            }
+            prop_assert_eq!(placer.in_flight(), sums);
+        }
+    }
+}

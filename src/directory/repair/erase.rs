@@ -1,0 +1,59 @@
+//! Deleting the bytes that garbage rows list.
+
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream;
+
+use crate::health::monitor::address;
+use crate::node::App;
+use ringmaster_client::blobs::BlobError;
+use ringmaster_consensus::QueryKind;
+use ringmaster_domain::query;
+use ringmaster_domain::{Command, CopyAt, Proposal, ServerId, command};
+use ringmaster_protocol::batch::MAX_COPIES;
+
+/// Deletions under way at one server: as many as two calls hold, so that the server has the next ones while it syncs.
+const AT_ONCE: usize = 2 * MAX_COPIES;
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Deletes copies from a server, as many as one command takes, and enters which are gone. Where one is not answered, the rest is
+/// left for the next round.
+pub(super) async fn erase(node: App, server_id: ServerId, copies: Vec<CopyAt>) -> anyhow::Result<()> {
+    let server = node.handle().read_local_as(QueryKind::Job, move |store| query::server(store, server_id)).await?;
+    let Some(to) = server.as_ref().map(address) else { return Ok(()) };
+    let deletions = copies.into_iter().map(|copy| {
+        let call = node.blobs.delete(&to, copy.blob_id, copy.copy_id);
+        async move { (copy, tokio::time::timeout(PATIENCE, call).await) }
+    });
+    let mut answers = stream::iter(deletions.collect::<Vec<_>>()).buffer_unordered(AT_ONCE);
+    let mut gone = Vec::new();
+    while let Some((copy, answer)) = answers.next().await {
+        match answer {
+            Ok(Ok(()) | Err(BlobError::Missing { .. })) => gone.push(copy),
+            Ok(Err(error)) => {
+                node.note_blob_error(&error);
+                tracing::debug!(%server_id, blob_id = %copy.blob_id, %error, "a copy is not deleted yet");
+                if matches!(error, BlobError::Unreachable { .. }) {
+                    break;
+                }
+            }
+            Err(_) => {
+                node.servers.suspect(server_id, "it did not answer a deletion");
+                break;
+            }
+        }
+    }
+    if gone.is_empty() {
+        return Ok(());
+    }
+    let erased = gone.len() as u64;
+    let command = Command::Deleted(command::Deleted { copies: gone });
+    if let Err(rejection) =
+        node.handle().propose(Proposal { operation: None, key: None, session: None, command }).await?
+    {
+        anyhow::bail!("the deletions were not entered: {}", rejection.detail);
+    }
+    node.progress.erased.inc_by(erased);
+    Ok(())
+}

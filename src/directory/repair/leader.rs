@@ -1,0 +1,103 @@
+//! The leader's loop: what must be done without anybody asking for it. (What ends by its time is `endings`' alone.)
+//!
+//! ```text
+//! forever: wait for a tick, a change of leader, or the end of some piece of work
+//!          if this node leads: plan(state) → tasks → propose what they come to
+//! ```
+//!
+//! `plan` is pure and reads the replicated state alone, so a new leader begins where the old one was, and nothing has
+//! to be handed over. Every node runs the loop; all but one find that they do not lead. What a leader has under way is
+//! in its `RepairScheduler`, which is dropped, and its work with it, as soon as the node finds that it leads no more: until
+//! then, whatever it proposes is judged by the state that it meets.
+
+use std::time::Duration;
+
+use super::scheduler::RepairScheduler;
+use crate::node::App;
+use crate::placement::allocator::leads;
+use ringmaster_consensus::QueryKind;
+use ringmaster_domain::query;
+use ringmaster_domain::rows::ServerState;
+use ringmaster_domain::{Command, Proposal, ServerId, command};
+
+/// How often the state is looked at.
+const TICK: Duration = Duration::from_millis(250);
+/// A full server has room again so many percent of its capacity below the high-water mark.
+const MARGIN: u64 = 2;
+
+/// Runs until the node is dropped.
+pub(crate) async fn run(node: App) {
+    let mut ticks = tokio::time::interval(TICK);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut stopped = node.handle().stopped();
+    let mut shift: Option<RepairScheduler> = None;
+    loop {
+        let mut ticked = true;
+        tokio::select! {
+            _ = ticks.tick() => {}
+            () = ended(&mut shift) => ticked = false,
+            changed = stopped.changed() => {
+                if changed.is_err() || stopped.borrow().is_some() { return; }
+            }
+        }
+        if node.is_stopping() {
+            return;
+        }
+        if !leads(node.handle()) {
+            shift = None;
+            continue;
+        }
+        if shift.as_ref().is_some_and(RepairScheduler::is_broken) {
+            shift = None;
+        }
+        let shift = shift.get_or_insert_with(|| RepairScheduler::new(node.clone()));
+        if let Err(error) = step(&node, shift, ticked).await {
+            tracing::warn!(%error, "the leader's loop could not do its work and will try again");
+            tokio::time::sleep(TICK).await;
+        }
+    }
+}
+
+async fn ended(shift: &mut Option<RepairScheduler>) {
+    match shift {
+        Some(shift) => shift.ended().await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn step(node: &App, shift: &mut RepairScheduler, ticked: bool) -> anyhow::Result<()> {
+    if ticked {
+        note_full_servers(node).await?;
+    }
+    shift.step().await
+}
+
+/// Heartbeats are never proposed; that a server has become full, or has room again, is.
+async fn note_full_servers(node: &App) -> anyhow::Result<()> {
+    let servers = node.handle().read_local_as(QueryKind::Job, |store| query::servers(store)).await?;
+    for server in servers.iter().filter(|server| server.state == ServerState::Up) {
+        let Some(full) = node.fullness(server.server_id, server.full) else { continue };
+        if full != server.full {
+            let command =
+                Command::ServerFull(command::ServerFull { server_id: server.server_id, epoch: server.epoch, full });
+            let refusal = node.servers.refusal(server.server_id);
+            tracing::info!(server_id = %server.server_id, full, refusal, "whether a file server takes new files has changed");
+            if let Err(rejection) =
+                node.handle().propose(Proposal { operation: None, key: None, session: None, command }).await?
+            {
+                tracing::debug!(server_id = %server.server_id, reason = rejection.detail, "it has changed meanwhile");
+            }
+        }
+    }
+    Ok(())
+}
+
+impl crate::node::Node {
+    /// Whether a server is full by its last heartbeat, with a margin, so that a server at the limit does not change its
+    /// state with every file. One whose disk takes no writes is as good as full.
+    fn fullness(&self, server_id: ServerId, was_full: bool) -> Option<bool> {
+        let heartbeat = self.servers.last(server_id)?;
+        let percent = 100 - self.settings.high_water + if was_full { MARGIN } else { 0 };
+        Some(heartbeat.refusal.is_some() || heartbeat.free < heartbeat.capacity / 100 * percent)
+    }
+}

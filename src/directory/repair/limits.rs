@@ -1,0 +1,332 @@
+//! Bandwidth limits for repair, per file server and in total.
+//!
+//! Whoever wants to copy or verify says on which servers, and waits for a *place*. One task gives them out: whenever one is
+//! given back, asked for, or paid for, it goes through those who wait, the most urgent first, and lets in all for whom
+//! their servers have room. So no server is idle because another one is busy.
+//!
+//! Small copies pay from a token bucket of each of their servers, and of the cluster. A large one would pay for minutes:
+//! instead it takes a lane at each server, which has a fixed part of the bandwidth, and small ones have the rest. So
+//! nothing large ever holds up what is small. Another way, with one bucket for all, had a file with one copy wait for an hour.
+//!
+//! Where one copy is left, or none, each server gives several times as much: it costs its readers something, and the next
+//! failure would cost the file.
+//!
+//! Servers that no user uses share the cluster's bandwidth, so their disks set the pace. When users come, the next places are
+//! slower again; those that are taken end with their extents.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
+
+use crate::node::ReplicationSettings;
+use ringmaster_domain::ServerId;
+use ringmaster_protocol::batch::{MAX_COPIES, MAX_COPY_BYTES};
+
+/// What is larger takes a lane. It is the size of the smallest extent that a policy may ask for.
+pub(super) const SMALL_BYTES: u64 = 4 * 1024 * 1024;
+/// Small copyings and verifications share so many slots of each server: one call is full with as many copies.
+pub(super) const SLOTS: u64 = MAX_COPIES as u64;
+/// What has a call of its own takes so many of them, because it takes a connection and a thread.
+const SLOTS_OF_A_CALL: u64 = 4;
+/// And so many where no bandwidth holds it back: beside dozens of them a lane would get too little of a disk to end in time.
+const SLOTS_OF_A_FAST_CALL: u64 = 32;
+/// What goes in a batch takes one for each of so many bytes, which are in this node's memory meanwhile.
+const SLOT_BYTES: u64 = MAX_COPY_BYTES / SLOTS_OF_A_CALL;
+/// So many times the bandwidth of a server is for files of which no more than one copy is left.
+const ENDANGERED: u64 = 4;
+/// For so long ahead a bucket may be in debt. Without it each copy would wait for the one before.
+const AHEAD: Duration = Duration::from_millis(100);
+
+/// Which of those who wait comes first: repairs before moves, then the fewest copies, then the smallest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Urgency {
+    pub(super) is_move: bool,
+    pub(super) counted: usize,
+    pub(super) size: u64,
+}
+
+impl Urgency {
+    /// What it is sorted by. Copies that share calls count as equally large: they keep the order in which they lie on the disk.
+    pub(super) fn rank(self) -> Self {
+        Self { size: self.size.max(MAX_COPY_BYTES), ..self }
+    }
+
+    /// The slots that a small copy takes, in a batch where it fits into one.
+    pub(super) fn slots(self) -> u64 {
+        self.size.div_ceil(SLOT_BYTES).clamp(1, SLOTS_OF_A_CALL)
+    }
+
+    /// How much more of a server it may take than others.
+    const fn weight(self) -> u64 {
+        if self.counted <= 1 && !self.is_move { ENDANGERED } else { 1 }
+    }
+}
+
+/// A clone shares the limits.
+#[derive(Clone, Debug)]
+pub(super) struct Limits {
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    settings: ReplicationSettings,
+    state: Mutex<State>,
+    changed: Notify,
+}
+
+#[derive(Debug)]
+struct State {
+    cluster: Use,
+    servers: BTreeMap<ServerId, Use>,
+    idle: BTreeSet<ServerId>,
+    waiting: BTreeMap<(Urgency, u64), Waiting>,
+    /// The number of the last one who asked.
+    last: u64,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    urgency: Urgency,
+    servers: BTreeSet<ServerId>,
+    slots: u64,
+    tell: oneshot::Sender<Place>,
+}
+
+/// How much of one bandwidth is used.
+#[derive(Clone, Copy, Debug)]
+struct Use {
+    /// When all that was taken from the bucket is paid for.
+    paid: Instant,
+    slots: u64,
+    lanes: u32,
+    /// Bytes per second that the lanes have.
+    reserved: u64,
+}
+
+/// A place at some servers. Dropping it gives it back.
+#[derive(Debug)]
+pub(super) struct Place {
+    shared: Arc<Shared>,
+    servers: BTreeSet<ServerId>,
+    is_lane: bool,
+    slots: u64,
+    weight: u64,
+    /// How fast.
+    pub(super) bytes_per_second: u64,
+}
+
+impl Limits {
+    /// The limits, and the task that gives out places. It has no end of its own.
+    pub(super) fn start(settings: ReplicationSettings) -> (Self, impl Future<Output = ()> + Send) {
+        let cluster = Use::new(Instant::now());
+        let state =
+            State { cluster, servers: BTreeMap::new(), idle: BTreeSet::new(), waiting: BTreeMap::new(), last: 0 };
+        let shared = Arc::new(Shared { settings, state: Mutex::new(state), changed: Notify::new() });
+        (Self { shared: Arc::clone(&shared) }, give_out(shared))
+    }
+
+    /// These servers need not be spared from now on.
+    pub(super) fn set_idle(&self, idle: BTreeSet<ServerId>) {
+        self.shared.lock().idle = idle;
+    }
+
+    /// Waits for a place at each of the servers: at all of them at once, so that two of these never wait for one another.
+    pub(super) async fn place(&self, urgency: Urgency, servers: &[ServerId]) -> Place {
+        self.wait(urgency, servers, SLOTS_OF_A_CALL).await
+    }
+
+    /// The same for a copy that shares its calls with others.
+    pub(super) async fn place_in_batch(&self, urgency: Urgency, servers: &[ServerId]) -> Place {
+        self.wait(urgency, servers, urgency.slots()).await
+    }
+
+    async fn wait(&self, urgency: Urgency, servers: &[ServerId], slots: u64) -> Place {
+        let (tell, told) = oneshot::channel();
+        {
+            let mut state = self.shared.lock();
+            state.last += 1;
+            let key = (urgency.rank(), state.last);
+            state.waiting.insert(key, Waiting { urgency, servers: servers.iter().copied().collect(), slots, tell });
+        }
+        self.shared.changed.notify_one();
+        match told.await {
+            Ok(place) => place,
+            // The task that gives out places is gone, and with it whoever would want this one.
+            Err(_) => std::future::pending().await,
+        }
+    }
+}
+
+async fn give_out(shared: Arc<Shared>) {
+    loop {
+        let next = shared.admit(Instant::now());
+        let paid = async {
+            match next {
+                Some(at) => tokio::time::sleep_until(at).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = shared.changed.notified() => {}
+            () = paid => {}
+        }
+        // Workers come and go by the hundred: one look for all of them.
+        tokio::task::yield_now().await;
+    }
+}
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets in all for whom there is room; when there may be for another one, though no place is given back until then.
+    fn admit(self: &Arc<Self>, now: Instant) -> Option<Instant> {
+        let mut next: Option<Instant> = None;
+        let mut state = self.lock();
+        let (mut let_in, idle_weight) = (Vec::new(), state.idle_weight(&self.settings));
+        for (key, mut waiting) in std::mem::take(&mut state.waiting) {
+            if waiting.tell.is_closed() {
+                continue;
+            }
+            let is_idle = waiting.servers.is_subset(&state.idle);
+            let weight = waiting.urgency.weight().max(if is_idle { idle_weight } else { 1 });
+            match state.room(&self.settings, &waiting, weight, now) {
+                Room::Now => {
+                    if weight > waiting.urgency.weight() && waiting.urgency.size > MAX_COPY_BYTES {
+                        waiting.slots = SLOTS_OF_A_FAST_CALL;
+                    }
+                    let bytes_per_second = state.take(&self.settings, &waiting, weight, now);
+                    let is_lane = waiting.urgency.size > SMALL_BYTES;
+                    let (shared, Waiting { servers, slots, tell, .. }) = (Arc::clone(self), waiting);
+                    let_in.push((tell, Place { shared, servers, is_lane, slots, weight, bytes_per_second }));
+                    continue;
+                }
+                Room::At(at) => next = Some(next.map_or(at, |next| next.min(at))),
+                Room::Later => {}
+            }
+            state.waiting.insert(key, waiting);
+        }
+        drop(state);
+        for (tell, place) in let_in {
+            // Who hung up in this moment gives it back by dropping it.
+            _ = tell.send(place);
+        }
+        next
+    }
+}
+
+/// When there is room.
+enum Room {
+    Now,
+    /// Once what was taken is paid for.
+    At(Instant),
+    /// Once a place is given back.
+    Later,
+}
+
+impl State {
+    /// So many times its bandwidth is a server's equal part of the cluster's, among those that have something to do.
+    fn idle_weight(&self, settings: &ReplicationSettings) -> u64 {
+        let working = self.servers.iter().filter(|(_, at)| at.lanes > 0 || at.slots > 0).map(|(id, _)| id);
+        let busy: BTreeSet<_> = working.chain(self.waiting.values().flat_map(|waiting| &waiting.servers)).collect();
+        // Each copying is at two servers.
+        settings.bytes_per_second / busy.len().div_ceil(2).max(1) as u64 / settings.server_bytes_per_second
+    }
+
+    fn room(&self, settings: &ReplicationSettings, waiting: &Waiting, weight: u64, now: Instant) -> Room {
+        let uses = || waiting.servers.iter().filter_map(|id| self.servers.get(id));
+        if waiting.urgency.size > SMALL_BYTES {
+            let pace = lane(settings, weight);
+            let free = uses().all(|at| at.lanes < settings.streams);
+            let in_all = self.cluster.reserved + pace <= for_lanes(settings.bytes_per_second);
+            return if free && (in_all || self.cluster.lanes == 0) { Room::Now } else { Room::Later };
+        }
+        if uses().any(|at| at.slots >= SLOTS) {
+            return Room::Later;
+        }
+        let paid = uses().map(|at| at.paid).fold(self.cluster.paid, Ord::max);
+        if paid <= now + AHEAD { Room::Now } else { Room::At(paid - AHEAD) }
+    }
+
+    /// Takes a place, and says how fast it may be used.
+    ///
+    /// What a server gives is counted by its weight: then the part that is left for others is the same.
+    fn take(&mut self, settings: &ReplicationSettings, waiting: &Waiting, weight: u64, now: Instant) -> u64 {
+        let of = waiting.urgency;
+        let is_lane = of.size > SMALL_BYTES;
+        let pace = lane(settings, weight);
+        let take = |at: &mut Use, bytes_per_second: u64, weight: u64| {
+            if is_lane {
+                at.lanes += 1;
+                at.reserved += pace / weight;
+            } else {
+                at.slots += waiting.slots;
+                let free = bytes_per_second
+                    .saturating_sub(at.reserved)
+                    .max(bytes_per_second / 4)
+                    .max(1)
+                    .saturating_mul(weight);
+                at.paid = at.paid.max(now) + Duration::from_secs_f64(of.size as f64 / free as f64);
+            }
+        };
+        take(&mut self.cluster, settings.bytes_per_second, 1);
+        for id in &waiting.servers {
+            take(self.servers.entry(*id).or_insert_with(|| Use::new(now)), settings.server_bytes_per_second, weight);
+        }
+        if is_lane {
+            pace
+        } else {
+            settings.server_bytes_per_second.saturating_mul(weight).min(settings.bytes_per_second)
+        }
+    }
+}
+
+/// What lanes take of a bandwidth at the most: three quarters.
+const fn for_lanes(bytes_per_second: u64) -> u64 {
+    bytes_per_second / 4 * 3
+}
+
+/// How fast a lane is: all of a server's together have no more than their part of its bandwidth, and one alone no more than
+/// that of the cluster's.
+fn lane(settings: &ReplicationSettings, weight: u64) -> u64 {
+    let of_server = for_lanes(settings.server_bytes_per_second) / u64::from(settings.streams.max(1));
+    let of_server = of_server.saturating_mul(weight);
+    of_server.min(for_lanes(settings.bytes_per_second)).max(1)
+}
+
+impl Use {
+    const fn new(now: Instant) -> Self {
+        Self { paid: now, slots: 0, lanes: 0, reserved: 0 }
+    }
+
+    fn give_back(&mut self, place: &Place, pace: u64) {
+        if place.is_lane {
+            self.lanes = self.lanes.saturating_sub(1);
+            self.reserved = self.reserved.saturating_sub(pace);
+        } else {
+            self.slots = self.slots.saturating_sub(place.slots);
+        }
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let mut state = self.shared.lock();
+        state.cluster.give_back(self, self.bytes_per_second);
+        for id in &self.servers {
+            if let Some(at) = state.servers.get_mut(id) {
+                at.give_back(self, self.bytes_per_second / self.weight);
+            }
+        }
+        drop(state);
+        self.shared.changed.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,184 @@
+//! Extents that wait for a worker, the most urgent first.
+//!
+//! Small and large ones wait apart and have workers of their own: however many large ones there are, they take neither the
+//! places in the queue nor the workers that small ones need.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::limits::{SLOTS, SMALL_BYTES, Urgency};
+use ringmaster_domain::ExtentAt;
+use ringmaster_domain::plan::OwedExtent;
+
+/// Extents of each size that wait for a worker.
+pub(super) const LENGTH: usize = 512;
+/// How much is in workers' hands, however few file servers there are: slots of small extents, and large extents.
+const LEAST_LOAD: [u64; 2] = [512, 8];
+/// The same however many there are. Eyeballed: the small ones have no more than 64 MiB in this node's memory.
+const MOST_LOAD: [u64; 2] = [2048, 128];
+/// Small ones begin when so many slots are free, so that they share queries, calls and syncs. Eyeballed.
+const WAVE: u64 = 192;
+
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    /// Small ones, and large ones.
+    waiting: [BTreeMap<(Urgency, ExtentAt), OwedExtent>; 2],
+    /// With what each adds to the load.
+    working: [BTreeMap<ExtentAt, u64>; 2],
+    load: [u64; 2],
+    known: BTreeSet<ExtentAt>,
+    /// Some did not fit in. They are found again in the next round.
+    left_out: bool,
+}
+
+pub(super) fn urgency(extent: &OwedExtent) -> Urgency {
+    Urgency { is_move: extent.goal.is_some(), counted: extent.counted, size: extent.size }
+}
+
+fn lane(extent: &OwedExtent) -> usize {
+    usize::from(extent.size > SMALL_BYTES)
+}
+
+impl Queue {
+    /// Takes in an extent that is not here yet. `must`, it is taken in however many there are.
+    pub(super) fn add(&mut self, extent: OwedExtent, must: bool) {
+        let waiting = &mut self.waiting[lane(&extent)];
+        if !must && waiting.len() >= LENGTH {
+            self.left_out = true;
+        } else if self.known.insert(extent.at) {
+            waiting.insert((urgency(&extent).rank(), extent.at), extent);
+        }
+    }
+
+    /// Whether it waits, or is in a worker's hands.
+    pub(super) fn knows(&self, at: ExtentAt) -> bool {
+        self.known.contains(&at)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.known.is_empty()
+    }
+
+    /// Those that there are workers for now, with so many file servers in the ring, each in `streams` large copyings. Small ones
+    /// wait for a whole wave of workers unless they are `overdue`.
+    pub(super) fn take(&mut self, servers: usize, streams: u32, overdue: bool) -> Vec<OwedExtent> {
+        let mut taken = Vec::new();
+        for (lane, of_a_server) in [SLOTS, u64::from(streams)].into_iter().enumerate() {
+            // Each copying is at two servers.
+            let most = (servers as u64 * of_a_server / 2).clamp(LEAST_LOAD[lane], MOST_LOAD[lane]);
+            if lane == 0 && !overdue && self.load[lane] + WAVE.min(self.waiting[lane].len() as u64) > most {
+                continue;
+            }
+            while self.load[lane] < most
+                && let Some(((_, at), extent)) = self.waiting[lane].pop_first()
+            {
+                let load = if lane == 0 { urgency(&extent).slots() } else { 1 };
+                self.load[lane] += load;
+                self.working[lane].insert(at, load);
+                taken.push(extent);
+            }
+        }
+        taken
+    }
+
+    /// A worker is done with it.
+    pub(super) fn done(&mut self, at: ExtentAt) {
+        self.known.remove(&at);
+        for (working, load) in self.working.iter_mut().zip(&mut self.load) {
+            *load -= working.remove(&at).unwrap_or(0);
+        }
+    }
+
+    /// How many more small ones are welcome.
+    pub(super) fn room(&self) -> usize {
+        LENGTH - self.waiting[0].len().min(LENGTH)
+    }
+
+    /// Whether some were left out for which there is room by now. It is told once.
+    pub(super) fn wants_left_out(&mut self) -> bool {
+        let wants = self.left_out && self.waiting[1].len() < LENGTH / 2;
+        self.left_out &= !wants;
+        wants
+    }
+
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting.iter().map(BTreeMap::len).sum()
+    }
+
+    pub(super) fn working(&self) -> usize {
+        self.working.iter().map(BTreeMap::len).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ringmaster_domain::ContentId;
+
+    fn extent(id: u128, counted: usize, size: u64) -> OwedExtent {
+        OwedExtent { at: ContentId(id).start(), counted, size, goal: None }
+    }
+
+    #[test]
+    fn the_fewest_copies_come_first_and_then_the_smallest() {
+        let mut queue = Queue::default();
+        let moved = OwedExtent { goal: Some(Vec::new()), ..extent(1, 0, 1) };
+        for extent in
+            [moved, extent(2, 2, 1), extent(3, 1, SMALL_BYTES), extent(4, 1, 2), extent(5, 1, 1), extent(4, 0, 0)]
+        {
+            queue.add(extent, false);
+        }
+        let order: Vec<_> = queue.take(4, 2, false).into_iter().map(|extent| extent.at).collect();
+        assert_eq!(order, [4, 5, 3, 2, 1].map(|id| ContentId(id).start()), "tiny ones by id, and none twice");
+    }
+
+    #[test]
+    fn small_ones_begin_in_waves_and_none_waits_long_for_one() {
+        let mut queue = Queue::default();
+        (0..2_000).for_each(|id| queue.add(extent(id, 1, 1), true));
+        let mut working = queue.take(4, 2, false).into_iter();
+        let mut after = |done: u64, overdue| {
+            working.by_ref().take(done as usize).for_each(|extent| queue.done(extent.at));
+            queue.take(4, 2, overdue).len() as u64
+        };
+        assert_eq!([after(WAVE - 1, false), after(1, false), after(3, false), after(0, true)], [0, WAVE, 0, 3]);
+    }
+
+    #[test]
+    fn larger_extents_are_started_in_smaller_numbers_so_that_memory_is_bounded() {
+        const KIB: u64 = 1024;
+        let started = |servers: usize, size: u64| {
+            let mut queue = Queue::default();
+            (0..10_000).for_each(|id| queue.add(extent(id, 1, size), true));
+            queue.take(servers, 2, false).len() as u64
+        };
+        for servers in [1, 4, 10, 1_000] {
+            let counts = [1, 64 * KIB, 128 * KIB].map(|size| started(servers, size));
+            assert!(counts.is_sorted_by(|smaller, larger| smaller > larger), "{servers} servers: {counts:?}");
+            // Extents of up to 128 KiB are copied in batches, which pass through this node's memory.
+            for size in [KIB, 32 * KIB, 33 * KIB, 64 * KIB, 128 * KIB] {
+                let bytes = started(servers, size) * size;
+                assert!((1..=64 << 20).contains(&bytes), "{servers} servers: {bytes} bytes in extents of {size}");
+            }
+            assert_eq!(started(servers, SMALL_BYTES), counts[2], "larger ones are streamed between the servers");
+        }
+    }
+
+    #[test]
+    fn however_many_are_large_the_small_ones_have_places_and_workers() {
+        let mut queue = Queue::default();
+        (0..10_000).for_each(|id| queue.add(extent(id, 0, 1 << 30), false));
+        assert_eq!((queue.waiting(), queue.room()), (LENGTH, LENGTH));
+        assert!(!queue.wants_left_out());
+        queue.take(4, 2, false);
+        assert_eq!(queue.working(), 8);
+        queue.add(extent(20_000, 1, 1), false);
+        let next = queue.take(4, 2, false).pop().expect("there is a worker for it");
+        assert_eq!(next.size, 1);
+        queue.done(next.at);
+        for id in 0..300 {
+            queue.done(ContentId(id).start());
+            queue.take(4, 2, false);
+        }
+        assert!(queue.wants_left_out() && !queue.wants_left_out());
+    }
+}

@@ -1,0 +1,129 @@
+//! Keeps a node's secrets in step with its secret file and the replicated state, and rotates the cluster secret on request.
+//!
+//! ```text
+//! each second: read the file again; open the data key as it is stored
+//!              if this node leads: wrap the data key by the key in use; go on with a change of the secret
+//! ```
+
+mod steps;
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+
+pub(crate) use self::steps::ask_all;
+use self::steps::change;
+use super::secrets::SecretsCall;
+use crate::membership::peers::{PeerCall, PeerReply, ask_leader};
+use crate::node::App;
+use ringmaster_domain::rows::WrappedKey;
+use ringmaster_domain::{UserId, command, query};
+use ringmaster_protocol::sealed::{unwrap, wrap};
+use ringmaster_protocol::secret::ClusterSecret;
+
+const LOOK: Duration = Duration::from_secs(1);
+/// The same while the secret is being changed.
+const BUSY: Duration = Duration::from_millis(250);
+/// The same while users wait for the data key.
+const EAGER: Duration = Duration::from_millis(50);
+
+/// Opens the data key of a cluster that has formed before, so that nobody who comes first is told to wait.
+pub(crate) async fn first(node: &App) {
+    if let Ok(wrapped) = node.handle().read_local(|store| query::data_key(store)).await {
+        node.secrets.learn(wrapped.as_ref());
+    }
+}
+
+/// Runs until the node is dropped.
+pub(crate) async fn run(node: App) {
+    let mut is_busy = false;
+    while !node.is_stopping() {
+        let is_open = node.secrets.is_open().is_ok();
+        let pause = match (is_open, is_busy) {
+            (false, _) => EAGER,
+            (true, true) => BUSY,
+            (true, false) => LOOK,
+        };
+        tokio::time::sleep(pause).await;
+        let secrets = node.secrets.clone();
+        let looking = tokio::task::spawn_blocking(move || {
+            secrets.read_again();
+            secrets.renew();
+        });
+        // It fails where the runtime is ending.
+        if looking.await.is_err() {
+            return;
+        }
+        match round(&node).await {
+            Ok(busy) => is_busy = busy,
+            Err(error) => tracing::debug!(error = format!("{error:#}"), "the secrets are looked at again in a moment"),
+        }
+    }
+}
+
+/// Whether the secret is being changed.
+async fn round(node: &App) -> anyhow::Result<bool> {
+    let look = |store: &dyn ringmaster_domain::ReadStore| Ok((query::data_key(store)?, query::rotation(store)?));
+    let (wrapped, rotation) = node.handle().read_local(look).await?;
+    node.secrets.learn(wrapped.as_ref());
+    let is_busy = rotation.is_some() || node.secrets.kept().ring.keys().len() > 1;
+    let status = node.handle().status();
+    let waits_for = if status.leader == Some(status.node_id) {
+        wrap_anew(node, wrapped.as_ref()).await?;
+        steps::step(node, status.term, rotation, wrapped.map(|wrapped| wrapped.by)).await?
+    } else if is_busy {
+        match ask_leader(node.handle(), &PeerCall::Secrets(SecretsCall::Progress)).await {
+            // What it waits for with other keys says nothing of these.
+            Ok(PeerReply::Secrets(reply)) if reply.names() != node.secrets.kept().ring.ids() => {
+                vec!["the node that leads: its file has other keys, or in another order".to_owned()]
+            }
+            Ok(PeerReply::Secrets(reply)) => reply.waits_for,
+            _ => vec!["a leader".to_owned()],
+        }
+    } else {
+        Vec::new()
+    };
+    node.secrets.note_waits(waits_for);
+    Ok(is_busy)
+}
+
+/// Has the data key wrapped by the key in use, or makes the cluster's first.
+async fn wrap_anew(node: &App, wrapped: Option<&WrappedKey>) -> anyhow::Result<()> {
+    let kept = node.secrets.kept();
+    let secret = kept.ring.first();
+    let data_key = match wrapped {
+        Some(wrapped) if wrapped.by == secret.id() => return Ok(()),
+        Some(wrapped) if kept.ring.is_stolen(wrapped.by) => {
+            end_credentials(node).await?;
+            None
+        }
+        Some(wrapped) => Some(unwrap(&kept.ring, wrapped).with_context(|| {
+            format!("the data key is wrapped by the cluster secret {}, which this node does not have", wrapped.by)
+        })?),
+        None => None,
+    };
+    let data_key = data_key.unwrap_or_else(|| ClusterSecret::from_bytes(node.clock.random()));
+    let next = wrap(secret, &data_key, node.clock.random());
+    change(node, command::WrapKey { before: wrapped.cloned(), next: next.clone() }.into()).await?;
+    node.secrets.learn(Some(&next));
+    tracing::info!(secret = %next.by, "the data key is wrapped by the cluster secret in use");
+    Ok(())
+}
+
+/// Whoever has the old secret had the data key as well, and so all that follows from it. Nobody is served until this has ended,
+/// since no node has a data key meanwhile.
+async fn end_credentials(node: &App) -> anyhow::Result<()> {
+    tracing::warn!(
+        "the cluster secret was stolen: all sessions, access keys, links, one-time codes and invitations end"
+    );
+    let mut from = UserId(0);
+    loop {
+        let users = node.handle().read(move |store| query::users_from(store, from)).await?;
+        let last = users.last().copied();
+        change(node, command::EndCredentials { users }.into()).await?;
+        match last {
+            Some(last) => from = UserId(last.0.saturating_add(1)),
+            None => return Ok(()),
+        }
+    }
+}

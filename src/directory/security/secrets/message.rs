@@ -1,0 +1,100 @@
+//! What directory nodes ask of one another about the cluster secret.
+
+use std::fmt;
+use std::sync::Arc;
+
+use anyhow::anyhow;
+use serde::{Deserialize, Serialize};
+
+use super::Secrets;
+use ringmaster_domain::SecretId;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_protocol::secret::ClusterSecret;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum SecretsCall {
+    /// Which keys it believes.
+    Tell,
+    /// Have these keys in the file from now on, says the leader of that term.
+    Take { keys: Passed, term: u64 },
+    /// The keys themselves.
+    Give,
+    /// Whether it could write its file.
+    Try,
+    /// To the leader: what a change of the secret waits for.
+    Progress,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SecretsReply {
+    /// The names of the keys that are believed, the one in use first.
+    names: Vec<u64>,
+    given: Option<Passed>,
+    pub(crate) waits_for: Vec<String>,
+    pub(crate) fault: Option<String>,
+}
+
+/// Keys on their way from one directory node to another, which has shown that it is one. They are in no log.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Passed(Vec<String>);
+
+impl fmt::Debug for Passed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} keys", self.0.len())
+    }
+}
+
+impl Passed {
+    pub(crate) fn new(ring: &KeyRing) -> Self {
+        Self(ring.keys().iter().map(ClusterSecret::text).collect())
+    }
+
+    /// # Errors
+    /// When it is no key ring.
+    pub(super) fn read(&self) -> anyhow::Result<KeyRing> {
+        KeyRing::new(self.0.iter().map(|text| ClusterSecret::parse(text)).collect::<anyhow::Result<_>>()?, Vec::new())
+    }
+}
+
+impl SecretsReply {
+    pub(crate) fn names(&self) -> Vec<SecretId> {
+        self.names.iter().copied().map(SecretId).collect()
+    }
+
+    /// Nothing where the other node gave none.
+    pub(crate) fn given(&self) -> Option<KeyRing> {
+        self.given.as_ref()?.read().ok()
+    }
+}
+
+impl Secrets {
+    /// Answers another directory node. `now` is the term as this node knows it.
+    pub(crate) async fn answer(self: Arc<Self>, call: SecretsCall, now: u64) -> SecretsReply {
+        let answering = tokio::task::spawn_blocking(move || {
+            let (mut given, mut waits_for) = (None, Vec::new());
+            let done = match call {
+                SecretsCall::Tell => Ok(()),
+                // Late words of a former leader would bring a key back that has ended.
+                SecretsCall::Take { term, .. } if term < now => Err(anyhow!("another node leads by now")),
+                SecretsCall::Take { keys, .. } => keys.read().and_then(|ring| self.write(ring)),
+                SecretsCall::Try => self.check_writable(),
+                SecretsCall::Give => {
+                    given = Some(Passed::new(&self.kept().ring));
+                    Ok(())
+                }
+                SecretsCall::Progress => {
+                    waits_for = self.waits_for();
+                    Ok(())
+                }
+            };
+            let fault = done.err().map(|error| format!("{error:#}")).or_else(|| self.fault());
+            let names = self.kept().ring.ids().into_iter().map(|id| id.0).collect();
+            SecretsReply { names, given, waits_for, fault }
+        });
+        let broke = |error: tokio::task::JoinError| SecretsReply {
+            fault: Some(format!("the node is stopping: {error}")),
+            ..Default::default()
+        };
+        answering.await.unwrap_or_else(broke)
+    }
+}

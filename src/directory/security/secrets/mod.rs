@@ -1,0 +1,268 @@
+//! This node's cluster secrets and what is derived from them: trusted CAs, its certificate, and the data key.
+//!
+//! ```text
+//! the file's keys ──► authorities between machines, join tokens, the setup code
+//!       └─ unwrap ──► the data key (a replicated row) ──► access keys, tickets, lock tokens, cookies, capabilities,
+//!                                                         fingerprints of requests
+//! ```
+//!
+//! So a change of the cluster secret leaves what users have as it is: one row is wrapped anew. `rotation` keeps this up with the
+//! file and the state, and has the secret changed.
+
+mod message;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+use anyhow::Context as _;
+
+pub(crate) use self::message::{Passed, SecretsCall, SecretsReply};
+use crate::error::{ApiError, ApiResult};
+use ringmaster_domain::rows::WrappedKey;
+use ringmaster_domain::{NodeId, PublicKey, SecretId};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::sealed::unwrap;
+use ringmaster_protocol::secret::ClusterSecret;
+use ringmaster_protocol::signature::SigningKey;
+use ringmaster_trust::{CertificateAuthority, Credentials, Identity, LIFETIME_MS};
+
+/// The key ring, and the authorities that follow from it.
+pub(crate) struct Kept {
+    pub(crate) ring: KeyRing,
+    /// One for each key.
+    authorities: Vec<CertificateAuthority>,
+    /// When this node took its own certificate, by the agreed time.
+    certified_ms: u64,
+}
+
+impl Kept {
+    /// The one that signs.
+    pub(crate) fn authority(&self) -> &CertificateAuthority {
+        &self.authorities[0]
+    }
+
+    /// Those that are believed, the one that signs first.
+    pub(crate) fn publics(&self) -> Vec<PublicKey> {
+        publics(&self.authorities)
+    }
+}
+
+/// The data key, as it was found.
+struct Data {
+    wrapped: WrappedKey,
+    key: ClusterSecret,
+    /// Signs what file servers come with to other file servers.
+    capabilities: SigningKey,
+}
+
+pub(crate) struct Secrets {
+    file: PathBuf,
+    identity: Identity,
+    clock: SharedClock,
+    /// What members see of this node, and whom it believes.
+    pub(crate) credentials: Credentials,
+    kept: RwLock<Arc<Kept>>,
+    data: RwLock<Option<Data>>,
+    /// In the place of a data key that is not known: nothing opens by it, and nobody is let in meanwhile.
+    nobodys: ClusterSecret,
+    /// The secret that wraps the data key, where this node does not have it: the log has been told.
+    lacks: Mutex<Option<SecretId>>,
+    /// Held by who reads or writes the file. What was wrong with it the last time.
+    fault: Mutex<Option<String>>,
+    /// What a change of the secret waits for, as the leader says.
+    waits_for: Mutex<Vec<String>>,
+}
+
+fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Secrets {
+    /// # Errors
+    /// When the file holds no key ring, or the cryptography fails.
+    pub(crate) fn open(file: &Path, node: NodeId, clock: SharedClock) -> anyhow::Result<Self> {
+        let ring = KeyRing::read(file)?;
+        let (identity, authorities) = (Identity::Directory(node), authorities(&ring)?);
+        let credentials = Credentials::issued(&authorities[0], identity, &clock)?;
+        credentials.believe(publics(&authorities));
+        let kept = Kept { ring, authorities, certified_ms: clock.agreed_ms() };
+        Ok(Self {
+            file: file.to_owned(),
+            identity,
+            credentials,
+            kept: RwLock::new(Arc::new(kept)),
+            data: RwLock::default(),
+            nobodys: ClusterSecret::from_bytes(clock.random()),
+            lacks: Mutex::default(),
+            fault: Mutex::default(),
+            waits_for: Mutex::default(),
+            clock,
+        })
+    }
+
+    pub(crate) fn kept(&self) -> Arc<Kept> {
+        Arc::clone(&self.kept.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// The key from which follows what users have.
+    pub(crate) fn data_key(&self) -> ClusterSecret {
+        let data = self.data.read().unwrap_or_else(PoisonError::into_inner);
+        data.as_ref().map_or_else(|| self.nobodys.clone(), |data| data.key.clone())
+    }
+
+    /// Signs what file servers come with to other file servers.
+    pub(crate) fn capabilities(&self) -> SigningKey {
+        let data = self.data.read().unwrap_or_else(PoisonError::into_inner);
+        data.as_ref().map_or_else(|| signer(&self.nobodys), |data| data.capabilities.clone())
+    }
+
+    /// Whether users can be served.
+    ///
+    /// # Errors
+    /// When the data key is not known: the cluster is new, or its secret is not the one of this node's file.
+    pub(crate) fn is_open(&self) -> ApiResult<()> {
+        if self.data.read().unwrap_or_else(PoisonError::into_inner).is_some() {
+            return Ok(());
+        }
+        let detail = "this node does not have the cluster's data key yet and nothing was done: try again in a second, and \
+                      should that not help look at `cluster.secret_file` of the node";
+        Err(ApiError::new(Code::NoLeader, detail))
+    }
+
+    /// Opens the data key as it is stored now.
+    pub(crate) fn learn(&self, wrapped: Option<&WrappedKey>) {
+        let kept = self.kept();
+        let mut data = self.data.write().unwrap_or_else(PoisonError::into_inner);
+        let is_same = data.as_ref().map(|data| &data.wrapped) == wrapped;
+        if is_same && wrapped.is_none_or(|wrapped| kept.ring.find(wrapped.by).is_some()) {
+            return;
+        }
+        *data = wrapped.and_then(|wrapped| {
+            let key = unwrap(&kept.ring, wrapped)?;
+            Some(Data { wrapped: wrapped.clone(), capabilities: signer(&key), key })
+        });
+        let lacked = wrapped.filter(|_| data.is_none()).map(|wrapped| wrapped.by);
+        let told = std::mem::replace(&mut *held(&self.lacks), lacked);
+        if let Some(secret) = lacked.filter(|_| lacked != told) {
+            tracing::error!(
+                %secret,
+                file = %self.file.display(),
+                "the data key is wrapped by a cluster secret that this node does not have: users are served again once it \
+                 stands in the file"
+            );
+        }
+    }
+
+    /// Reads the file again. What cannot be used changes nothing but the log. It blocks.
+    pub(crate) fn read_again(&self) {
+        let mut fault = held(&self.fault);
+        let read = KeyRing::read(&self.file).and_then(|ring| self.take(ring));
+        let now = read.err().map(|error| format!("{error:#}"));
+        if let Some(error) = now.as_ref().filter(|_| *fault != now) {
+            tracing::error!(error, "the file with the cluster secret cannot be used, the keys from before hold");
+        }
+        *fault = now;
+    }
+
+    /// Writes another ring into the file, and goes by it. It blocks.
+    ///
+    /// # Errors
+    /// When the file cannot be written: with the way to do it by hand.
+    pub(crate) fn write(&self, ring: KeyRing) -> anyhow::Result<()> {
+        let _alone = held(&self.fault);
+        let is_there = KeyRing::read(&self.file).is_ok_and(|read| is_same(&read, &ring));
+        if !is_there {
+            ring.write(&self.file).with_context(|| self.by_hand())?;
+        }
+        self.take(ring)
+    }
+
+    /// # Errors
+    /// When the file cannot be written: with the way to do it by hand.
+    fn check_writable(&self) -> anyhow::Result<()> {
+        KeyRing::check_writable(&self.file).with_context(|| self.by_hand())
+    }
+
+    fn by_hand(&self) -> String {
+        format!(
+            "{} cannot be written by the node: make its folder writable for it, or change the secret by hand \
+             (docs/OPERATIONS.md, \"The cluster secret\")",
+            self.file.display()
+        )
+    }
+
+    fn take(&self, ring: KeyRing) -> anyhow::Result<()> {
+        let before = self.kept();
+        if is_same(&before.ring, &ring) {
+            return Ok(());
+        }
+        let authorities = authorities(&ring)?;
+        self.credentials.believe(publics(&authorities));
+        let mut certified_ms = before.certified_ms;
+        if before.ring.ids().first() != ring.ids().first() {
+            self.credentials.renew(&authorities[0], self.identity)?;
+            certified_ms = self.clock.agreed_ms();
+        }
+        let names = ring.ids().iter().map(SecretId::to_string).collect::<Vec<_>>().join(" ");
+        tracing::info!(keys = names, "the cluster secret was changed: the first key is in use, all are believed");
+        self.keep(Kept { ring, authorities, certified_ms });
+        // What was waited for before says nothing of these keys.
+        self.note_waits(vec!["an answer of the others".to_owned()]);
+        Ok(())
+    }
+
+    fn keep(&self, kept: Kept) {
+        *self.kept.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(kept);
+    }
+
+    /// Takes a new certificate long before the old one ends. A machine that slept does so when it wakes up, since it looks
+    /// often.
+    pub(crate) fn renew(&self) {
+        let _alone = held(&self.fault);
+        let (kept, now) = (self.kept(), self.clock.agreed_ms());
+        // Also where the agreed time went back.
+        if now.abs_diff(kept.certified_ms) < LIFETIME_MS / 2 {
+            return;
+        }
+        let renewed = authorities(&kept.ring).and_then(|authorities| {
+            self.credentials.renew(&authorities[0], self.identity)?;
+            self.keep(Kept { ring: kept.ring.clone(), authorities, certified_ms: now });
+            Ok(())
+        });
+        if let Err(error) = renewed {
+            tracing::error!(error = format!("{error:#}"), "the node's certificate could not be renewed");
+        }
+    }
+
+    /// What a change of the secret waits for.
+    pub(crate) fn waits_for(&self) -> Vec<String> {
+        held(&self.waits_for).clone()
+    }
+
+    pub(crate) fn note_waits(&self, waits_for: Vec<String>) {
+        *held(&self.waits_for) = waits_for;
+    }
+
+    /// What is wrong with the file of this node.
+    fn fault(&self) -> Option<String> {
+        held(&self.fault).clone()
+    }
+}
+
+fn authorities(ring: &KeyRing) -> anyhow::Result<Vec<CertificateAuthority>> {
+    ring.keys().iter().map(CertificateAuthority::new).collect()
+}
+
+fn publics(authorities: &[CertificateAuthority]) -> Vec<PublicKey> {
+    authorities.iter().map(CertificateAuthority::public).collect()
+}
+
+fn signer(data_key: &ClusterSecret) -> SigningKey {
+    SigningKey::from_seed(&data_key.derive("capabilities"))
+}
+
+fn is_same(one: &KeyRing, other: &KeyRing) -> bool {
+    one.ids() == other.ids() && one.stolen() == other.stolen()
+}

@@ -1,0 +1,73 @@
+//! Groups of users, with which things are shared at once.
+
+use super::check_name;
+use crate::error::ApiResult;
+use crate::service::caller::Caller;
+use crate::service::files::{Paging, known_length};
+use ringmaster_domain::command;
+use ringmaster_domain::query::{self, GroupPage, GroupStat, MemberStat};
+
+impl Caller {
+    /// The groups that the caller is in.
+    ///
+    /// # Errors
+    /// When a program asks.
+    pub async fn groups(&self) -> ApiResult<Vec<GroupStat>> {
+        Ok(self.read(|store, who| query::groups_of(store, who.user)).await??)
+    }
+
+    /// All groups.
+    ///
+    /// # Errors
+    /// When the caller is no admin.
+    pub async fn all_groups(&self, Paging { cursor, limit }: Paging) -> ApiResult<GroupPage> {
+        Ok(self.read_many(move |store, who| query::groups(store, who.user, cursor.as_deref(), limit)).await??)
+    }
+
+    /// Who is in a group.
+    ///
+    /// # Errors
+    /// When the caller is neither in it nor an admin.
+    pub async fn group_members(&self, group: String) -> ApiResult<Vec<MemberStat>> {
+        known_length(&group)?;
+        Ok(self.read_many(move |store, who| query::group_members(store, who.user, &group)).await??)
+    }
+
+    /// Makes a group without members.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or a user or a group has the name.
+    pub async fn add_group(&self, name: String) -> ApiResult<()> {
+        check_name(&name)?;
+        self.change_as_admin(|user| command::AddGroup { user, name }.into()).await.map(drop)
+    }
+
+    /// Removes a group. Its members lose what they reached by it alone.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or there is no such group.
+    pub async fn remove_group(&self, name: String) -> ApiResult<()> {
+        known_length(&name)?;
+        self.change_as_admin(|user| command::RemoveGroup { user, name }.into()).await.map(drop)
+    }
+
+    /// Takes a user into a group, or says anew whether the user manages it.
+    ///
+    /// # Errors
+    /// When the caller does not manage the group, or there is no such user.
+    pub async fn set_group_member(&self, group: String, username: String, manager: bool) -> ApiResult<()> {
+        known_length(&group)?;
+        known_length(&username)?;
+        self.change(|user| command::SetGroupMember { user, group, username, manager }.into()).await.map(drop)
+    }
+
+    /// Takes a user out of a group; users may take out themselves.
+    ///
+    /// # Errors
+    /// When the caller does not manage the group, or the user is not in it.
+    pub async fn drop_group_member(&self, group: String, username: String) -> ApiResult<()> {
+        known_length(&group)?;
+        known_length(&username)?;
+        self.change(|user| command::DropGroupMember { user, group, username }.into()).await.map(drop)
+    }
+}

@@ -1,0 +1,53 @@
+//! Invitations: an admin gives one away, and whoever has it makes one account.
+
+use super::hash_of;
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use ringmaster_domain::rows::Invite;
+use ringmaster_domain::{Asked, Command, Outcome, Proposal, Sha256, WallTime, command, query};
+
+const DEFAULT_TTL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+
+/// An invitation, at the only time that it is shown.
+pub struct MadeInvite {
+    pub invite: String,
+    pub hash: Sha256,
+    pub expires_at: WallTime,
+}
+
+impl Caller {
+    /// Makes an invitation that holds for so many milliseconds, or for a week. It follows from the operation, as a lock token
+    /// does: a repeat is answered with the same one, though only its hash is stored.
+    ///
+    /// # Errors
+    /// When the caller is no admin.
+    pub async fn make_invite(&self, ttl_ms: Option<u64>) -> ApiResult<MadeInvite> {
+        let (node, user, name) = (self.node(), self.admin().await?, self.name());
+        let invite = hex::encode(&node.data_key().mac("invite", &[&user.0.to_be_bytes(), name.id.as_bytes()])[..20]);
+        let hash = hash_of(&invite);
+        let ttl_ms = ttl_ms.unwrap_or(DEFAULT_TTL_MS);
+        let command = Command::MakeInvite(command::MakeInvite { user, hash, ttl_ms });
+        let operation = Some(name.operation(node, user, &Asked::change(command.clone())));
+        match node.propose(Proposal { operation, key: None, session: None, command }).await? {
+            Outcome::Session { expires_at } => {
+                tracing::info!(%user, "an admin has made an invitation");
+                Ok(MadeInvite { invite, hash, expires_at })
+            }
+            other => Err(ApiError::unexpected(&other)),
+        }
+    }
+
+    /// Those that stand, each with who made it.
+    ///
+    /// # Errors
+    /// When the caller is no admin.
+    pub async fn invites(&self) -> ApiResult<Vec<(Sha256, Invite, String)>> {
+        self.read_many_as_admin(query::invites).await
+    }
+
+    /// # Errors
+    /// When the caller is no admin, or it does not stand.
+    pub async fn revoke_invite(&self, hash: Sha256) -> ApiResult<()> {
+        self.change_as_admin(|user| command::RevokeInvite { user, hash }.into()).await.map(drop)
+    }
+}

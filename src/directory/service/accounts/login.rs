@@ -1,0 +1,106 @@
+//! A password, or a one-time code, becomes a session.
+
+use std::time::Instant;
+
+use super::{block, check_name, hash_of};
+use crate::error::{ApiError, ApiResult};
+use crate::node::App;
+use crate::service::caller::{Connection, restoring};
+use crate::service::logins::{Standing, check_password};
+use ringmaster_domain::rows::{NO_PASSWORD, User};
+use ringmaster_domain::terms::PasswordProof;
+use ringmaster_domain::{Command, Outcome, Proposal, ReadStore, Sha256, UserId, WallTime, command, query};
+use ringmaster_protocol::accounts::LogIn;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::setup::SetupCode;
+
+/// A session, at the only time that its token is shown.
+pub struct Opened {
+    pub token: String,
+    pub user: UserId,
+    pub expires_at: WallTime,
+}
+
+/// Opens a session. `agent` is what the client calls itself, for its user to see.
+///
+/// # Errors
+/// When the name or the password is wrong, or there were too many wrong ones.
+pub async fn log_in(node: &App, asked: LogIn, by: &Connection, agent: String) -> ApiResult<Opened> {
+    check_name(&asked.username)?;
+    node.secrets.is_open()?;
+    let guess = node.guesses.begin(&asked.username, block(by), Instant::now())?;
+    let name = asked.username.clone();
+    let look = move |store: &dyn ReadStore| Ok((query::user_by_name(store, &name)?, query::is_restoring(store)?));
+    let (user, is_restoring) = node.handle().read(look).await?;
+    if is_restoring {
+        return Err(restoring());
+    }
+    let proof = prove(node, &asked, user.as_ref(), guess.whose()).await?;
+    guess.ends(proof != Proof::Wrong, Instant::now());
+    let Some(user) = user.filter(|_| proof != Proof::Wrong) else {
+        return Err(ApiError::new(Code::Unauthenticated, "the username or the password is wrong: check both"));
+    };
+    if user.disabled {
+        return Err(ApiError::new(Code::Forbidden, "this account is disabled: ask an admin"));
+    }
+    let password_hash = match proof {
+        Proof::Code(hash) => set_by_code(node, &user, hash, asked.new_password).await?,
+        Proof::Right | Proof::Wrong => user.password_hash,
+    };
+    let token = hex::encode(node.clock.random::<32>());
+    let command = Command::BeginSession(command::BeginSession {
+        user: user.user_id,
+        token_hash: hash_of(&token),
+        password_hash,
+        from: by.from(),
+        agent,
+    });
+    match node.propose(Proposal { operation: None, key: None, session: None, command }).await? {
+        Outcome::Session { expires_at } => Ok(Opened { token, user: user.user_id, expires_at }),
+        other => Err(ApiError::unexpected(&other)),
+    }
+}
+
+/// What a login's password comes to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Proof {
+    Wrong,
+    Right,
+    /// It is the user's one-time code, of which this is stored.
+    Code(Sha256),
+}
+
+async fn prove(node: &App, asked: &LogIn, user: Option<&User>, whose: Standing) -> ApiResult<Proof> {
+    let stored = user.map(|user| user.password_hash.clone()).filter(|hash| hash != NO_PASSWORD);
+    if node.passwords.is_right(asked.password.clone(), stored.clone(), whose).await? {
+        return Ok(Proof::Right);
+    }
+    let given = SetupCode::read(&asked.password).map(|code| hash_of(&code.to_string()));
+    let standing = user.and_then(|user| user.code).filter(|code| code.expires_at > node.handle().cluster_time());
+    if let (Some(given), Some(code)) = (given, standing)
+        && given == code.hash
+    {
+        return Ok(Proof::Code(given));
+    }
+    // The answer to the login that used the code up may have been lost: then the new password is the one that holds.
+    match &asked.new_password {
+        Some(new) if stored.is_some() && node.passwords.is_right(new.clone(), stored, whose).await? => Ok(Proof::Right),
+        _ => Ok(Proof::Wrong),
+    }
+}
+
+/// The hash of the password that a user sets by a one-time code.
+async fn set_by_code(node: &App, user: &User, code: Sha256, new: Option<String>) -> ApiResult<String> {
+    let Some(new) = new else {
+        let detail = "this is a one-time code: choose a password, and send it as new_password with the code (`ringmaster \
+                      login NAME --code CODE`)";
+        return Err(ApiError::new(Code::Forbidden, detail));
+    };
+    check_password(&new, &user.username)?;
+    let password_hash = node.passwords.hash(new, node.clock.random(), Standing::Known).await?;
+    let (user, proof) = (user.user_id, PasswordProof::Code(code));
+    let command = command::SetPassword { user, password_hash: password_hash.clone(), proof, keep: None };
+    node.command(command.into()).await?;
+    tracing::info!(%user, "a user has set a password by a one-time code");
+    Ok(password_hash)
+}

@@ -1,0 +1,318 @@
+//! Logins by an issuer of OpenID Connect: a browser goes there and comes back with a code, or a program brings a token.
+//!
+//! Who somebody is goes by the issuer's own word for him, which it never gives to anybody else, and never by a name. A name
+//! that is taken here stays whose it is, until that user links the two while logged in.
+
+use std::time::Instant;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use subtle::ConstantTimeEq as _;
+
+use super::signup::NOBODY;
+use super::{Opened, block, check_name, hash_of};
+use crate::error::{ApiError, ApiResult};
+use crate::node::{App, Node};
+use crate::service::caller::{Caller, Connection, OperationName, restoring};
+use crate::service::logins::oidc::{OidcLogins, Word};
+use ringmaster_client::oidc::{Attempt, Claims, IdentityProviderError};
+use ringmaster_domain::query::Heard;
+use ringmaster_domain::rows::{Identity, NO_PASSWORD, User};
+use ringmaster_domain::{Asked, Command, Outcome, Proposal, ReadStore, UserId, command, query};
+use ringmaster_platform::hashing::sha256;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::sign_in::{Came, LONGEST_CODE, SignIn};
+
+/// By what somebody shows that the issuer knows him.
+pub enum Shown {
+    /// What a browser has brought back, in its cookie.
+    Browser(Option<String>),
+    /// A token of the issuer's that a program has.
+    Token(String),
+}
+
+/// What a browser brings back from the issuer, in the words of OAuth.
+#[derive(Clone, Debug, Default)]
+pub struct Back {
+    pub state: String,
+    pub code: Option<String>,
+    pub issuer: Option<String>,
+}
+
+/// What a user has to log in with.
+pub struct WaysIn {
+    pub identity: Option<Identity>,
+    pub password: bool,
+}
+
+/// The page at which a browser begins, and the issuer's host; nothing where there is no issuer.
+pub fn entrance(node: &Node) -> Option<(String, String)> {
+    let by = node.by_issuer.as_ref()?;
+    let host = url::Url::parse(by.issuer.name()).ok()?.host_str()?.to_owned();
+    Some((format!("{}/oidc/begin", by.public_url), host))
+}
+
+/// Begins a login: where the browser goes, if the issuer can be asked, and the cookie that it takes along.
+///
+/// # Errors
+/// When no issuer is configured.
+pub async fn begin_sign_in(node: &App) -> ApiResult<(Option<String>, String)> {
+    let by = configured(node)?;
+    let redirect_uri = format!("{}/oidc/callback", by.public_url);
+    let mut sign_in = SignIn::begin(node.clock.random(), redirect_uri, node.clock.agreed_ms());
+    let sent = Sent::of(node, &sign_in);
+    let location = match by.place() {
+        Ok(_place) => by.issuer.authorization(sent.attempt(&sign_in)).await,
+        Err(busy) => Err(IdentityProviderError::Unreachable(busy.detail)),
+    };
+    if let Err(error) = &location {
+        tracing::warn!(%error, "nobody can log in by the issuer");
+        sign_in.came = Came::Unavailable;
+    }
+    Ok((location.ok(), sign_in.seal(&node.data_key(), node.clock.random())))
+}
+
+/// Takes up what a browser has brought back: the cookie from now on. Nothing where this browser has begun no such login.
+///
+/// # Errors
+/// When no issuer is configured.
+pub async fn end_sign_in(node: &App, cookie: Option<String>, back: Back) -> ApiResult<Option<String>> {
+    let by = configured(node)?;
+    let Some(mut sign_in) = opened(node, cookie) else { return Ok(None) };
+    let own: bool = sign_in.state(&node.data_key()).as_bytes().ct_eq(back.state.as_bytes()).into();
+    if !own || sign_in.came != Came::Nothing {
+        return Ok(None);
+    }
+    let named = match by.place() {
+        Ok(_place) => by.issuer.is_named(back.issuer.as_deref()).await,
+        Err(busy) => Err(IdentityProviderError::Unreachable(busy.detail)),
+    };
+    sign_in.came = match (named, back.code) {
+        (Ok(true), Some(code)) if code.len() <= LONGEST_CODE => Came::Code(code),
+        (Ok(true), None) => Came::Refused,
+        (Ok(named), _) => {
+            tracing::warn!(named, "a browser has brought another issuer's code, or one that is too long");
+            Came::Refused
+        }
+        (Err(error), _) => {
+            tracing::warn!(%error, "nobody can log in by the issuer");
+            Came::Unavailable
+        }
+    };
+    Ok(Some(sign_in.seal(&node.data_key(), node.clock.random())))
+}
+
+/// Opens a session for whoever the issuer knows, and makes an account with the first one.
+///
+/// # Errors
+/// When the issuer does not know him or her, the name is taken, or there is no account for strangers.
+pub async fn log_in_by_issuer(node: &App, shown: Shown, by: &Connection, agent: String) -> ApiResult<Opened> {
+    let issuer = configured(node)?;
+    node.secrets.is_open()?;
+    let claims = prove(node, shown, by).await?;
+    let identity = identity(issuer, &claims);
+    let word = issuer.word(&claims);
+    let (user, heard) = match known(node, &identity, &word).await? {
+        Some(known) => known,
+        None => {
+            let username = issuer.username(&claims)?;
+            check_name(&username)?;
+            let (identity, vouched) = (identity.clone(), issuer.vouched);
+            change(node, by, command::EnrollIdentity { identity: identity.clone(), username, vouched }.into()).await?;
+            let (user, heard) = known(node, &identity, &word).await?.ok_or_else(unlinked)?;
+            tracing::info!(user_id = %user.user_id, "the issuer's word has made an account");
+            (user, heard)
+        }
+    };
+    if user.disabled {
+        return Err(ApiError::new(Code::Forbidden, "this account is disabled: ask an admin"));
+    }
+    heed(node, by, &identity, user.user_id, (word.admin, heard)).await?;
+    let token = hex::encode(node.clock.random::<32>());
+    let (token_hash, from) = (hash_of(&token), by.from());
+    let command = command::BeginIdentifiedSession { identity, token_hash, from, agent }.into();
+    match node.propose(Proposal { operation: None, key: None, session: None, command }).await? {
+        Outcome::Session { expires_at } => Ok(Opened { token, user: user.user_id, expires_at }),
+        other => Err(ApiError::unexpected(&other)),
+    }
+}
+
+impl Caller {
+    /// Has the issuer let the caller in from now on, as whoever the browser has logged in there as.
+    ///
+    /// # Errors
+    /// When the caller's login is no new one, or the issuer's is none.
+    pub async fn link_identity(&self, shown: Shown) -> ApiResult<()> {
+        let node = self.node();
+        // Who asks is looked at before what there is.
+        self.has_just_logged_in().await?;
+        let issuer = configured(node)?;
+        let claims = prove(node, shown, self.connection()).await.map_err(|error| match error.code {
+            // That would say that the caller is not logged in here.
+            Code::Unauthenticated => ApiError { code: Code::Forbidden, ..error },
+            _ => error,
+        })?;
+        let identity = identity(issuer, &claims);
+        self.change(|user| command::LinkIdentity { user, identity }.into()).await?;
+        tracing::info!("a user has linked an identity");
+        Ok(())
+    }
+
+    /// # Errors
+    /// When there is none, or the caller could not log in any more.
+    pub async fn unlink_identity(&self) -> ApiResult<()> {
+        self.change(|user| command::UnlinkIdentity { user }.into()).await.map(drop)
+    }
+
+    /// # Errors
+    /// When the proof does not hold.
+    pub async fn ways_in(&self) -> ApiResult<WaysIn> {
+        let user = self.read_in_person(|store, session| query::user_by_id(store, session.user)).await?;
+        let user = user.ok_or_else(unlinked)?;
+        Ok(WaysIn { password: user.password_hash != NO_PASSWORD, identity: user.identity })
+    }
+}
+
+fn configured(node: &Node) -> ApiResult<&OidcLogins> {
+    let detail = "no issuer is configured here, `oidc.issuer` would be it: log in with a password";
+    node.by_issuer.as_ref().ok_or_else(|| ApiError::new(Code::NotFound, detail))
+}
+
+fn identity(by: &OidcLogins, claims: &Claims) -> Identity {
+    Identity { issuer: by.issuer.name().to_owned(), subject: claims.subject.clone() }
+}
+
+fn opened(node: &Node, cookie: Option<String>) -> Option<SignIn> {
+    SignIn::open(&node.data_key(), &cookie?, node.clock.agreed_ms())
+}
+
+/// What the issuer says of who shows this. It counts as a login of the address: wrong ones are held up as wrong passwords are.
+async fn prove(node: &App, shown: Shown, by: &Connection) -> ApiResult<Claims> {
+    let issuer = configured(node)?;
+    let guess = node.guesses.begin_unnamed(block(by), Instant::now())?;
+    let _place = issuer.place()?;
+    let (found, by_browser) = match shown {
+        Shown::Token(token) => (issuer.issuer.verify(&token, None).await, false),
+        Shown::Browser(cookie) => {
+            let sign_in = opened(node, cookie).ok_or_else(none_under_way)?;
+            let code = match &sign_in.came {
+                Came::Code(code) => code,
+                Came::Nothing => return Err(none_under_way()),
+                Came::Unavailable => return Err(unavailable()),
+                Came::Refused => {
+                    let detail = "the issuer has not let you in: try again, or log in with a password";
+                    return Err(ApiError::new(Code::Forbidden, detail));
+                }
+            };
+            let sent = Sent::of(node, &sign_in);
+            (issuer.issuer.redeem(code, &sent.verifier, sent.attempt(&sign_in)).await, true)
+        }
+    };
+    let error = match found {
+        Ok(claims) => return Ok(claims),
+        Err(error) => error,
+    };
+    Err(match &error {
+        IdentityProviderError::Unreachable(_) => unavailable().because(&error),
+        IdentityProviderError::Refused(_) => {
+            guess.ends(false, Instant::now());
+            none_under_way().because(&error)
+        }
+        IdentityProviderError::Token(fault) if !by_browser => {
+            guess.ends(false, Instant::now());
+            ApiError::new(Code::Unauthenticated, fault.to_string())
+        }
+        // Nobody but the issuer has had a hand in it.
+        IdentityProviderError::Token(_) | IdentityProviderError::Wrong(_) => {
+            let detail = "the issuer does not answer as it should: log in with a password, and have an admin look into this \
+                          node's log, which has the reason under this request id";
+            ApiError::new(Code::IssuerUnavailable, detail).because(&error)
+        }
+    })
+}
+
+/// What follows from a login that is under way, for the issuer.
+struct Sent {
+    state: String,
+    nonce: String,
+    verifier: String,
+    challenge: String,
+}
+
+impl Sent {
+    fn of(node: &Node, sign_in: &SignIn) -> Self {
+        let verifier = sign_in.verifier(&node.data_key());
+        let challenge = URL_SAFE_NO_PAD.encode(sha256(&verifier).0);
+        Self { state: sign_in.state(&node.data_key()), nonce: sign_in.nonce(&node.data_key()), verifier, challenge }
+    }
+
+    fn attempt<'a>(&'a self, sign_in: &'a SignIn) -> Attempt<'a> {
+        let Self { state, nonce, challenge, .. } = self;
+        Attempt { state, nonce, challenge, redirect_uri: &sign_in.redirect_uri }
+    }
+}
+
+/// The account of somebody, and what the issuer's word is for it.
+async fn known(node: &App, identity: &Identity, word: &Word) -> ApiResult<Option<(User, Heard)>> {
+    let (identity, word) = (identity.clone(), word.clone());
+    let look = move |store: &dyn ReadStore| {
+        let known = match query::user_by_identity(store, &identity)? {
+            Some(user) => {
+                let heard = query::heard(store, &user, word.admin, &word.groups)?;
+                Some((user, heard))
+            }
+            None => None,
+        };
+        Ok((known, query::is_restoring(store)?))
+    };
+    match node.handle().read(look).await? {
+        (_, true) => Err(restoring()),
+        (known, false) => Ok(known),
+    }
+}
+
+/// Gives a user the rights and the groups that the issuer's word gives, and takes those that it gave before.
+async fn heed(
+    node: &App,
+    by: &Connection,
+    identity: &Identity,
+    user_id: UserId,
+    (admin, heard): (bool, Heard),
+) -> ApiResult<()> {
+    let Heard { is_change, groups, unknown, full } = heard;
+    if !unknown.is_empty() {
+        let (count, some) = (unknown.len(), &unknown[..unknown.len().min(10)]);
+        tracing::info!(%user_id, count, ?some, "the issuer names groups that are not here: they are passed over");
+    }
+    if !full.is_empty() {
+        let detail = "the issuer names groups that have 500 members, or the user is in 100: they are passed over";
+        tracing::warn!(%user_id, ?full, "{detail}");
+    }
+    if is_change {
+        change(node, by, command::HeedIssuer { identity: identity.clone(), admin, groups }.into()).await?;
+        tracing::info!(%user_id, says_admin = admin, "the issuer's word has changed the rights of a user");
+    }
+    Ok(())
+}
+
+/// Makes a change for whoever is not logged in yet. It has an operation so that the audit tells from where.
+async fn change(node: &App, by: &Connection, command: Command) -> ApiResult<()> {
+    let name = OperationName::of_signup(node, None, "", by);
+    let operation = Some(name.operation(node, NOBODY, &Asked::change(command.clone())));
+    node.propose(Proposal { operation, key: None, session: None, command }).await.map(drop)
+}
+
+fn unlinked() -> ApiError {
+    ApiError::new(Code::Unauthenticated, "the account has just changed: log in again")
+}
+
+fn none_under_way() -> ApiError {
+    let detail = "no login by the issuer is under way in this browser, or it was used, or took longer than ten minutes: begin \
+                  again with GET /oidc/begin";
+    ApiError::new(Code::Unauthenticated, detail)
+}
+
+fn unavailable() -> ApiError {
+    let detail = "the issuer does not answer at the moment: try again in a minute, or log in with a password";
+    ApiError::new(Code::IssuerUnavailable, detail)
+}

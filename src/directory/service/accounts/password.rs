@@ -1,0 +1,52 @@
+//! A user changes the password.
+
+use std::time::Instant;
+
+use super::block;
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use crate::service::logins::{Standing, check_password};
+use ringmaster_domain::rows::NO_PASSWORD;
+use ringmaster_domain::terms::PasswordProof;
+use ringmaster_domain::{Asked, Proposal, ReadStore, command, query};
+use ringmaster_protocol::problem::Code;
+
+impl Caller {
+    /// Changes the caller's password, or sets the first one. All other sessions of the caller's end.
+    ///
+    /// # Errors
+    /// When the old one is wrong, there is none and the caller's login is no new one, or the new one would be guessed.
+    pub async fn change_password(&self, old: String, new: String) -> ApiResult<()> {
+        let node = self.node();
+        let asked = Asked::Password { old: old.clone(), new: new.clone() };
+        let name = self.name();
+        let id = name.id.clone();
+        let look = move |store: &dyn ReadStore, session: &query::Session| {
+            let again = query::operation(store, session.user, &id)?.is_some();
+            Ok((query::user_by_id(store, session.user)?, session.token_hash, again))
+        };
+        let (user, token_hash, again) = self.read_in_person(look).await?;
+        let user =
+            user.ok_or_else(|| ApiError::new(Code::Unauthenticated, "there is no such account: log in again"))?;
+        check_password(&new, &user.username)?;
+        // A repeat is answered as the first was, though its old password is not right any more. Whoever has stolen a session
+        // guesses no better than a stranger.
+        if !again && user.password_hash == NO_PASSWORD {
+            self.has_just_logged_in().await?;
+        } else if !again {
+            let guess = node.guesses.begin(&user.username, block(self.connection()), Instant::now())?;
+            let right = node.passwords.is_right(old, Some(user.password_hash.clone()), Standing::Known).await?;
+            guess.ends(right, Instant::now());
+            if !right {
+                return Err(ApiError::new(Code::Forbidden, "the old password is wrong: send the one that holds now"));
+            }
+        }
+        let password_hash = node.passwords.hash(new, node.clock.random(), Standing::Known).await?;
+        let operation = Some(name.operation(node, user.user_id, &asked));
+        let (proof, keep) = (PasswordProof::Known(user.password_hash), Some(token_hash));
+        let command = command::SetPassword { user: user.user_id, password_hash, proof, keep }.into();
+        node.propose(Proposal { operation, key: None, session: None, command }).await?;
+        tracing::info!(user_id = %user.user_id, "a user has changed the password");
+        Ok(())
+    }
+}

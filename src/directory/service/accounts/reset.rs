@@ -1,0 +1,22 @@
+//! An operator has lost the admin.
+
+use super::{account, check_name};
+use crate::error::ApiResult;
+use crate::node::App;
+use crate::service::logins::{Standing, check_password};
+use ringmaster_domain::{Command, Proposal, UserId, command};
+
+/// Makes an account an admin's under a new password: for who has proven to have the cluster secret.
+///
+/// # Errors
+/// When the password would be guessed, or the name is none.
+pub async fn reset_admin(node: &App, username: String, password: String) -> ApiResult<(UserId, String)> {
+    check_name(&username)?;
+    check_password(&password, &username)?;
+    let password_hash = node.passwords.hash(password, node.clock.random(), Standing::Known).await?;
+    let command = Command::ResetAdmin(command::ResetAdmin { username, password_hash });
+    let (user_id, username) =
+        account(node.propose(Proposal { operation: None, key: None, session: None, command }).await?)?;
+    tracing::warn!(%user_id, "an operator with the cluster secret has reset the password of an admin");
+    Ok((user_id, username))
+}

@@ -1,0 +1,89 @@
+//! A user's own sessions.
+
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use ringmaster_domain::query::{self, SessionStat};
+use ringmaster_domain::{Command, command};
+use ringmaster_protocol::problem::Code;
+
+/// How new a login is that was made just now, in milliseconds.
+const JUST_MS: u64 = 15 * 60 * 1000;
+
+/// Which sessions are to end.
+#[derive(Clone, Copy, Debug)]
+pub enum Ended {
+    One([u8; 16]),
+    /// All but the one that asks.
+    Others,
+    All,
+}
+
+impl Caller {
+    /// The caller's sessions, and which of them asks.
+    ///
+    /// # Errors
+    /// When the proof does not hold.
+    pub async fn sessions(&self) -> ApiResult<(Vec<SessionStat>, [u8; 16])> {
+        let floor = self.node().handle().cluster_time();
+        self.read_in_person(move |store, session| Ok((query::sessions(store, session.user, floor)?, session.mark)))
+            .await
+    }
+
+    /// Ends sessions of the caller's.
+    ///
+    /// # Errors
+    /// When there is none of that name.
+    pub async fn end_sessions(&self, which: Ended) -> ApiResult<()> {
+        let node = self.node();
+        let command = match which {
+            Ended::One(mark) => {
+                let floor = node.handle().cluster_time();
+                let found =
+                    self.read_in_person(move |store, session| query::session_called(store, session.user, &mark, floor));
+                let found = found.await?;
+                Command::CloseSession(command::CloseSession { token_hash: found.ok_or_else(no_session)? })
+            }
+            Ended::Others | Ended::All => {
+                let session = self.session().await?;
+                let keep = matches!(which, Ended::Others).then_some(session.token_hash);
+                Command::EndSessions(command::EndSessions { user: session.user, keep })
+            }
+        };
+        node.command(command).await
+    }
+
+    /// For what would let somebody in for good: whoever has stolen a session has mostly done so later.
+    ///
+    /// # Errors
+    /// When the session was opened more than a quarter of an hour ago.
+    pub(super) async fn has_just_logged_in(&self) -> ApiResult<()> {
+        let opened = self.read_in_person(|store, session| query::opened_at(store, &session.token_hash)).await?;
+        let since = opened.map_or(u64::MAX, |at| self.node().clock.agreed_ms().saturating_sub(at.0));
+        if since > JUST_MS {
+            let detail = "this needs a login of the last quarter of an hour: log out, log in again, and do it then";
+            return Err(ApiError::new(Code::Forbidden, detail));
+        }
+        Ok(())
+    }
+
+    /// Says whether what strangers share with the caller waits for an answer.
+    ///
+    /// # Errors
+    /// When a program asks.
+    pub async fn set_asks_first(&self, asks_first: bool) -> ApiResult<()> {
+        self.change(|user| command::SetAsksFirst { user, asks_first }.into()).await.map(drop)
+    }
+
+    /// Ends the session that asks.
+    ///
+    /// # Errors
+    /// When the proof does not hold.
+    pub async fn log_out(&self) -> ApiResult<()> {
+        let token_hash = self.session().await?.token_hash;
+        self.node().command(command::CloseSession { token_hash }.into()).await
+    }
+}
+
+pub fn no_session() -> ApiError {
+    ApiError::new(Code::NotFound, "you have no such session: GET /sessions lists those that you have")
+}

@@ -1,0 +1,66 @@
+//! A stranger makes an account.
+
+use std::time::Instant;
+
+use super::{account, block, check_name, hash_of};
+use crate::error::{ApiError, ApiResult};
+use crate::node::App;
+use crate::service::caller::{Connection, OperationName, check_key, restoring};
+use crate::service::logins::{Standing, check_password};
+use ringmaster_domain::terms::Admission;
+use ringmaster_domain::{Asked, Command, Proposal, ReadStore, UserId, command, query};
+use ringmaster_protocol::accounts::Signup;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::setup::SetupCode;
+
+/// The owner of operations that nobody is logged in for: ids of users start at 1.
+pub(super) const NOBODY: UserId = UserId(0);
+
+/// Makes an account, once under the client's name for it.
+///
+/// # Errors
+/// When the name is taken, the password would be guessed, or the stranger may not.
+pub async fn sign_up(node: &App, asked: Signup, by: &Connection, key: Option<&str>) -> ApiResult<(UserId, String)> {
+    check_key(key)?;
+    check_name(&asked.username)?;
+    check_password(&asked.password, &asked.username)?;
+    node.secrets.is_open()?;
+    let by_right = admission(node, &asked)?;
+    let Signup { username, password, setup_code, invite } = asked;
+    let asked = Asked::Signup { username: username.clone(), password: password.clone(), setup_code, invite };
+    let operation = OperationName::of_signup(node, key, &username, by).operation(node, NOBODY, &asked);
+    // Before the work. A repeat is answered as the first was, though its invitation is used up.
+    let (id, floor) = (operation.id.clone(), node.handle().cluster_time());
+    let look = move |store: &dyn ReadStore| match query::operation(store, NOBODY, &id)? {
+        Some(_) => Ok(Ok(true)),
+        None if query::is_restoring(store)? => Ok(Err(None)),
+        None => Ok(query::may_sign_up(store, &by_right, floor)?.map(|()| false).map_err(Some)),
+    };
+    let again = node.handle().read(look).await?.map_err(|no| no.map_or_else(restoring, ApiError::from))?;
+    if !again && by_right == Admission::Open {
+        node.signups.begin(block(by), Instant::now())?;
+    }
+    let password_hash = node.passwords.hash(password, node.clock.random(), Standing::Stranger).await?;
+    let command = Command::Enroll(command::Enroll { username, password_hash, by: by_right });
+    account(node.propose(Proposal { operation: Some(operation), key: None, session: None, command }).await?)
+}
+
+/// The log of another node may show the one of the secret before.
+fn is_setup_code(node: &App, code: &str) -> bool {
+    node.secrets.kept().ring.keys().iter().any(|secret| SetupCode::of(secret).is(code))
+}
+
+fn admission(node: &App, asked: &Signup) -> ApiResult<Admission> {
+    match (&asked.setup_code, &asked.invite) {
+        (None, None) => Ok(Admission::Open),
+        (None, Some(invite)) => Ok(Admission::Invite(hash_of(invite))),
+        (Some(code), None) if is_setup_code(node, code) => Ok(Admission::Setup),
+        (Some(_), None) => Err(ApiError::new(
+            Code::Forbidden,
+            "this is not the setup code: the log of each directory node shows it, and `ringmaster setup-code` prints it",
+        )),
+        (Some(_), Some(_)) => {
+            Err(ApiError::invalid("both a setup code and an invitation are given: send the one that you have"))
+        }
+    }
+}

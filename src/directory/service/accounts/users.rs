@@ -1,0 +1,130 @@
+//! What an admin does with other accounts.
+
+use super::hash_of;
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use crate::service::files::{Paging, known_length};
+use ringmaster_domain::query::{self, UserPage, UserStat};
+use ringmaster_domain::{Asked, Command, Proposal, Sha256, UserId, WallTime, command};
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::setup::SetupCode;
+
+/// How long a user has to set a password.
+const CODE_TTL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+
+/// By which a user sets a password, at the only time that it is shown.
+pub struct OneTimeCode {
+    pub username: String,
+    pub code: String,
+    pub expires_at: WallTime,
+}
+
+impl Caller {
+    /// All accounts.
+    ///
+    /// # Errors
+    /// When the caller is no admin.
+    pub async fn users(&self, Paging { cursor, limit }: Paging) -> ApiResult<UserPage> {
+        Ok(self.read_many_as_admin(move |store| query::users(store, cursor.as_deref(), limit)).await??)
+    }
+
+    /// One account.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or there is no such user.
+    pub async fn user_named(&self, username: String) -> ApiResult<UserStat> {
+        known_length(&username)?;
+        self.read_as_admin(move |store| query::user_stat(store, &username)).await?.ok_or_else(nobody)
+    }
+
+    /// Makes an account.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or the name is taken.
+    pub async fn add_user(&self, username: String) -> ApiResult<OneTimeCode> {
+        let make = |user, username, code_hash| command::AddAccount { user, username, code_hash, ttl_ms: CODE_TTL_MS };
+        self.with_code(username, |user, name, hash| make(user, name, hash).into()).await
+    }
+
+    /// Gives a user who has lost the password a way to another one.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or there is no such user.
+    pub async fn reset_user(&self, username: String) -> ApiResult<OneTimeCode> {
+        let make =
+            |user, username, code_hash| command::ResetPassword { user, username, code_hash, ttl_ms: CODE_TTL_MS };
+        self.with_code(username, |user, name, hash| make(user, name, hash).into()).await
+    }
+
+    /// The code follows from the operation, as a lock token does: a repeat is answered with the same one, though only its hash
+    /// is stored.
+    async fn with_code(
+        &self,
+        username: String,
+        make: impl FnOnce(UserId, String, Sha256) -> Command,
+    ) -> ApiResult<OneTimeCode> {
+        known_length(&username)?;
+        let (node, admin, name) = (self.node(), self.admin().await?, self.name());
+        let mac =
+            node.data_key().mac("one-time code", &[&admin.0.to_be_bytes(), name.id.as_bytes(), username.as_bytes()]);
+        let code = SetupCode::from_mac(&mac).to_string();
+        let command = make(admin, username.clone(), hash_of(&code));
+        let operation = Some(name.operation(node, admin, &Asked::change(command.clone())));
+        node.propose(Proposal { operation, key: None, session: None, command }).await?;
+        tracing::info!(%admin, "an admin has given a user a one-time code");
+        let expires_at = WallTime(node.clock.agreed_ms().saturating_add(CODE_TTL_MS));
+        Ok(OneTimeCode { username, code, expires_at })
+    }
+
+    /// Disables an account or takes it back, makes it an admin's or an ordinary one. What is not said stays.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or there is no such user.
+    pub async fn set_user(&self, username: String, disabled: Option<bool>, admin: Option<bool>) -> ApiResult<UserStat> {
+        known_length(&username)?;
+        let name = username.clone();
+        self.change_as_admin(|user| command::SetAccount { user, username: name, disabled, admin }.into()).await?;
+        let by = self.user().await?;
+        tracing::info!(admin = %by, ?disabled, is_admin = ?admin, "an admin has changed an account");
+        self.shown(username).await?.ok_or_else(nobody)
+    }
+
+    /// How much a user may have; 0 for any number, and nothing for what the policy says.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or there is no such user.
+    pub async fn set_quota(
+        &self,
+        username: String,
+        max_bytes: Option<u64>,
+        max_files: Option<u64>,
+    ) -> ApiResult<UserStat> {
+        let user = self.user_named(username.clone()).await?.user_id;
+        self.change_of(self.user().await?, command::SetQuota { user, max_bytes, max_files }.into()).await?;
+        tracing::info!(user_id = user.0, ?max_bytes, ?max_files, "an admin has set a user's quota");
+        self.user_named(username).await
+    }
+
+    /// Removes an account; its files go to the heir, if there is one. Answers with what is left of it, which may be nothing.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or there is no such user.
+    pub async fn remove_user(&self, username: String, heir: Option<String>) -> ApiResult<Option<UserStat>> {
+        known_length(&username)?;
+        heir.as_deref().map_or(Ok(()), known_length)?;
+        let name = username.clone();
+        self.change_as_admin(|user| command::RemoveAccount { user, username: name, heir }.into()).await?;
+        let by = self.user().await?;
+        tracing::info!(admin = %by, "an admin has an account removed");
+        self.shown(username).await
+    }
+
+    /// After a change: the admin may have made himself an ordinary user.
+    async fn shown(&self, username: String) -> ApiResult<Option<UserStat>> {
+        Ok(self.node().handle().read(move |store| query::user_stat(store, &username)).await?)
+    }
+}
+
+fn nobody() -> ApiError {
+    ApiError::new(Code::NotFound, "there is no user of that name: see `ringmaster users`, or GET /admin/users")
+}

@@ -1,0 +1,139 @@
+//! The index of a backup at one log position, the bytes that it names, and the hold that keeps them meanwhile. Any node answers,
+//! a follower without troubling the leader with more than one round.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, stream};
+use tokio::sync::mpsc;
+
+use crate::error::{ApiError, ApiResult};
+use crate::health::monitor::address;
+use crate::service::caller::Caller;
+use crate::transfer::download::{Blob, Download, DownloadError, SourceFailed, download};
+use ringmaster_backup::{Head, write_index};
+use ringmaster_client::blobs::ServerAddress;
+use ringmaster_domain::{BlobId, Fault, HoldId, ReadStore, command, query};
+use ringmaster_protocol::problem::Code;
+
+/// Pieces of an index (of 64 KiB or so) that wait for the network.
+const WAITING: usize = 8;
+/// A reader that takes nothing for so long loses its stream: it keeps an old state of the database from going.
+const STALL: Duration = Duration::from_secs(60);
+
+/// An index as it is sent: an error at the end says that it is none.
+type Index = BoxStream<'static, Result<Bytes, String>>;
+
+impl Caller {
+    /// Keeps garbage from going for so many milliseconds. One that is renewed has to stand.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or it does not stand.
+    pub async fn hold(&self, hold_id: HoldId, ttl_ms: u64, renew: bool) -> ApiResult<()> {
+        self.admin().await?;
+        self.node().command(command::Hold { hold_id, ttl_ms, renew }.into()).await?;
+        if !renew {
+            tracing::info!(%hold_id, ttl_ms, "a backup keeps garbage from going");
+        }
+        Ok(())
+    }
+
+    /// # Errors
+    /// When the caller is no admin.
+    pub async fn release(&self, hold_id: HoldId) -> ApiResult<()> {
+        self.admin().await?;
+        self.node().command(command::Release { hold_id }.into()).await?;
+        tracing::info!(%hold_id, "a backup has ended");
+        Ok(())
+    }
+
+    /// The index as of now, as a stream. Service goes on meanwhile: RocksDB keeps the state of this moment for the reader.
+    ///
+    /// # Errors
+    /// When the caller is no admin, there is no leader, or this node sends as many as it may.
+    pub async fn backup_index(&self) -> ApiResult<Index> {
+        self.admin().await?;
+        let node = self.node();
+        let permit = node.index_streams.clone().try_acquire_owned().map_err(|_| {
+            ApiError::new(
+                Code::TooManyRequests,
+                "this node sends an index to others already: try again, or ask another node",
+            )
+        })?;
+        let (sender, mut pieces) = mpsc::channel::<Result<Bytes, String>>(WAITING);
+        let (handle, clock) = (node.handle().clone(), node.clock.clone());
+        tokio::spawn(async move {
+            let (runtime, last) = (tokio::runtime::Handle::current(), sender.clone());
+            let write = move |store: &dyn ReadStore, applied: u64| {
+                let cluster =
+                    query::cluster_info(store)?.ok_or_else(|| Fault("the cluster is not set up yet".to_owned()))?;
+                let schema = query::schema(store)?.map_or(0, |schema| schema.0);
+                let head = Head::new(cluster.cluster_id.to_string(), cluster.name, applied, schema, clock.wall_ms());
+                write_index(store, &head, &mut |piece| {
+                    runtime
+                        .block_on(sender.send_timeout(Ok(piece.into()), STALL))
+                        .map_err(|_| Fault("the reader of the index went away".to_owned()))
+                })
+            };
+            if let Err(error) = handle.read_whole(write).await {
+                tracing::warn!(%error, "an index was not sent as a whole");
+                // The connection is broken off: what came is no whole index.
+                let _ = last.send_timeout(Err(error.to_string()), STALL).await;
+            }
+            drop(permit);
+        });
+        // The head is awaited, so that a node without a leader answers with an error.
+        let first = match pieces.recv().await {
+            Some(Ok(first)) => first,
+            Some(Err(cause)) => return Err(ApiError::no_leader().because(cause)),
+            None => return Err(ApiError::internal("an index ended before it began")),
+        };
+        let rest = stream::unfold((Some(first), pieces), |(first, mut pieces)| async move {
+            let next = match first {
+                Some(first) => Some(Ok(first)),
+                None => pieces.recv().await,
+            };
+            next.map(|next| (next, (None, pieces)))
+        });
+        Ok(rest.boxed())
+    }
+
+    /// Bytes of a blob, also of one that is garbage by now; no stream where the range is empty. The caller knows its digest.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or no copy can be read.
+    pub async fn backup_blob(&self, blob_id: BlobId, range: Range<u64>) -> ApiResult<Option<Download>> {
+        let node = self.node();
+        let holders = self.read_as_admin(move |store| query::holders(store, blob_id)).await?;
+        if holders.is_empty() {
+            return Err(ApiError::new(Code::NotFound, "no file server has this blob: begin the backup again"));
+        }
+        let mut sources: Vec<ServerAddress> = holders.iter().map(address).collect();
+        sources.sort_by_key(|at| node.servers.is_suspect(at.server_id)); // Stable: the others stay in order.
+        if range.is_empty() {
+            return Ok(None);
+        }
+        let reporter = node.clone();
+        let report = move |failed: SourceFailed| {
+            reporter.note_blob_error(&failed.error);
+            tracing::warn!(server_id = %failed.server_id, error = %failed.error, "a copy could not be read for a backup");
+        };
+        let opened = download(node.blobs.clone(), Blob { id: blob_id, sha256: None }, sources, range, report).await;
+        opened.map(Some).map_err(unavailable)
+    }
+}
+
+fn unavailable(error: DownloadError) -> ApiError {
+    match error {
+        DownloadError::NoReplica => ApiError::new(
+            Code::NoReplicaAvailable,
+            "no copy of a file can be reached at the moment: back up again when its file servers are back",
+        ),
+        DownloadError::Corrupt => ApiError::new(
+            Code::DataCorrupt,
+            "every copy of a file is damaged: see `ringmaster replication status`, and back up again when it is mended or removed",
+        ),
+    }
+}

@@ -1,0 +1,11 @@
+//! Administration of a running cluster. Any node accepts these operations; proposals are forwarded to the leader.
+
+mod audit;
+mod backup;
+mod join_token;
+mod nodes;
+mod policy;
+mod secret;
+mod servers;
+
+pub(crate) use nodes::add_node;

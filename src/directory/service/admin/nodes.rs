@@ -1,0 +1,109 @@
+//! Who takes part in the directory, and who leads. The change is the leader's, and goes on when the request has ended: whoever
+//! sends it again is told how far it is.
+
+use crate::error::{ApiError, ApiResult};
+use crate::node::App;
+use crate::service::caller::Caller;
+use ringmaster_config::{BaseUrl, MemberUrl};
+use ringmaster_consensus::{MembershipChange, MembershipError, MembershipProgress, Stage};
+use ringmaster_protocol::admin::{MemberProgress, MemberStage};
+use ringmaster_protocol::problem::Code;
+
+impl Caller {
+    /// Takes a directory node in. `url` is where users reach it, `peer` where the other nodes do.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or it cannot be done now.
+    pub async fn add_node(&self, node: u64, url: &str, peer: &str) -> ApiResult<MemberProgress> {
+        self.admin().await?;
+        add_node(self.node(), node, url, peer).await
+    }
+
+    /// A directory node has moved.
+    ///
+    /// # Errors
+    /// As for [`Self::add_node`].
+    pub async fn set_node_address(&self, node: u64, url: &str, peer: &str) -> ApiResult<MemberProgress> {
+        self.admin().await?;
+        let (url, peer) = addresses(url, peer)?;
+        self.change_nodes(MembershipChange::SetAddress { node, url, peer }).await
+    }
+
+    /// Lets a directory node go for good; with `force` where no majority would be left without it.
+    ///
+    /// # Errors
+    /// As for [`Self::add_node`].
+    pub async fn remove_node(&self, node: u64, force: bool) -> ApiResult<MemberProgress> {
+        self.admin().await?;
+        self.change_nodes(MembershipChange::Remove { node, force }).await
+    }
+
+    /// Has another node lead; the most caught-up one where none is named.
+    ///
+    /// # Errors
+    /// As for [`Self::add_node`].
+    pub async fn transfer_leadership(&self, to: Option<u64>) -> ApiResult<MemberProgress> {
+        self.admin().await?;
+        self.change_nodes(MembershipChange::Transfer { to }).await
+    }
+
+    async fn change_nodes(&self, change: MembershipChange) -> ApiResult<MemberProgress> {
+        Ok(shown(&self.node().handle().change(change).await?))
+    }
+}
+
+/// Takes a directory node in, for who may have that done.
+///
+/// # Errors
+/// When it cannot be done now.
+pub(crate) async fn add_node(at: &App, node: u64, url: &str, peer: &str) -> ApiResult<MemberProgress> {
+    let (url, peer) = addresses(url, peer)?;
+    if node == 0 {
+        return Err(ApiError::invalid("0 is no node's id: ids begin at 1"));
+    }
+    Ok(shown(&at.handle().change(MembershipChange::Add { node, url, peer }).await?))
+}
+
+fn addresses(url: &str, peer: &str) -> ApiResult<(String, String)> {
+    let url = url.parse::<BaseUrl>().map_err(ApiError::invalid)?;
+    let peer = peer.parse::<MemberUrl>().map_err(ApiError::invalid)?;
+    Ok((url.as_str().to_owned(), peer.as_str().to_owned()))
+}
+
+fn shown(progress: &MembershipProgress) -> MemberProgress {
+    MemberProgress {
+        node_id: progress.node,
+        stage: match progress.stage {
+            Stage::Greeting => MemberStage::Greeting,
+            Stage::CatchingUp => MemberStage::CatchingUp,
+            Stage::Promoting => MemberStage::Promoting,
+            Stage::Voter => MemberStage::Voter,
+            Stage::Removing => MemberStage::Removing,
+            Stage::Removed => MemberStage::Removed,
+            Stage::Moving => MemberStage::Moving,
+            Stage::Moved => MemberStage::Moved,
+            Stage::HandingOver => MemberStage::HandingOver,
+            Stage::Leads => MemberStage::Leads,
+            Stage::Rising | Stage::Risen => MemberStage::Rising,
+        },
+        done: progress.is_done(),
+        lag: progress.lag,
+        snapshot_sent: progress.snapshot.map(|(sent, _)| sent),
+        snapshot_bytes: progress.snapshot.map(|(_, all)| all),
+    }
+}
+
+impl From<MembershipError> for ApiError {
+    fn from(error: MembershipError) -> Self {
+        match error {
+            MembershipError::Refused(text) => Self::invalid(text),
+            MembershipError::Busy(text) => Self::new(Code::ChangeUnderWay, text),
+            MembershipError::Unknown(cause) => Self::new(
+                Code::OutcomeUnknown,
+                "the change may or may not have been made: ask for the same again, or see `ringmaster cluster status`",
+            )
+            .because(cause),
+            MembershipError::NoLeader(cause) | MembershipError::Stopped(cause) => Self::no_leader().because(cause),
+        }
+    }
+}

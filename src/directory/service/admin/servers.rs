@@ -1,0 +1,167 @@
+//! What an admin has done with file servers.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use tokio::time::timeout;
+
+use crate::error::{ApiError, ApiResult};
+use crate::health::monitor::address;
+use crate::node::App;
+use crate::service::caller::Caller;
+use crate::service::status::file_at_risk;
+use ringmaster_client::blobs::{BlobError, ServerAddress};
+use ringmaster_domain::rows::SweepKind;
+use ringmaster_domain::{Command, ServerId, command, plan, query};
+use ringmaster_protocol::admin::{RingPlan, ScrubFailure, Scrubbing};
+use ringmaster_protocol::api::ServerInfo;
+use ringmaster_protocol::problem::Code;
+
+/// How long a file server may take to say that it has begun to scrub.
+const SCRUB_PATIENCE: Duration = Duration::from_secs(5);
+/// File servers that are asked at once.
+const ASKED_AT_ONCE: usize = 32;
+
+impl Caller {
+    /// Has a file server emptied, or takes it back.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or there is no such server.
+    pub async fn drain(&self, server_id: ServerId, cancel: bool) -> ApiResult<ServerInfo> {
+        let drain = |_| match cancel {
+            true => Command::Undrain(command::Undrain { server_id }),
+            false => Command::Drain(command::Drain { server_id }),
+        };
+        self.change_as_admin(drain).await?;
+        tracing::info!(%server_id, cancel, "an admin has a file server emptied, or taken back");
+        self.server_shown(server_id).await
+    }
+
+    /// Announces that a file server is restarted, and for how long its copies are waited for; `None` takes that back.
+    ///
+    /// # Errors
+    /// When the caller is no admin, there is no such server, or it is for too long.
+    pub async fn await_return(&self, server_id: ServerId, within: Option<Duration>) -> ApiResult<ServerInfo> {
+        let within_ms = within.map_or(0, |within| u64::try_from(within.as_millis()).unwrap_or(u64::MAX));
+        self.change_as_admin(|_| command::AwaitReturn { server_id, within_ms }.into()).await?;
+        tracing::info!(%server_id, within_ms, "an admin has announced that a file server is restarted");
+        self.server_shown(server_id).await
+    }
+
+    /// What would become unreadable without some file servers, and what would be made on the others: a part of it. Nothing is done.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or there is no such server.
+    pub async fn ring_plan(&self, away: BTreeSet<ServerId>, cursor: Option<String>) -> ApiResult<RingPlan> {
+        let (node, servers) = (self.node(), away.clone());
+        let looking = self.read_many_as_admin(move |store| {
+            let page = query::absence(store, &away, cursor.as_deref())?;
+            Ok((page, query::ring(store)?))
+        });
+        let (page, ring) = looking.await?;
+        let page = page?;
+        let others = ring.servers.iter().filter(|server| server.is_eligible() && !servers.contains(&server.server_id));
+        let room = others.map(|server| node.servers.last(server.server_id).map(|heartbeat| heartbeat.free));
+        Ok(RingPlan {
+            unreadable: page.unreadable,
+            unreadable_bytes: page.unreadable_bytes,
+            copies: page.copies,
+            bytes: page.bytes,
+            room: room.sum(),
+            files: page.files.iter().map(file_at_risk).collect(),
+            next_cursor: page.next,
+        })
+    }
+
+    async fn server_shown(&self, server_id: ServerId) -> ApiResult<ServerInfo> {
+        let (node, ring) = (self.node(), self.node().handle().read(|store| query::ring(store)).await?);
+        let server = ring.servers.iter().find(|server| server.server_id == server_id);
+        Ok(node.server_info(&ring, server.ok_or_else(|| unknown(server_id))?))
+    }
+
+    /// Lets a file server go on which nothing is left.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or something is: then with what holds that up.
+    pub async fn remove_server(&self, server_id: ServerId) -> ApiResult<()> {
+        let node = self.node();
+        if let Err(error) = self.change_as_admin(|_| command::RemoveServer { server_id }.into()).await {
+            let ring = node.handle().read_local(|store| query::ring(store)).await?;
+            let server = ring.servers.iter().find(|server| server.server_id == server_id);
+            let held_up = server.and_then(|server| node.emptying_held_up(&ring, server));
+            return Err(match held_up.filter(|_| error.code == Code::NotEmpty) {
+                Some(why) => ApiError::new(error.code, format!("{}; that is held up: {why}", error.detail)),
+                None => error,
+            });
+        }
+        tracing::info!(%server_id, "an admin has removed a file server");
+        Ok(())
+    }
+
+    /// Begins to level the servers out, or stops that.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or nothing can be levelled out.
+    pub async fn rebalance(&self, stop: bool) -> ApiResult<()> {
+        let refusals = self.node().servers.refusals();
+        let hindrance = self.read_as_admin(move |store| plan::hindrance(store, &refusals)).await?;
+        if let Some(why) = hindrance.filter(|_| !stop) {
+            return Err(ApiError::new(Code::StorageFull, format!("nothing can be levelled out: {why}")));
+        }
+        let kind = SweepKind::Balance;
+        let command = match stop {
+            true => Command::StopSweep(command::StopSweep { kind }),
+            false => Command::StartSweep(command::StartSweep { kind }),
+        };
+        self.change_of(self.user().await?, command).await?;
+        tracing::info!(stop, "an admin has begun or stopped a rebalance");
+        Ok(())
+    }
+
+    /// Has one file server, or all that are up, read and check everything that they hold.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or that server is not up.
+    pub async fn scrub(&self, wanted: Option<ServerId>) -> ApiResult<Scrubbing> {
+        let (node, servers) = (self.node(), self.read_as_admin(|store| query::servers(store)).await?);
+        if let Some(id) = wanted {
+            let server = servers.iter().find(|server| server.server_id == id).ok_or_else(|| unknown(id))?;
+            if !server.is_serving() {
+                return Err(ApiError::new(
+                    Code::NoFileServer,
+                    format!("file server {id} is down: have it scrubbed when it is back"),
+                ));
+            }
+        }
+        let asked = |id: ServerId| wanted.is_none_or(|wanted| wanted == id);
+        let serving = servers.iter().filter(|server| server.is_serving() && asked(server.server_id));
+        let addresses: Vec<ServerAddress> = serving.map(address).collect();
+        let outcomes = stream::iter(addresses).map(async |at| (at.server_id, begin_scrub(node, &at).await));
+        let outcomes: Vec<_> = outcomes.buffer_unordered(ASKED_AT_ONCE).collect().await;
+        let mut scrubbing = Scrubbing::default();
+        for (id, outcome) in outcomes {
+            match outcome {
+                Ok(()) => scrubbing.started.push(id.0),
+                Err(error) => {
+                    node.note_blob_error(&error);
+                    scrubbing.failed.push(ScrubFailure { server_id: id.0, reason: error.to_string() });
+                }
+            }
+        }
+        scrubbing.started.sort_unstable();
+        scrubbing.failed.sort_by_key(|failure| failure.server_id);
+        Ok(scrubbing)
+    }
+}
+
+async fn begin_scrub(node: &App, at: &ServerAddress) -> Result<(), BlobError> {
+    timeout(SCRUB_PATIENCE, node.blobs.scrub(at)).await.unwrap_or_else(|_| {
+        let cause = format!("no answer in {} s", SCRUB_PATIENCE.as_secs());
+        Err(BlobError::Unreachable { server_id: at.server_id, cause })
+    })
+}
+
+fn unknown(id: ServerId) -> ApiError {
+    ApiError::new(Code::NotFound, format!("there is no file server {id}: see `ringmaster ring status`"))
+}

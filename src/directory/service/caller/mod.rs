@@ -1,0 +1,354 @@
+//! The caller of a request, in any API: its credentials, its connection and its idempotency key.
+//!
+//! A door makes a [`Caller`] of each request, and everything that the service does it does for one. The proof is checked in
+//! the same consistent read as what is asked, so it costs no round of its own.
+
+mod actor;
+mod admin;
+mod operation;
+mod proof;
+mod signing;
+
+pub(crate) use actor::Actor;
+pub(super) use operation::{OperationName, check_key, entry, fingerprint};
+pub use proof::{Proof, SecretKey};
+
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+
+use super::logins::InUse;
+use super::shedding::{Claim, InFlightRequest};
+use crate::error::{ApiError, ApiResult};
+use crate::node::App;
+pub(super) use proof::Known;
+use proof::{By, Now};
+use ringmaster_consensus::{QueryKind, Seen};
+use ringmaster_domain::query::{self, Session, StandingKey};
+use ringmaster_domain::terms::LockProof;
+use ringmaster_domain::{Fault, NOT_BY_KEY, ReadStore, Rejection, Scoped, UserId, restored};
+use ringmaster_listener::{Crowded, Lease, Who};
+use ringmaster_protocol::problem::Code;
+
+/// How often it is noted that a session is in use: seldom enough to cost nothing.
+const SESSION_TOUCHED_EVERY_MS: u64 = 60 * 60 * 1000;
+/// The same for an access key.
+const KEY_TOUCHED_EVERY_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// Who sent a request, not yet checked.
+#[derive(Clone)]
+pub struct Caller {
+    node: App,
+    proof: Proof,
+    by: Connection,
+    /// The client's own name for its change.
+    change_name: Option<String>,
+    /// Tokens of locks that come with the request. They open what they are of, and are no condition.
+    shown: Vec<LockProof>,
+    /// Who it is, once the proof was checked: a request of several steps is checked in its first.
+    known: Arc<OnceLock<UserId>>,
+}
+
+/// What the listener knows of the connection that a request came by.
+#[derive(Clone, Default)]
+pub struct Connection {
+    /// Its place, which is its user's once the proof is checked.
+    pub lease: Option<Lease>,
+    /// Where it comes from, for the audit.
+    pub address: Option<IpAddr>,
+    /// Its request's place among those in hand, which is its user's likewise.
+    pub in_hand: Arc<OnceLock<Claim>>,
+}
+
+impl Connection {
+    /// The address as texts have it; empty where it is not known.
+    pub(crate) fn from(&self) -> String {
+        self.address.map(|address| address.to_string()).unwrap_or_default()
+    }
+}
+
+impl Caller {
+    pub fn new(node: App, proof: Proof, by: Connection) -> Self {
+        Self { node, proof, by, change_name: None, shown: Vec::new(), known: Arc::default() }
+    }
+
+    /// Shows the tokens of locks: what they are of is not in the way of the caller's changes.
+    pub fn showing(mut self, locks: impl IntoIterator<Item = LockProof>) -> Self {
+        self.shown.extend(locks);
+        self
+    }
+
+    /// Says which place among the requests in hand this one has, where the door has found it after its caller.
+    pub fn has_in_hand(&self, in_hand: &InFlightRequest) {
+        let _ = self.by.in_hand.set(in_hand.claim());
+    }
+
+    pub(crate) fn shown_locks(&self) -> &[LockProof] {
+        &self.shown
+    }
+
+    /// The node that is called.
+    pub const fn node(&self) -> &App {
+        &self.node
+    }
+
+    pub(crate) const fn connection(&self) -> &Connection {
+        &self.by
+    }
+
+    /// One linearizable read: checks the proof, then runs `ask` for its user on the same state, within the bounds of the key
+    /// where a program asks.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
+    ) -> ApiResult<T> {
+        self.read_kind(QueryKind::Point, ask).await
+    }
+
+    /// The same for what reads thousands of rows, and so must not keep those waiting who ask for little.
+    pub(crate) async fn read_many<T: Send + 'static>(
+        &self,
+        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
+    ) -> ApiResult<T> {
+        self.read_kind(QueryKind::Listing, ask).await
+    }
+
+    /// The same for what is a user's alone, and no program's.
+    pub(crate) async fn read_in_person<T: Send + 'static>(
+        &self,
+        ask: impl FnOnce(&dyn ReadStore, &Session) -> Result<T, Fault> + Clone + Send + 'static,
+    ) -> ApiResult<T> {
+        let read = self.read(move |store, who| match &who.by {
+            By::Login(session) => ask(store, session).map(Some),
+            By::Program(_) => Ok(None),
+        });
+        read.await?.ok_or_else(|| ApiError::new(Code::Forbidden, NOT_BY_KEY))
+    }
+
+    /// Boxed, as is what changes something: all calls of all doors await one of the two, and the compiler would go through
+    /// all that is below them once for each.
+    fn read_kind<T: Send + 'static>(
+        &self,
+        kind: QueryKind,
+        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
+    ) -> BoxFuture<'_, ApiResult<T>> {
+        self.read_unboxed(kind, ask).boxed()
+    }
+
+    async fn read_unboxed<T: Send + 'static>(
+        &self,
+        kind: QueryKind,
+        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
+    ) -> ApiResult<T> {
+        let now = self.now();
+        let (answer, who) = self.node.handle().read_as(kind, self.proving(now, ask)).await??;
+        let _ = self.known.set(who.user);
+        self.touch(&who, now);
+        Ok(answer)
+    }
+
+    /// Asks what this node has applied, as a hint, which costs no round among the nodes; where that says no, the state of now: a
+    /// node that lags behind refuses nobody. Whoever acts upon a yes has it judged again in the entry of the change, and so is
+    /// the login, which goes along with the actor.
+    pub(crate) async fn look<T: Send + 'static>(
+        &self,
+        ask: impl Fn(&dyn ReadStore, &Known) -> Result<Result<T, Rejection>, Fault> + Clone + Send + 'static,
+    ) -> ApiResult<(Actor, Result<T, Rejection>)> {
+        let now = self.now();
+        let here = self.node.handle().read_hint(self.proving(now, ask.clone())).await;
+        if let Ok(Ok((Ok(answer), who))) = here {
+            self.touch(&who, now);
+            return Ok((Actor { session: who.session(), ..self.as_actor(who.user) }, Ok(answer)));
+        }
+        let (user, answer) = self.read(move |store, who| Ok((who.user, ask(store, who)?))).await?;
+        Ok((self.as_actor(user), answer))
+    }
+
+    /// Asks the state that this node has applied, at once, for what may be begun while [`Self::read_since`] finds out whether
+    /// that is still so. Nothing where it is not in memory, and where this node would refuse.
+    pub(crate) fn glance<T>(
+        &self,
+        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<Result<T, Rejection>, Fault> + Clone + Send + 'static,
+    ) -> Option<(T, Seen)> {
+        let now = self.now();
+        let (found, seen) = self.node.handle().glance(self.proving(now, ask))?;
+        let (answer, who) = found.ok()?;
+        self.touch(&who, now);
+        Some((answer.ok()?, seen))
+    }
+
+    /// As [`Self::read`]; nothing where the state that was `seen` was that of now.
+    pub(crate) async fn read_since<T: Send + 'static>(
+        &self,
+        seen: Seen,
+        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
+    ) -> ApiResult<Option<T>> {
+        let read = self.node.handle().read_since(seen, self.proving(self.now(), ask)).await?;
+        let Some(read) = read else { return Ok(None) };
+        let (answer, who) = read?;
+        let _ = self.known.set(who.user);
+        Ok(Some(answer))
+    }
+
+    /// Checks the proof, and asks for its user on the same state.
+    fn proving<T>(
+        &self,
+        now: Now,
+        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
+    ) -> impl FnOnce(&dyn ReadStore) -> Result<ApiResult<(T, Known)>, Fault> + Clone + Send + 'static {
+        let (node, proof, by) = (self.node.clone(), self.proof.clone(), self.by.clone());
+        move |store| {
+            if let Err(closed) = node.secrets.is_open() {
+                return Ok(Err(closed));
+            }
+            match proof.check(store, &node.data_key(), now)? {
+                Some(who) => match has_place(&by, who.user) {
+                    Ok(()) => {
+                        let scoped = who.scope().map(|scope| Scoped::new(store, scope));
+                        let answer = ask(scoped.as_ref().map_or(store, |scoped| scoped), &who)?;
+                        Ok(Ok((answer, who)))
+                    }
+                    Err(crowded) => Ok(Err(crowded)),
+                },
+                None if query::is_restoring(store)? => Ok(Err(restoring())),
+                None => Ok(Err(not_proven(proof.key().is_some()))),
+            }
+        }
+    }
+
+    /// Has the cluster know that a session or a key is in use. Nobody waits for it, and where it fails the next request tries
+    /// again.
+    fn touch(&self, who: &Known, now: Now) {
+        let (in_use, is_due) = match &who.by {
+            By::Login(session) => {
+                (InUse::Session(session.token_hash), session.seen_at.plus_ms(SESSION_TOUCHED_EVERY_MS) < now.cluster)
+            }
+            By::Program(key) => {
+                let seen = key.wall_seen_at.map_or(0, |seen| seen.0.saturating_add(KEY_TOUCHED_EVERY_MS));
+                (InUse::Key(key.scope.key), seen < now.wall_ms)
+            }
+        };
+        if !is_due || !self.node.touches.begins(in_use) {
+            return;
+        }
+        let handle = self.node.handle().clone();
+        tokio::spawn(async move {
+            if let Err(error) = handle.propose(Actor::NODE.proposal(None, in_use.command())).await {
+                tracing::debug!(%error, "that a login or a key is in use was not noted");
+            }
+        });
+    }
+
+    /// Who it is.
+    ///
+    /// # Errors
+    /// When the proof does not hold.
+    pub async fn user(&self) -> ApiResult<UserId> {
+        match self.known.get() {
+            Some(user) => Ok(*user),
+            None => self.read(|_, who| Ok(who.user)).await,
+        }
+    }
+
+    /// The same, where a read of this request has found out.
+    pub(crate) fn known_user(&self) -> Option<UserId> {
+        self.known.get().copied()
+    }
+
+    /// On whose behalf a change is made.
+    ///
+    /// # Errors
+    /// When the proof does not hold.
+    pub(crate) async fn actor(&self) -> ApiResult<Actor> {
+        Ok(self.as_actor(self.user().await?))
+    }
+
+    /// The same for a user who was asked for already.
+    pub(crate) const fn as_actor(&self, user: UserId) -> Actor {
+        Actor { user, key: self.proof.key(), session: None }
+    }
+
+    /// Whether a program asks, by an access key.
+    pub const fn is_program(&self) -> bool {
+        self.proof.key().is_some()
+    }
+
+    /// The login behind it.
+    ///
+    /// # Errors
+    /// When the proof does not hold, or is that of a program.
+    pub async fn session(&self) -> ApiResult<Session> {
+        self.read_in_person(|_, session| Ok(session.clone())).await
+    }
+
+    /// The caller's access key; nothing where a person asks.
+    ///
+    /// # Errors
+    /// When the proof does not hold.
+    pub(crate) async fn access_key(&self) -> ApiResult<Option<StandingKey>> {
+        let key = |who: &Known| match &who.by {
+            By::Login(_) => None,
+            By::Program(key) => Some(key.clone()),
+        };
+        self.read(move |_, who| Ok(key(who))).await
+    }
+
+    /// Who it is by what this node has applied, whether or not there is a leader.
+    ///
+    /// # Errors
+    /// When the proof does not hold here.
+    pub async fn known_here(&self) -> ApiResult<UserId> {
+        self.node.secrets.is_open()?;
+        let (node, proof, now) = (self.node.clone(), self.proof.clone(), self.now());
+        let known = self.node.handle().read_local(move |store| proof.check(store, &node.data_key(), now)).await?;
+        let user = known.ok_or_else(|| not_proven(self.is_program()))?.user;
+        has_place(&self.by, user)?;
+        Ok(user)
+    }
+
+    /// Checks who it is before more of a body is read than a stranger may send. What this node has applied mostly knows; a
+    /// session that has just been opened at another node is asked for.
+    ///
+    /// # Errors
+    /// When the proof does not hold.
+    pub async fn is_known(&self) -> ApiResult<()> {
+        match self.known_here().await {
+            Ok(_) => Ok(()),
+            Err(_) => self.user().await.map(drop),
+        }
+    }
+
+    fn now(&self) -> Now {
+        Now { cluster: self.node.handle().cluster_time(), wall_ms: self.node.clock.agreed_ms() }
+    }
+}
+
+/// The connection is this user's from now on, and so is the request, if there are places for them.
+fn has_place(by: &Connection, user: UserId) -> ApiResult<()> {
+    by.in_hand.get().map_or(Ok(()), |claim| claim.is_of(user))?;
+    by.lease.as_ref().map_or(Ok(()), |lease| lease.is_of(Who::User(user))).map_err(|crowded| match crowded {
+        Crowded::User => ApiError::new(
+            Code::TooManyRequests,
+            "you have as many requests in hand at this node as one user may have: let some of them end, then try again",
+        ),
+        Crowded::Users => {
+            ApiError::new(Code::TooManyRequests, "all places at this node are in use: try again, or use another node")
+        }
+    })
+}
+
+fn not_proven(by_key: bool) -> ApiError {
+    let detail = if by_key {
+        "there is no such access key, its secret is another one, or it was revoked or has ended: make a new one with `ringmaster key make`"
+    } else {
+        "the login token is not valid or has run out: log in again with POST /login; should a new one not hold either, compare the clocks of the nodes (`ringmaster cluster status`)"
+    };
+    ApiError::new(Code::Unauthenticated, detail)
+}
+
+/// A cluster that is being restored has no sessions.
+pub(crate) fn restoring() -> ApiError {
+    ApiError::new(Code::Restoring, restored::RESTORING)
+}

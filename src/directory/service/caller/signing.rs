@@ -1,0 +1,32 @@
+//! Programs that do not send their secret key but sign with it.
+
+use std::sync::Arc;
+
+use super::{Caller, Connection, Proof, SecretKey, not_proven};
+use crate::error::ApiResult;
+use crate::node::App;
+use ringmaster_domain::query;
+use ringmaster_domain::{AccessKey, ReadStore};
+use ringmaster_protocol::sealed::unseal;
+
+impl Caller {
+    /// Who signs with an access key, and the secret key that the signature has to be made with: nothing is proven before it was
+    /// compared. Whether the key still holds is asked again with each thing that the caller asks.
+    ///
+    /// # Errors
+    /// When there is no such key.
+    pub async fn signing(node: &App, access_key: &str, by: Connection) -> ApiResult<(Self, SecretKey)> {
+        let key = AccessKey::parse(access_key).ok_or_else(|| not_proven(true))?;
+        node.secrets.is_open()?;
+        let now = node.handle().cluster_time();
+        let look = move |store: &dyn ReadStore| query::access_key(store, key, now);
+        // What this node has applied mostly knows; a key that was just made at another node is asked for.
+        let standing = match node.handle().read_local(look).await? {
+            Some(standing) => Some(standing),
+            None => node.handle().read(look).await?,
+        };
+        let secret = standing.and_then(|standing| unseal(&node.data_key(), key, &standing.sealed));
+        let secret = SecretKey(Arc::from(secret.ok_or_else(|| not_proven(true))?));
+        Ok((Self::new(node.clone(), Proof::Key(key, secret.clone()), by), secret))
+    }
+}

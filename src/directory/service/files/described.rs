@@ -1,0 +1,37 @@
+//! What a file says of itself beside its bytes.
+
+use std::sync::Arc;
+
+use ringmaster_domain::WallTime;
+use ringmaster_domain::attributes::Attributes;
+
+/// Asked when the last byte of a body has come: digests are known then.
+pub(crate) type Said = Arc<dyn Fn() -> Attributes + Send + Sync>;
+
+/// A media type, and attributes where a door knows any.
+#[derive(Clone, Default)]
+pub struct Described {
+    pub(super) media_type: String,
+    said: Option<Said>,
+}
+
+impl Described {
+    pub fn new(media_type: String, said: Said) -> Self {
+        Self { media_type, said: Some(said) }
+    }
+
+    /// Where nothing is known but when the file was changed where it comes from.
+    pub fn changed_at(media_type: String, mtime: Option<WallTime>) -> Self {
+        Self::new(media_type, Arc::new(move || Attributes { mtime, ..Attributes::default() }))
+    }
+
+    pub(super) fn attributes(&self) -> Option<Box<Attributes>> {
+        self.said.as_ref().and_then(|said| said().kept())
+    }
+}
+
+impl From<String> for Described {
+    fn from(media_type: String) -> Self {
+        Self { media_type, said: None }
+    }
+}

@@ -1,0 +1,202 @@
+//! Locks on files and directories.
+//!
+//! The mac of a lock's token is derived from the cluster secret, the user and a seed, which is stored beside the mac's hash:
+//! any node can tell a token again, while nobody who reads the store can make one. The seed is derived from the operation's
+//! name, so that a repeated `lock` is answered with the same token.
+
+use std::convert::Infallible;
+use std::fmt;
+
+use bytes::Bytes;
+use futures_util::stream;
+
+use super::{Described, Length, Storing, Target};
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use ringmaster_domain::query::{self, HeldLock, Standing};
+use ringmaster_domain::response::LockStat;
+use ringmaster_domain::terms::{FileRef, LockProof, NewLock, PathRef};
+use ringmaster_domain::{Asked, Command, Depth, Fence, LockSeed, Outcome, Sha256, UserId, WallTime, command};
+use ringmaster_platform::hashing::sha256;
+
+/// The most locks of one user that are listed.
+const MOST_LOCKS: usize = 10_000;
+/// How long a lock holds where its holder does not say, in milliseconds.
+const DEFAULT_TTL_MS: u64 = 60_000;
+
+/// What opens a lock. Users see it as `fence.mac`.
+#[derive(Clone, Copy)]
+pub struct LockToken {
+    fence: Fence,
+    mac: [u8; 32],
+}
+
+impl fmt::Display for LockToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.fence, hex::encode(self.mac))
+    }
+}
+
+impl LockToken {
+    /// That of a lock that stands. It is worth nothing to anybody but the lock's holder.
+    pub fn of(caller: &Caller, lock: &LockStat) -> Self {
+        Self { fence: lock.fence, mac: mac(caller, lock.owner_id, lock.seed) }
+    }
+
+    /// What a change needs of a token that reads `fence.mac`. A token of another shape opens nothing: it becomes a proof that
+    /// no lock matches, so that it is ignored where the file is not locked, and refused where it is.
+    pub fn proof_of(text: &str) -> LockProof {
+        let parsed =
+            text.split_once('.').and_then(|(fence, mac)| Some((fence.parse::<u64>().ok()?, hex::decode(mac).ok()?)));
+        match parsed {
+            Some((fence, mac)) => LockProof { fence: Fence(fence), mac_hash: hash_of(&mac) },
+            None => LockProof { fence: Fence(u64::MAX), mac_hash: Sha256([0; 32]) },
+        }
+    }
+}
+
+/// What is stored of a token: nobody who reads the store can unlock with it.
+fn hash_of(mac: &[u8]) -> Sha256 {
+    sha256(mac)
+}
+
+fn mac(caller: &Caller, user: UserId, seed: LockSeed) -> [u8; 32] {
+    caller.node().data_key().mac("lock", &[&user.0.to_be_bytes(), &seed.0.to_be_bytes()])
+}
+
+/// A lock that holds.
+#[derive(Clone, Copy, Debug)]
+pub struct Held {
+    pub fence: Fence,
+    pub expires_at: WallTime,
+}
+
+/// How somebody wants to lock something.
+#[derive(Clone, Debug)]
+pub struct Locking {
+    /// For how many milliseconds; a minute where nothing is said.
+    pub ttl_ms: Option<u64>,
+    /// Of a directory.
+    pub depth: Depth,
+    /// What the holder says of itself, for others to see.
+    pub note: String,
+}
+
+impl Locking {
+    fn by(self, caller: &Caller, user: UserId, seed: LockSeed) -> NewLock {
+        NewLock {
+            ttl_ms: self.ttl_ms.unwrap_or(DEFAULT_TTL_MS),
+            mac_hash: hash_of(&mac(caller, user, seed)),
+            seed,
+            depth: self.depth,
+            note: self.note,
+        }
+    }
+}
+
+impl Caller {
+    /// Locks a file, or a directory.
+    ///
+    /// # Errors
+    /// When it is locked, or the caller may not change it.
+    pub async fn lock(&self, file: FileRef, locking: Locking) -> ApiResult<(LockToken, Held)> {
+        // Whether the login stands is judged with the change.
+        let (actor, _) = self.look(|_, _| Ok(Ok(()))).await?;
+        let (node, name, user) = (self.node(), self.name(), actor.user);
+        let seed = node.data_key().mac("lock seed", &[&user.0.to_be_bytes(), name.id.as_bytes()]);
+        let seed = LockSeed(seed.first_chunk().copied().map_or(0, u128::from_be_bytes));
+        let command = Command::Lock(command::Lock { user, file, lock: locking.by(self, user, seed) });
+        let operation = Some(name.operation(node, user, &Asked::change(command.clone())));
+        let held = held(&node.propose(actor.proposal(operation, command)).await?)?;
+        Ok((LockToken { fence: held.fence, mac: mac(self, user, seed) }, held))
+    }
+
+    /// Makes an empty file that is locked from the beginning.
+    ///
+    /// # Errors
+    /// When something is there, or the caller may not.
+    pub async fn lock_new(&self, at: PathRef, locking: Locking) -> ApiResult<LockToken> {
+        let user = self.user().await?;
+        let seed = LockSeed(self.node().clock.random_u128());
+        let target = Target::Locked(at, locking.by(self, user, seed));
+        let nothing = &mut stream::empty::<Result<Bytes, Infallible>>();
+        let made =
+            self.store(Storing { target, length: Length::Known(0), digest: None }, Described::default(), nothing);
+        let lock = made.await?.lock.ok_or_else(|| ApiError::internal("a file that was made with a lock has none"))?;
+        Ok(LockToken { fence: lock.fence, mac: mac(self, user, seed) })
+    }
+
+    /// What holds at a path, whether or not something is there.
+    ///
+    /// # Errors
+    /// When the caller must not know.
+    pub async fn standing(&self, at: PathRef) -> ApiResult<Standing> {
+        Ok(self.read(move |store, who| query::standing(store, who.user, &at)).await??)
+    }
+
+    /// Has a lock hold for so many milliseconds from now on, or for a minute.
+    ///
+    /// # Errors
+    /// When it holds no more.
+    pub async fn renew(&self, lock: LockProof, ttl_ms: Option<u64>) -> ApiResult<Held> {
+        let ttl_ms = ttl_ms.unwrap_or(DEFAULT_TTL_MS);
+        held(&self.change(|user| command::Renew { user, lock, ttl_ms }.into()).await?)
+    }
+
+    /// # Errors
+    /// When it holds no more.
+    pub async fn unlock(&self, lock: LockProof) -> ApiResult<()> {
+        self.change(|user| command::Unlock { user, lock }.into()).await.map(drop)
+    }
+
+    /// Ends the lock of somebody else on a file of the caller's.
+    ///
+    /// # Errors
+    /// When it is not the caller's, or not locked.
+    pub async fn break_lock(&self, file: FileRef) -> ApiResult<()> {
+        self.change(|user| command::BreakLock { user, file }.into()).await.map(drop)
+    }
+
+    /// The locks that the caller holds.
+    ///
+    /// # Errors
+    /// When the proof does not hold.
+    pub async fn locks(&self) -> ApiResult<Vec<HeldLock>> {
+        let (mut held, mut cursor) = (Vec::new(), None::<String>);
+        // Page by page, each a query of its own: the paths of all of them are many reads.
+        loop {
+            let from = cursor.take();
+            let page = self.read_many(move |store, who| query::locks(store, who.user, from.as_deref(), MOST_LOCKS));
+            let page = page.await??;
+            held.extend(page.locks);
+            cursor = page.next;
+            if cursor.is_none() || held.len() >= MOST_LOCKS {
+                return Ok(held);
+            }
+        }
+    }
+}
+
+fn held(outcome: &Outcome) -> ApiResult<Held> {
+    match outcome {
+        Outcome::Locked { fence, expires_at, .. } => Ok(Held { fence: *fence, expires_at: *expires_at }),
+        other => Err(ApiError::unexpected(other)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tokens_that_are_bent() {
+        let token = LockToken { fence: Fence(7), mac: [9; 32] };
+        let right = LockToken::proof_of(&token.to_string());
+        assert_eq!(right, LockProof { fence: Fence(7), mac_hash: hash_of(&[9; 32]) });
+        ringmaster_testkit::fuzz::try_text(&[token.to_string()], |text| {
+            let is_right = LockToken::proof_of(text) == right;
+            // A person may write large letters.
+            assert!(!is_right || text.trim_start_matches(['+', '0']).eq_ignore_ascii_case(&token.to_string()));
+        });
+    }
+}

@@ -1,0 +1,186 @@
+//! Bytes out.
+//!
+//! One linearizable read finds the file and checks the right to it; the bytes stream from the primary, and from the next copy
+//! where it fails, in the same answer. They are opened by what this node knows while the others are asked whether that is
+//! still so, and no byte leaves before they have answered. A read that has sent nothing yet looks the file up once more before it gives up:
+//! a repair may just have moved it.
+
+use std::future::{pending, ready};
+use std::ops::Range;
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures_util::future::{BoxFuture, Either, select};
+use futures_util::{FutureExt, StreamExt};
+
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use crate::service::shedding::Class;
+use crate::transfer::download::{Download, DownloadError};
+use crate::transfer::read_file::{Places, ReadFile};
+use ringmaster_client::request_id::carried;
+use ringmaster_consensus::Seen;
+use ringmaster_domain::query;
+use ringmaster_domain::response::{ContentStat, Stat};
+use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::{ClusterTime, ReadStore, UserId, Version};
+use ringmaster_protocol::problem::Code;
+
+/// How often a file is looked up whose bytes cannot be opened.
+const ATTEMPTS: u32 = 2;
+
+/// A file that may be read, and where its first extent is.
+struct Found {
+    stat: Stat,
+    content: ContentStat,
+    places: Places,
+    user: UserId,
+    /// The cluster time of the state in which it was found.
+    seen_at: ClusterTime,
+}
+
+/// The first bytes, or why there are none.
+type Opened = Result<Download, DownloadError>;
+
+/// A file by what this node has applied, whose bytes are being opened while the others are asked whether it is still so.
+struct Early<'a> {
+    found: Arc<Found>,
+    seen: Seen,
+    range: Range<u64>,
+    opening: BoxFuture<'a, ApiResult<Opened>>,
+}
+
+impl Caller {
+    /// Opens a file, or an older version of it. `choose` says by what was found which of its bytes are wanted, and makes the
+    /// head of the answer; it is asked again where the file is looked up again. There is no stream where it wants none.
+    ///
+    /// # Errors
+    /// When the file is not there, not to be seen or a directory, when no copy can be read, when the user reads as many as one
+    /// may, and what `choose` refuses.
+    pub async fn open<T>(
+        &self,
+        file: FileRef,
+        version: Option<Version>,
+        choose: impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
+    ) -> ApiResult<(T, Option<Download>)> {
+        let mut failed = None;
+        let mut early = self.open_early(&file, version, &choose);
+        for _ in 0..ATTEMPTS {
+            let (found, opened) = match early.take() {
+                Some(early) => self.confirm(early, file.clone(), version).await?,
+                None => (self.find(file.clone(), version).await?, None),
+            };
+            let (head, range) = choose(&found.stat, &found.content)?;
+            if range.is_empty() {
+                return Ok((head, None));
+            }
+            let opened = match opened {
+                Some((same, opened)) if same == range => opened,
+                _ => self.open_found(&found, range).await?,
+            };
+            match opened {
+                Ok(bytes) => {
+                    // It runs from the state of now on: what was deleted before that is not kept for it.
+                    let running = self.node().reads.begin(found.seen_at);
+                    return Ok((head, Some(carried(bytes.inspect(move |_| _ = &running)).boxed())));
+                }
+                Err(error) => failed = Some(error),
+            }
+            if found.content.extents == 1 && found.places.is_lost_for_now() {
+                // That is what the look-up said, and another one would say no other.
+                break;
+            }
+        }
+        Err(unavailable(failed.unwrap_or(DownloadError::NoReplica)))
+    }
+
+    async fn find(&self, file: FileRef, version: Option<Version>) -> ApiResult<Arc<Found>> {
+        file_of(self.read(move |store, who| find(store, who.user, &file, version)).await??)
+    }
+
+    async fn open_found(&self, found: &Found, range: Range<u64>) -> ApiResult<Opened> {
+        let node = self.node();
+        let in_hand = node.shedding.begin_for(Class::Downloads, found.user)?;
+        let Found { content, places, user, .. } = found;
+        let reading = ReadFile { user: *user, content_id: content.content_id, extents: content.extents };
+        let opened = reading.open(node, places, range).await;
+        Ok(opened.map(|bytes| bytes.inspect(move |_| _ = &in_hand).boxed()))
+    }
+
+    /// Nothing where this node does not know the file, or not at once.
+    fn open_early<T>(
+        &self,
+        file: &FileRef,
+        version: Option<Version>,
+        choose: &impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
+    ) -> Option<Early<'_>> {
+        let file = file.clone();
+        let (found, seen) = self.glance(move |store, who| find(store, who.user, &file, version))?;
+        let found = Arc::new(found?);
+        let (_, range) = choose(&found.stat, &found.content).ok()?;
+        let (opens, wanted) = (Arc::clone(&found), range.clone());
+        // For a head alone, or for what the client has already, no copy is looked for and no place taken.
+        let opening = match range.is_empty() {
+            true => pending().boxed(),
+            false => async move { self.open_found(&opens, wanted).await }.boxed(),
+        };
+        Some(Early { found, seen, range, opening })
+    }
+
+    /// What the file is now; and what was opened early, if those are its bytes.
+    async fn confirm(
+        &self,
+        early: Early<'_>,
+        file: FileRef,
+        version: Option<Version>,
+    ) -> ApiResult<(Arc<Found>, Option<(Range<u64>, Opened)>)> {
+        let content_id = early.found.content.content_id;
+        let now = pin!(self.read_since(early.seen, move |store, who| find(store, who.user, &file, version)));
+        let (now, opening) = match select(now, early.opening).await {
+            Either::Left((now, opening)) => (now?, opening),
+            Either::Right((opened, now)) => (now.await?, ready(opened).boxed()),
+        };
+        let found = match now {
+            Some(now) => file_of(now?)?,
+            None => early.found,
+        };
+        // What is new is another content: the bytes of one never change.
+        if found.content.content_id != content_id || early.range.is_empty() {
+            return Ok((found, None));
+        }
+        Ok((found, Some((early.range, opening.await?))))
+    }
+}
+
+fn file_of(found: Option<Found>) -> ApiResult<Arc<Found>> {
+    found.map(Arc::new).ok_or_else(|| ApiError::invalid("this is a directory: list it with GET /list"))
+}
+
+/// Nothing where it is a directory.
+fn find(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Option<Version>) -> query::Asked<Option<Found>> {
+    let stat = match version {
+        Some(version) => query::stat_version(store, user, file, version),
+        None => query::stat(store, user, file),
+    };
+    let stat = match stat? {
+        Ok(stat) => stat,
+        Err(rejection) => return Ok(Err(rejection)),
+    };
+    let Some(content) = stat.content.clone() else { return Ok(Ok(None)) };
+    let places = Places::first(store, &content)?;
+    let seen_at = query::cluster_time(store)?;
+    Ok(Ok(Some(Found { stat, content, places, user, seen_at })))
+}
+
+fn unavailable(error: DownloadError) -> ApiError {
+    match error {
+        DownloadError::NoReplica => ApiError::new(
+            Code::NoReplicaAvailable,
+            "none of the file's copies can be reached at the moment, the file is kept: try again when its file servers are back",
+        ),
+        DownloadError::Corrupt => ApiError::new(
+            Code::DataCorrupt,
+            "every copy of the file that can be reached is damaged, the record is kept: restore the file from a backup, or bring back its other file servers",
+        ),
+    }
+}

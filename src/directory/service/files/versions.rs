@@ -1,0 +1,35 @@
+//! What files were, and having it back.
+
+use super::look::Paging;
+use crate::error::ApiResult;
+use crate::service::caller::Caller;
+use ringmaster_domain::query::{self, VersionPage};
+use ringmaster_domain::response::Stat;
+use ringmaster_domain::terms::{FileRef, LockProof, Precondition};
+use ringmaster_domain::{Version, command};
+
+impl Caller {
+    /// The versions of a file, the newest first.
+    ///
+    /// # Errors
+    /// When the caller may not change it: older versions may hold what a reader was not meant to see.
+    pub async fn versions(&self, file: FileRef, Paging { cursor, limit }: Paging) -> ApiResult<VersionPage> {
+        let versions =
+            self.read_many(move |store, who| query::versions(store, who.user, &file, cursor.as_deref(), limit));
+        Ok(versions.await??)
+    }
+
+    /// Makes an older version the newest one.
+    ///
+    /// # Errors
+    /// When it is kept no more, the file is not as the precondition has it, is locked, or the caller may not change it.
+    pub async fn restore_version(
+        &self,
+        file: FileRef,
+        version: Version,
+        precondition: Option<Precondition>,
+        lock: Option<LockProof>,
+    ) -> ApiResult<Stat> {
+        self.change_entry(|user| command::RestoreVersion { user, file, version, precondition, lock }.into()).await
+    }
+}

@@ -1,0 +1,14 @@
+//! Login protection: password hashing, rate limits for failed logins and signups, and the identity provider. All state
+//! here is in this node's memory; none is replicated.
+
+pub(crate) mod guesses;
+pub(crate) mod oidc;
+pub(crate) mod passwords;
+pub(crate) mod signups;
+mod strength;
+mod touches;
+mod turns;
+
+pub(crate) use strength::check_password;
+pub(crate) use touches::{InUse, Touches};
+pub(crate) use turns::Standing;

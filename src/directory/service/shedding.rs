@@ -1,0 +1,314 @@
+//! What is refused early, so that the rest keeps its pace.
+//!
+//! Requests are told apart by what they ask of the node, and of each class only so many are in hand at once. What comes
+//! beyond that is answered at once with 503 and `Retry-After`, before anything of it is read. In a queue it would wait for
+//! its deadline, and hold up what comes behind it; and no class can take the places of another: whatever users do, the
+//! cluster's own calls and an operator's are heard. Nor can one user take all places of a class.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::error::ApiError;
+use ringmaster_domain::UserId;
+use ringmaster_protocol::problem::Code;
+use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Gauge, Metrics};
+
+/// What a call asks of the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    /// Calls of the cluster's members, of operators and of who watches over it: never refused here.
+    Cluster,
+    /// A few rows, or the beginning of a file.
+    Reads,
+    /// A commit.
+    Writes,
+    /// A file's bytes, and a commit.
+    Uploads,
+    /// A file's bytes on their way out, until the last one is taken: each has some memory here and at a file server,
+    /// however slowly it is read.
+    Downloads,
+    /// Thousands of rows.
+    Listings,
+    /// A password.
+    Logins,
+}
+
+impl Class {
+    const LIMITED: [Self; 6] =
+        [Self::Reads, Self::Writes, Self::Uploads, Self::Downloads, Self::Listings, Self::Logins];
+
+    /// Of the places that are free, one in so many is a user's who has as many already.
+    const fn left_to_others(self) -> u64 {
+        // Each takes some mebibyte here for as long as it is not read.
+        if matches!(self, Self::Downloads) { 3 } else { 1 }
+    }
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Cluster => "cluster",
+            Self::Reads => "reads",
+            Self::Writes => "writes",
+            Self::Uploads => "uploads",
+            Self::Downloads => "downloads",
+            Self::Listings => "listings",
+            Self::Logins => "logins",
+        }
+    }
+
+    const fn most(self, rules: &ringmaster_config::Shedding) -> u64 {
+        match self {
+            Self::Cluster => u64::MAX,
+            Self::Reads => rules.reads,
+            Self::Writes => rules.writes,
+            Self::Uploads => rules.uploads,
+            Self::Downloads => rules.downloads,
+            Self::Listings => rules.listings,
+            Self::Logins => rules.logins,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Of {
+    class: &'static str,
+}
+
+/// What a node has in hand, by class.
+pub struct Shedding {
+    classes: Vec<(Class, Arc<Limit>)>,
+}
+
+struct Limit {
+    class: Class,
+    most: u64,
+    now: Mutex<Now>,
+    shown: Gauge,
+    shed: Counter,
+}
+
+#[derive(Default)]
+struct Now {
+    all: u64,
+    /// Of those whose user is known.
+    users: HashMap<UserId, u64>,
+}
+
+/// One request in hand.
+pub struct InFlightRequest(Arc<Place>);
+
+/// Where it is said whose a request in hand is, by whoever finds out.
+#[derive(Clone)]
+pub struct Claim(Arc<Place>);
+
+struct Place {
+    limit: Arc<Limit>,
+    whose: Mutex<Whose>,
+}
+
+#[derive(Clone, Copy)]
+enum Whose {
+    Unknown,
+    User(UserId),
+    /// Its user had as many as one may. He may have fewer when it is asked again.
+    Refused,
+    /// It has been answered.
+    Nobody,
+}
+
+impl Limit {
+    fn now(&self) -> MutexGuard<'_, Now> {
+        self.now.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts one more of a user, who may have as many in hand as are left free, or a part of that: one alone has half or less,
+    /// and whoever comes finds a place, however many have taken what they may.
+    fn add(&self, now: &mut Now, user: UserId, free: u64) -> Result<(), ApiError> {
+        let own = now.users.entry(user).or_default();
+        if *own >= free.div_ceil(self.class.left_to_others()) {
+            let detail = format!(
+                "you have as many {} in hand as this node leaves to one user, and nothing was done: try again in a second, or \
+                 use another node",
+                self.class.name()
+            );
+            return Err(ApiError::new(Code::Overloaded, detail));
+        }
+        *own += 1;
+        Ok(())
+    }
+
+    fn begin(self: &Arc<Self>, user: Option<UserId>) -> Result<InFlightRequest, ApiError> {
+        let mut now = self.now();
+        if now.all >= self.most {
+            self.shed.inc();
+            let detail = format!(
+                "this node has as many {} in hand as it takes, and nothing was done: try again in a second, or use another \
+                 node",
+                self.class.name()
+            );
+            return Err(ApiError::new(Code::Overloaded, detail));
+        }
+        let free = self.most - now.all;
+        let whose = match user {
+            Some(user) => {
+                self.add(&mut now, user, free).inspect_err(|_| _ = self.shed.inc())?;
+                Whose::User(user)
+            }
+            None => Whose::Unknown,
+        };
+        now.all += 1;
+        self.shown.inc();
+        Ok(InFlightRequest(Arc::new(Place { limit: Arc::clone(self), whose: Mutex::new(whose) })))
+    }
+}
+
+impl Place {
+    fn whose(&self) -> MutexGuard<'_, Whose> {
+        self.whose.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Claim {
+    /// Says whose the request is. The first word counts.
+    ///
+    /// # Errors
+    /// When this user has as many in hand as one may.
+    pub(crate) fn is_of(&self, user: UserId) -> Result<(), ApiError> {
+        let mut whose = self.0.whose();
+        let is_first = match *whose {
+            Whose::Unknown => true,
+            Whose::Refused => false,
+            Whose::User(_) | Whose::Nobody => return Ok(()),
+        };
+        let limit = &self.0.limit;
+        let mut now = limit.now();
+        // It has its own place already.
+        let free = (limit.most + 1).saturating_sub(now.all);
+        let added = limit.add(&mut now, user, free);
+        if added.is_err() && is_first {
+            limit.shed.inc();
+        }
+        *whose = if added.is_ok() { Whose::User(user) } else { Whose::Refused };
+        added
+    }
+}
+
+impl InFlightRequest {
+    pub fn claim(&self) -> Claim {
+        Claim(Arc::clone(&self.0))
+    }
+}
+
+impl Drop for InFlightRequest {
+    fn drop(&mut self) {
+        let whose = std::mem::replace(&mut *self.0.whose(), Whose::Nobody);
+        let mut now = self.0.limit.now();
+        now.all -= 1;
+        if let Whose::User(user) = whose
+            && let Some(own) = now.users.get_mut(&user)
+        {
+            *own -= 1;
+            // A map of all users who ever called would only grow.
+            if *own == 0 {
+                now.users.remove(&user);
+            }
+        }
+        self.0.limit.shown.dec();
+    }
+}
+
+impl Shedding {
+    pub(crate) fn new(rules: &ringmaster_config::Shedding, metrics: &Metrics) -> Self {
+        let shown: Family<Of, Gauge> =
+            metrics.gauges("ringmaster_requests_in_hand", "Requests that are not answered yet, by class");
+        let shed: Family<Of, Counter> = metrics.counters(
+            "ringmaster_requests_shed_total",
+            "Requests that were refused because as many of their class, or of their user's, were in hand as may be",
+        );
+        let limit = |class: Class| {
+            let of = Of { class: class.name() };
+            let (shown, shed) = (shown.get_or_create(&of).clone(), shed.get_or_create(&of).clone());
+            (class, Arc::new(Limit { class, most: class.most(rules), now: Mutex::default(), shown, shed }))
+        };
+        Self { classes: Class::LIMITED.into_iter().map(limit).collect() }
+    }
+
+    /// A place for one more. What is not limited needs none. Where half of the places are taken `user` finds out whose the
+    /// request is before it gets one, so that who floods the node with them holds none even for as long as that takes.
+    ///
+    /// # Errors
+    /// When there is no place, or none for this user.
+    pub async fn begin(
+        &self,
+        class: Class,
+        user: impl Future<Output = Option<UserId>>,
+    ) -> Result<Option<InFlightRequest>, ApiError> {
+        let Some(limit) = self.limit(class) else { return Ok(None) };
+        let is_calm = limit.now().all < limit.most / 2;
+        let user = if is_calm { None } else { user.await };
+        limit.begin(user).map(Some)
+    }
+
+    /// The same where it is known whose the request is.
+    ///
+    /// # Errors
+    /// When there is no place, or none for this user.
+    pub(crate) fn begin_for(&self, class: Class, user: UserId) -> Result<Option<InFlightRequest>, ApiError> {
+        self.limit(class).map(|limit| limit.begin(Some(user))).transpose()
+    }
+
+    fn limit(&self, class: Class) -> Option<&Arc<Limit>> {
+        self.classes.iter().find(|(of, _)| *of == class).map(|(_, limit)| limit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    fn shedding(reads: u64) -> Shedding {
+        let rules = ringmaster_config::Shedding { reads, writes: 1, uploads: 1, downloads: 1, listings: 1, logins: 1 };
+        Shedding::new(&rules, &Metrics::new())
+    }
+
+    #[tokio::test]
+    async fn a_class_takes_no_place_of_another() {
+        let shedding = shedding(2);
+        let begin = async |class| shedding.begin(class, ready(None)).await;
+        let held = (begin(Class::Reads).await, begin(Class::Reads).await);
+        assert!(held.0.is_ok() && held.1.is_ok());
+        let refused = begin(Class::Reads).await.err().expect("there are two");
+        assert_eq!(refused.code, Code::Overloaded);
+        assert!(begin(Class::Writes).await.is_ok());
+        for _ in 0..100 {
+            assert!(begin(Class::Cluster).await.is_ok());
+        }
+        drop(held);
+        assert!(begin(Class::Reads).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn whoever_takes_all_that_he_may_leaves_places_to_others() {
+        let shedding = shedding(64);
+        let mut held = Vec::new();
+        // As many as each can get, one user after the other: half of what is left, about.
+        for (user, may) in [(1, 32), (2, 16), (3, 8), (4, 4), (5, 2)] {
+            let mut own = 0;
+            while let Ok(in_hand) = shedding.begin(Class::Reads, ready(Some(UserId(user)))).await {
+                let in_hand = in_hand.expect("reads are limited");
+                // Found out before or after, it is the same.
+                if in_hand.claim().is_of(UserId(user)).is_err() {
+                    break;
+                }
+                held.push(in_hand);
+                own += 1;
+            }
+            assert_eq!(own, may, "user {user}");
+        }
+        let claim = held[0].claim();
+        held.clear();
+        claim.is_of(UserId(9)).expect("it was answered");
+        assert!(shedding.classes.iter().all(|(_, limit)| limit.now().all == 0 && limit.now().users.is_empty()));
+    }
+}

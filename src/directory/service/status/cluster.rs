@@ -1,0 +1,98 @@
+//! The directory nodes, as this one sees them.
+
+use crate::error::{ApiError, ApiResult};
+use crate::node::Node;
+use crate::service::caller::Caller;
+use ringmaster_consensus::{MemberStatus, Status};
+use ringmaster_domain::{WallTime, query};
+use ringmaster_protocol::api::{self, Cluster, NodeInfo, NodeRole, NodeRoom};
+use ringmaster_protocol::problem::Code;
+
+impl Caller {
+    /// The cluster, without a round: this is what one looks at when there is no leader.
+    ///
+    /// # Errors
+    /// When this node does not know the caller.
+    pub async fn cluster(&self) -> ApiResult<Cluster> {
+        self.known_here().await?;
+        let (node, status) = (self.node(), self.node().handle().status());
+        let under_way = node.handle().read_local(|store| Ok(query::rotation(store)?.is_some())).await?;
+        let change = Some(node.secret_change(under_way));
+        Ok(Cluster {
+            cluster_id: status.cluster_id.map(|id| id.to_string()).unwrap_or_default(),
+            name: status.cluster_name.clone(),
+            node_id: status.node_id.0,
+            leader_id: status.leader.map(|id| id.0),
+            term: status.term,
+            schema: status.schema.0,
+            directory_full: status.full,
+            nodes: status.members.iter().map(|member| described(node, &status, member)).collect(),
+            secret_change: change.filter(|change| under_way || change.keys.len() > 1),
+        })
+    }
+}
+
+fn described(node: &Node, status: &Status, member: &MemberStatus) -> NodeInfo {
+    NodeInfo {
+        node_id: member.id.0,
+        role: role(status, member),
+        url: member.url.clone(),
+        peer: member.peer.clone(),
+        reachable: member.reachable,
+        last_seen: member.silent.filter(|_| !member.reachable).map(|silent| {
+            let ms = u64::try_from(silent.as_millis()).unwrap_or(u64::MAX);
+            api::time(WallTime(node.clock.agreed_ms().saturating_sub(ms)))
+        }),
+        last_log_index: member.last_log_index,
+        applied_index: member.applied_index,
+        lag: member.lag,
+        snapshot_index: member.snapshot_index,
+        disk_free: member.disk_free,
+        room: match member.room {
+            ringmaster_consensus::Room::Ample => NodeRoom::Ample,
+            ringmaster_consensus::Room::Low => NodeRoom::Low,
+            ringmaster_consensus::Room::Full => NodeRoom::Full,
+        },
+        sync_ms: member.sync.map(|sync| u64::try_from(sync.as_millis()).unwrap_or(u64::MAX)),
+        clock_off_ms: node.clocks.off(member.id, status.node_id, node.clock.ahead_ms()),
+        version: member.version.clone(),
+        trouble: member.trouble.clone(),
+    }
+}
+
+fn role(status: &Status, member: &MemberStatus) -> NodeRole {
+    if status.leader == Some(member.id) {
+        NodeRole::Leader
+    } else if member.voter {
+        NodeRole::Follower
+    } else {
+        NodeRole::Learner
+    }
+}
+
+impl Node {
+    /// Whether this node can serve: it knows a leader, has applied what was there when it started, and its disk takes writes.
+    ///
+    /// # Errors
+    /// Why it cannot.
+    pub fn is_ready(&self) -> ApiResult<()> {
+        if self.is_stopping() {
+            return Err(ApiError::new(Code::NoLeader, "the node is stopping: use another one"));
+        }
+        let status = self.handle().status();
+        if status.leader.is_some() && status.lag > 0 && !status.ready {
+            return Err(ApiError::new(
+                Code::NoLeader,
+                format!("the node is not ready, it lacks {} entries of the log: use another one meanwhile", status.lag),
+            ));
+        }
+        if !status.ready || status.leader.is_none() {
+            let reason = status.waiting_for.unwrap_or_else(|| "a leader".to_owned());
+            return Err(ApiError::new(
+                Code::NoLeader,
+                format!("the node is not ready, it waits for {reason}: try again in a second"),
+            ));
+        }
+        self.secrets.is_open()
+    }
+}

@@ -1,0 +1,9 @@
+//! Status reports of a running cluster, as the types of `ringmaster_protocol::api`.
+
+mod cluster;
+mod orders;
+mod replication;
+mod ring;
+
+pub(crate) use replication::file_at_risk;
+pub(crate) use ring::state;

@@ -1,0 +1,76 @@
+//! The file servers.
+
+use crate::error::ApiResult;
+use crate::node::Node;
+use crate::service::caller::Caller;
+use ringmaster_domain::ServerId;
+use ringmaster_domain::query;
+use ringmaster_domain::rows::{self, Server};
+use ringmaster_protocol::api::{self, Checking, Ring, ServerInfo, ServerState};
+
+impl Caller {
+    /// # Errors
+    /// When the proof does not hold.
+    pub async fn ring(&self) -> ApiResult<Ring> {
+        let ring = self.read(|store, _| query::ring(store)).await?;
+        let servers = ring.servers.iter().map(|server| self.node().server_info(&ring, server)).collect();
+        Ok(Ring { copies: ring.copies, order: ring.order.iter().map(|id| id.0).collect(), servers })
+    }
+}
+
+impl Node {
+    pub(crate) fn server_info(&self, ring: &query::Ring, server: &Server) -> ServerInfo {
+        let state = match state(server) {
+            ServerState::Up if self.servers.is_suspect(server.server_id) => ServerState::Suspect,
+            replicated => replicated,
+        };
+        let now = self.handle().cluster_time();
+        let is_down = server.state == rows::ServerState::Down;
+        let awaited = if is_down { Some(self.settings.patience.short_until(server)) } else { server.awaited_until };
+        let awaited = awaited.map(|until| until.0.saturating_sub(now.0)).filter(|left| *left > 0);
+        let waits = is_down && awaited.is_some();
+        ServerInfo {
+            server_id: server.server_id.0,
+            url: server.url.clone(),
+            state,
+            epoch: server.epoch.0,
+            successor: successor(ring, server).map(|id| id.0),
+            primaries: server.primaries,
+            backups: server.backups,
+            bytes: server.bytes,
+            capacity: server.capacity,
+            zone: server.zone.clone(),
+            down_since: server.down_since.map(api::time),
+            awaited_ms: awaited,
+            stale: server.stale,
+            leaving: server.leaving,
+            drained: server.leaving && server.named() == 0,
+            moving: if server.state == rows::ServerState::Up || waits { 0 } else { server.named() },
+            held_up: self.emptying_held_up(ring, server),
+            checking: self.servers.last(server.server_id).and_then(|heartbeat| {
+                let pass = heartbeat.scrub?;
+                Some(Checking { copies: pass.copies, of: heartbeat.blobs, damaged: pass.damaged })
+            }),
+            full: server.full,
+            cannot_write: self.servers.refusal(server.server_id).filter(|_| server.is_serving()),
+        }
+    }
+}
+
+/// A server's replicated state; suspicion is added by whoever shows it.
+pub(crate) fn state(server: &Server) -> ServerState {
+    match server.state {
+        rows::ServerState::Up => ServerState::Up,
+        rows::ServerState::Down => ServerState::Down,
+        rows::ServerState::Draining => ServerState::Draining,
+    }
+}
+
+/// Who backs a server up; nobody where it is alone, or not in the ring.
+fn successor(ring: &query::Ring, server: &Server) -> Option<ServerId> {
+    let at = ring.order.iter().position(|id| *id == server.server_id)?;
+    let mut behind = ring.order.iter().copied().cycle().skip(at + 1).take(ring.order.len() - 1);
+    let known = |id: ServerId| ring.servers.binary_search_by_key(&id, |server| server.server_id).ok();
+    let elsewhere = |id: &ServerId| known(*id).is_some_and(|at| ring.servers[at].zone != server.zone);
+    behind.clone().find(elsewhere).or_else(|| behind.next())
+}

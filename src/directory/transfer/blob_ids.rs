@@ -1,0 +1,86 @@
+//! Ids for new blobs. Small ones that are written one after the other get ids that follow one another.
+//!
+//! ```text
+//! small:  the run, random 54 bits | its place in the run 10 | random 64
+//! others: random 128
+//! ```
+//!
+//! Repairs and moves go through blobs in the order of their ids, and small blobs lie in packs in the order in which they came. With
+//! runs the two orders agree for megabytes at a stretch, so a disk reads on where it would seek for each copy. The same holds for the
+//! rows of the indexes. Ids in the order of time would do that too, but all would fall into one shard of a file server, and one
+//! range of its inventory.
+//!
+//! Runs begin short and grow. Rebalancing moves the first blobs by id, and takes them for a fair sample of all: with a few long
+//! runs a new server would get only small files, or all large ones.
+
+use std::sync::{Mutex, PoisonError};
+
+use ringmaster_domain::BlobId;
+use ringmaster_protocol::batch::MAX_COPY_BYTES;
+
+/// The most blobs in a run: about as many as one sum of an inventory covers.
+const RUN: u64 = 1 << 10;
+/// A run has one blob for so many that came before it, so there are at least so many runs. That costs a repair some 500 seeks for
+/// each start of a node.
+const LEAST_RUNS: u64 = 64;
+
+/// Gives out the ids of one node.
+#[derive(Debug, Default)]
+pub(crate) struct BlobIds(Mutex<Runs>);
+
+#[derive(Debug, Default)]
+struct Runs {
+    /// The upper half of the next id.
+    next: u64,
+    /// Ids that the current run has left.
+    left: u64,
+    given: u64,
+}
+
+impl BlobIds {
+    /// The id of a blob that has `at_most` so many bytes, where that is known, made of fresh `random` bits.
+    pub(crate) fn next(&self, at_most: Option<u64>, random: u128) -> BlobId {
+        if at_most.is_none_or(|bytes| bytes > MAX_COPY_BYTES) {
+            return BlobId(random);
+        }
+        let mut runs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if runs.left == 0 {
+            (runs.next, runs.left) = ((random >> 64) as u64 / RUN * RUN, (runs.given / LEAST_RUNS).clamp(1, RUN));
+        }
+        let upper = runs.next;
+        *runs = Runs { next: upper.wrapping_add(1), left: runs.left - 1, given: runs.given + 1 };
+        BlobId(u128::from(upper) << 64 | u128::from(random as u64))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn random(number: u64) -> u128 {
+        u128::from_be_bytes(
+            *ringmaster_platform::hashing::sha256(number.to_be_bytes()).0.first_chunk().expect("32 bytes"),
+        )
+    }
+
+    #[test]
+    fn each_quarter_of_all_ids_has_about_a_quarter_of_the_small_blobs_however_few_there_are() {
+        for blobs in [200, 1_000, 5_000, 50_000] {
+            let (ids, mut quarters) = (BlobIds::default(), [0; 4]);
+            (0..blobs).for_each(|number| quarters[(ids.next(Some(1), random(number)).0 >> 126) as usize] += 1);
+            assert!(quarters.iter().all(|some| (15..=35).contains(&(100 * some / blobs))), "{quarters:?}");
+        }
+    }
+
+    #[test]
+    fn small_blobs_come_in_runs_that_lie_apart_and_others_anywhere() {
+        let ids = BlobIds::default();
+        let small: Vec<_> = (0..100_000).map(|number| ids.next(Some(4096), random(number)).0).collect();
+        let runs: Vec<_> = small.chunk_by(|one, next| (one >> 64) + 1 == next >> 64).map(<[_]>::len).collect();
+        assert!(runs.len() < 600 && runs.iter().max() == Some(&(RUN as usize)), "{runs:?}");
+        assert!((0..).zip(small).all(|(number, id)| id as u64 == random(number) as u64), "none can be guessed");
+        for at_most in [None, Some(MAX_COPY_BYTES + 1)] {
+            assert_eq!(ids.next(at_most, random(7)), BlobId(random(7)));
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Small files that are read again and again, in this node's memory.
+//!
+//! Who may read a file, and which bytes it has, is asked for at each read as ever; the bytes of a blob never change, so those
+//! that are here need no file server. What is read once drives out nothing that is read often.
+
+use bytes::Bytes;
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+
+use ringmaster_domain::BlobId;
+use ringmaster_telemetry::{Counter, Metrics};
+
+/// The largest blob that is kept.
+const LARGEST: u64 = 64 * 1024;
+/// What a blob takes besides its bytes.
+const AROUND: u64 = 128;
+
+/// Whole blobs, within a bound in bytes.
+#[derive(Debug)]
+pub(crate) struct BlobCache {
+    blobs: Cache<BlobId, Bytes, Size>,
+    reads: Counter,
+}
+
+#[derive(Clone, Debug)]
+struct Size;
+
+impl Weighter<BlobId, Bytes> for Size {
+    fn weight(&self, _: &BlobId, bytes: &Bytes) -> u64 {
+        bytes.len() as u64 + AROUND
+    }
+}
+
+impl BlobCache {
+    pub(crate) fn new(most_bytes: u64, metrics: &Metrics) -> Self {
+        let expected = usize::try_from(most_bytes / 4096).unwrap_or(usize::MAX);
+        let reads =
+            metrics.counter("ringmaster_reads_from_memory_total", "Reads of small files that needed no file server");
+        Self { blobs: Cache::with_weighter(expected, most_bytes, Size), reads }
+    }
+
+    pub(crate) fn get(&self, blob_id: BlobId) -> Option<Bytes> {
+        let bytes = self.blobs.get(&blob_id)?;
+        self.reads.inc();
+        Some(bytes)
+    }
+
+    /// Whether a blob of so many bytes is kept when it is read.
+    pub(crate) const fn takes(size: u64) -> bool {
+        size <= LARGEST
+    }
+
+    pub(crate) fn keep(&self, blob_id: BlobId, bytes: &Bytes) {
+        // A copy: these may be a part of something larger.
+        self.blobs.insert(blob_id, Bytes::copy_from_slice(bytes));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_more_is_kept_than_may_be_and_what_is_read_often_stays() {
+        let kept = BlobCache::new(1 << 20, &Metrics::new());
+        let bytes = Bytes::from(vec![7; 4096]);
+        kept.keep(BlobId(0), &bytes);
+        for id in 1..10_000 {
+            assert_eq!(kept.get(BlobId(0)).as_ref(), Some(&bytes), "{id}");
+            kept.keep(BlobId(id), &bytes);
+        }
+        assert!(kept.blobs.weight() <= 1 << 20);
+        let off = BlobCache::new(0, &Metrics::new());
+        off.keep(BlobId(0), &bytes);
+        assert_eq!(off.get(BlobId(0)), None);
+    }
+}

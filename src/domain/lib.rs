@@ -1,0 +1,53 @@
+//! The replicated state machine: files, users, grants, locks, file servers, the ring, and the rules between them.
+//!
+//! This crate is pure and synchronous. It must not use async, I/O, clocks, randomness, logging, floating point or hash
+//! maps: time and new ids arrive as arguments, so that every replica that applies the same log stores the same bytes.
+//!
+//! Start with [`apply()`], which runs one [`Command`]. [`query`] reads the state, [`plan()`] derives repair work from it,
+//! and [`check()`] verifies its invariants.
+//!
+//! Later releases may add fields and variants to rows, commands and query results. Match them with `..` and `_`.
+
+pub mod apply;
+pub mod attributes;
+pub mod audit;
+mod change;
+pub mod check;
+pub mod command;
+mod fingerprint;
+mod idempotency;
+pub mod memory;
+pub mod overlay;
+pub mod placement;
+pub mod plan;
+pub mod proposal;
+pub mod query;
+#[cfg(test)]
+mod record_tests;
+pub mod response;
+pub mod restored;
+mod row_cache;
+pub mod rows;
+mod rules;
+mod scope;
+mod stop;
+pub mod store;
+mod tables;
+pub mod terms;
+
+pub use apply::apply;
+pub use check::check;
+pub use command::Command;
+pub use fingerprint::{Asked, PolicyAsked};
+pub use memory::MemoryStore;
+pub use overlay::Overlay;
+pub use plan::plan;
+pub use proposal::{Admitted, LogEntry, Proposal, Stamped, admit, check_frame, stamp};
+pub use response::{CommandResult, Outcome, Rejection, RejectionKind, decode_answer, encode_answer};
+pub use ringmaster_types::ids::*;
+pub use ringmaster_types::{CopySum, FilePath, PathError, Schema, ids, path};
+use ringmaster_types::{injected_bug, record};
+pub use rules::limits::MIN_EXTENT_BYTES;
+pub use rules::reach::NOT_BY_KEY;
+pub use scope::{Scope, Scoped};
+pub use store::{Fault, ReadStore, Store, Table};

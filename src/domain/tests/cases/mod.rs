@@ -1,0 +1,31 @@
+//! Single cases of the state machine, where a story would hide the point.
+
+mod accounts;
+mod audit;
+mod backup;
+mod backup_extents;
+mod bounds;
+mod cluster;
+mod damage;
+mod directory_locks;
+mod free_space;
+mod groups;
+mod identities;
+mod keys;
+mod locks;
+mod maintenance_bounds;
+mod paging;
+mod parts;
+mod placement;
+mod properties;
+mod removals;
+mod retention;
+mod retries;
+mod shares;
+mod signups;
+mod store;
+mod sweeps;
+mod tree;
+mod uploads;
+mod usage;
+mod versions;

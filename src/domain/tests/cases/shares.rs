@@ -1,0 +1,138 @@
+//! Who has access to what, as its owner and as its receiver see it.
+
+use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::{Permission, RejectionKind, Version, command, query};
+
+use crate::cases::cluster::{ADA, BOB, Cluster, file};
+
+fn given(cluster: &Cluster, path: &str) -> Vec<(String, Permission, String)> {
+    let found = query::shares(&cluster.store, ADA, &file(path)).expect("no fault").expect("it is hers");
+    found.into_iter().map(|share| (share.username, share.permission, share.path.to_string())).collect()
+}
+
+fn received(cluster: &Cluster, limit: usize) -> Vec<String> {
+    let (mut paths, mut cursor) = (Vec::new(), None);
+    loop {
+        let page = query::shared(&cluster.store, BOB, cursor.as_deref(), limit).expect("no fault").expect("a page");
+        paths.extend(page.stats.iter().map(|stat| stat.path.to_string()));
+        cursor = page.next;
+        if cursor.is_none() {
+            return paths;
+        }
+    }
+}
+
+#[test]
+fn an_owner_sees_who_has_access_and_by_what() {
+    let mut cluster = Cluster::new();
+    cluster.signup("carl");
+    cluster.write("/d/e/a");
+    cluster.write("/b");
+    cluster.share("/d", "bob");
+    cluster.share("/d/e/a", "carl");
+    let read = |name: &str, path: &str| (name.to_owned(), Permission::Read, path.to_owned());
+    assert_eq!(given(&cluster, "/d/e/a"), [read("carl", "/d/e/a"), read("bob", "/d")], "the nearest first");
+    assert_eq!(given(&cluster, "/d/e"), [read("bob", "/d")]);
+    assert_eq!(given(&cluster, "/b"), []);
+    let theirs = query::stat(&cluster.store, ADA, &file("/d/e/a")).expect("no fault").expect("it is there").file_id;
+    let refused = query::shares(&cluster.store, BOB, &FileRef::Id(theirs)).expect("no fault");
+    assert_eq!(
+        refused.map_err(|no| no.kind),
+        Err(RejectionKind::Forbidden),
+        "bob sees that it is shared, not with whom"
+    );
+}
+
+#[test]
+fn a_receiver_sees_what_was_shared_and_not_what_is_below_it() {
+    let mut cluster = Cluster::new();
+    for path in ["/d/e/a", "/b", "/c"] {
+        cluster.write(path);
+    }
+    assert_eq!(received(&cluster, 10), Vec::<String>::new());
+    for path in ["/d/e/a", "/b", "/c", "/d"] {
+        cluster.share(path, "bob");
+    }
+    for limit in [1, 2, 10] {
+        let mut paths = received(&cluster, limit);
+        paths.sort();
+        assert_eq!(paths, ["/b", "/c", "/d"], "pages of {limit}");
+    }
+    let delete = command::Delete {
+        user: ADA,
+        file: file("/b"),
+        recursive: false,
+        precondition: None,
+        lock: None,
+        permanently: false,
+        break_locks: false,
+    };
+    cluster.must(delete.into());
+    assert!(!received(&cluster, 10).contains(&"/b".to_owned()), "what is in the trash is not reached");
+}
+
+#[test]
+fn who_may_read_a_file_may_name_the_version_that_it_has() {
+    let mut cluster = Cluster::new();
+    let id = cluster.write("/a").file_id;
+    cluster.share("/a", "bob");
+    let stat =
+        |version| query::stat_version(&cluster.store, BOB, &FileRef::Id(id), Version(version)).expect("no fault");
+    assert_eq!(stat(1).map(|stat| stat.content.map(|content| content.version)), Ok(Some(Version(1))));
+    assert_eq!(stat(2).map_err(|no| no.kind), Err(RejectionKind::Forbidden));
+}
+
+fn share_with_bob(path: &str) -> ringmaster_domain::Command {
+    command::Share { user: ADA, file: file(path), with: "bob".to_owned(), permission: Permission::Read }.into()
+}
+
+/// What waits for bob's answer.
+fn waiting(cluster: &Cluster) -> Vec<(ringmaster_domain::FileId, String)> {
+    let found = query::waiting(&cluster.store, BOB).expect("no fault").expect("he may ask");
+    found.into_iter().map(|share| (share.file_id, share.name)).collect()
+}
+
+#[test]
+fn a_strangers_share_gives_nothing_until_it_is_accepted() {
+    let mut cluster = Cluster::new();
+    for number in 0..104 {
+        cluster.write(&format!("/{number}"));
+    }
+    cluster.share("/0", "bob");
+    cluster.must(command::SetAsksFirst { user: BOB, asks_first: true }.into());
+    cluster.share("/1", "bob");
+    assert_eq!(received(&cluster, 10), ["/0"]);
+    let id = waiting(&cluster)[0].0;
+    let reads = |cluster: &Cluster| query::stat(&cluster.store, BOB, &FileRef::Id(id)).expect("no fault").is_ok();
+    assert!(!reads(&cluster));
+    cluster.sound();
+    // What is shared anew is no way around the answer.
+    cluster.must(share_with_bob("/1"));
+    assert!(!reads(&cluster));
+    // What its owner has thrown away waits no more, and does again when it is back.
+    cluster.delete("/1").expect("it is hers");
+    assert_eq!(waiting(&cluster), []);
+    cluster.write("/1");
+    cluster.share("/1", "bob");
+    let id = waiting(&cluster)[0].0;
+    let answer = |accept| command::AnswerShare { user: BOB, file_id: id, accept };
+    cluster.must(answer(true).into());
+    assert!(query::stat(&cluster.store, BOB, &FileRef::Id(id)).expect("no fault").is_ok());
+    assert_eq!(cluster.run(answer(false).into()).expect_err("it waits no more").kind, RejectionKind::NotFound);
+    cluster.must(share_with_bob("/1"));
+    assert_eq!(waiting(&cluster), [], "he has accepted it");
+
+    // Strangers take no more than their part of the room, and who is in a group with him is none.
+    for number in 2..102 {
+        cluster.must(share_with_bob(&format!("/{number}")));
+    }
+    assert_eq!(cluster.run(share_with_bob("/102")).expect_err("too many").kind, RejectionKind::TooManyRequests);
+    cluster.group("family", &["ada", "bob"]);
+    cluster.must(share_with_bob("/102"));
+    let mut paths = received(&cluster, 1);
+    paths.sort();
+    assert_eq!(paths, ["/0", "/1", "/102"], "whatever waits between them");
+    cluster.share("/103", "family");
+    assert_eq!(received(&cluster, 10).len(), 4, "a group's is its managers' matter");
+    cluster.sound();
+}

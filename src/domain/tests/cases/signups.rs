@@ -1,0 +1,184 @@
+//! What strangers leave behind where anybody may make an account: nothing.
+
+use ringmaster_domain::response::Outcome;
+use ringmaster_domain::terms::{Admission, Operation, Policy};
+use ringmaster_domain::{Command, HoldId, Permission, Proposal, ReadStore, Sha256, Table, UserId, command, query};
+
+use crate::cases::cluster::{ADA, Cluster, at, file};
+
+const HOUR: u64 = 60 * 60 * 1000;
+const DAY: u64 = 24 * HOUR;
+/// Longer than an unused account stays after its last login has ended.
+const WHILE: u64 = 8 * DAY;
+
+/// By a request, as a node sends it on.
+fn enroll(cluster: &mut Cluster, name: &str) -> UserId {
+    let command = command::Enroll { username: name.to_owned(), password_hash: "hash".to_owned(), by: Admission::Open };
+    let operation = Operation {
+        user: UserId(0),
+        id: name.to_owned(),
+        fingerprint: Sha256([0; 32]),
+        from: "192.0.2.1".to_owned(),
+        shown: Vec::new(),
+        until: None,
+    };
+    let proposal = Proposal { operation: Some(operation), key: None, session: None, command: command.into() };
+    match cluster.propose(proposal) {
+        Ok(Outcome::User { user_id, .. }) => user_id,
+        other => panic!("a signup was answered {other:?}"),
+    }
+}
+
+fn log_in(cluster: &mut Cluster, user: UserId, mark: u64) {
+    let mut token_hash = [7; 32];
+    token_hash[..8].copy_from_slice(&mark.to_be_bytes());
+    let (password_hash, from, agent) = ("hash".to_owned(), "192.0.2.1".to_owned(), "curl".to_owned());
+    let begin = command::BeginSession { user, token_hash: Sha256(token_hash), password_hash, from, agent };
+    cluster.must(begin.into());
+}
+
+fn mkdir(user: UserId, path: &str) -> Command {
+    command::Mkdir { user, at: at(path), keeps_nothing: false }.into()
+}
+
+/// All that the leader does by itself as time goes by.
+fn tidy(cluster: &mut Cluster) {
+    for command in
+        [Command::from(command::Expire { limit: 500 }), command::Reap { limit: 1000, ..Default::default() }.into()]
+    {
+        while let Outcome::Progress { more: true, .. } = cluster.must(command.clone()) {
+            assert!(cluster.touched <= 1100, "{}", cluster.touched);
+        }
+    }
+    cluster.sound();
+}
+
+/// Rows by table, without the audit, which is bounded by itself, and the marks of how far things were worked off.
+fn rows(cluster: &Cluster) -> Vec<(Table, usize)> {
+    let tables = Table::ALL.into_iter().filter(|table| !matches!(table, Table::Audit | Table::Meta));
+    let count = |table| cluster.store.scan(table, &[], None, usize::MAX).expect("no fault").len();
+    tables.map(|table| (table, count(table))).collect()
+}
+
+/// What somebody does with the account, or for it.
+type Give = fn(&mut Cluster, UserId);
+
+fn is_there(cluster: &Cluster, name: &str) -> bool {
+    query::user_by_name(&cluster.store, name).expect("no fault").is_some()
+}
+
+#[test]
+fn a_day_of_signups_and_logins_of_strangers_leaves_the_index_no_larger() {
+    let mut cluster = Cluster::new();
+    let before = rows(&cluster);
+    let mut strangers = 0;
+    for _ in 0..24 {
+        // What three addresses may do at one node.
+        for _ in 0..60 {
+            strangers += 1;
+            let user = enroll(&mut cluster, &format!("stranger-{strangers}"));
+            log_in(&mut cluster, user, strangers);
+        }
+        cluster.now += HOUR;
+        tidy(&mut cluster);
+    }
+    assert!(is_there(&cluster, "stranger-1"));
+    let session_ttl_ms = query::policy(&cluster.store).expect("no fault").session_ttl_ms;
+    for _ in 0..(session_ttl_ms + WHILE) / DAY {
+        cluster.now += DAY;
+        tidy(&mut cluster);
+    }
+    assert_eq!(rows(&cluster), before);
+    enroll(&mut cluster, "stranger-1");
+    cluster.sound();
+}
+
+#[test]
+fn an_account_stays_that_has_anything_or_was_given_anything() {
+    let mut cluster = Cluster::new();
+    let policy = query::policy(&cluster.store).expect("no fault");
+    cluster.must(command::SetPolicy(Policy { trash_ms: 365 * DAY, ..policy }).into());
+    let gives: [(&str, Give); 7] = [
+        ("mkdir", |cluster, user| {
+            cluster.must(mkdir(user, "/d"));
+        }),
+        ("trash", |cluster, user| {
+            let content = cluster.content();
+            cluster.must(command::Write::new(user, at("/f"), content).into());
+            cluster.must(
+                command::Delete {
+                    user,
+                    file: file("/f"),
+                    recursive: false,
+                    precondition: None,
+                    lock: None,
+                    permanently: false,
+                    break_locks: false,
+                }
+                .into(),
+            );
+        }),
+        ("share", |cluster, _| {
+            cluster.must(mkdir(ADA, "/shared"));
+            let with = "share".to_owned();
+            cluster
+                .must(command::Share { user: ADA, file: file("/shared"), with, permission: Permission::Read }.into());
+        }),
+        ("group", |cluster, _| cluster.group("team", &["group"])),
+        ("quota", |cluster, user| {
+            cluster.must(command::SetQuota { user, max_bytes: Some(1), max_files: None }.into());
+        }),
+        ("disabled", |cluster, _| {
+            let username = "disabled".to_owned();
+            cluster.must(command::SetAccount { user: ADA, username, disabled: Some(true), admin: None }.into());
+        }),
+        ("admin", |cluster, _| {
+            let username = "admin".to_owned();
+            cluster.must(command::SetAccount { user: ADA, username, disabled: None, admin: Some(true) }.into());
+        }),
+    ];
+    for (name, give) in gives {
+        let user = enroll(&mut cluster, name);
+        give(&mut cluster, user);
+    }
+    enroll(&mut cluster, "nothing");
+    cluster.now += WHILE;
+    tidy(&mut cluster);
+    for (name, _) in gives {
+        assert!(is_there(&cluster, name), "{name}");
+    }
+    assert!(!is_there(&cluster, "nothing"));
+    // Who had something once is no stranger any more.
+    cluster.must(
+        command::SetAccount { user: ADA, username: "disabled".to_owned(), disabled: Some(false), admin: None }.into(),
+    );
+    cluster.now += WHILE;
+    tidy(&mut cluster);
+    assert!(is_there(&cluster, "disabled"));
+}
+
+/// It reads the accounts at another time than their directories.
+#[test]
+fn no_account_goes_while_a_backup_is_taken() {
+    let mut cluster = Cluster::new();
+    enroll(&mut cluster, "eve");
+    cluster.now += WHILE;
+    cluster.must(command::Hold { hold_id: HoldId(1), ttl_ms: HOUR, renew: false }.into());
+    tidy(&mut cluster);
+    assert!(is_there(&cluster, "eve"));
+    cluster.now += WHILE;
+    tidy(&mut cluster);
+    assert!(!is_there(&cluster, "eve"));
+}
+
+#[test]
+fn who_was_invited_or_added_stays() {
+    let mut cluster = Cluster::new();
+    let hash = Sha256([1; 32]);
+    cluster.must(command::MakeInvite { user: ADA, hash, ttl_ms: HOUR }.into());
+    let (username, password_hash) = ("invited".to_owned(), "hash".to_owned());
+    cluster.must(command::Enroll { username, password_hash, by: Admission::Invite(hash) }.into());
+    cluster.now += WHILE;
+    tidy(&mut cluster);
+    assert!(is_there(&cluster, "invited"));
+}

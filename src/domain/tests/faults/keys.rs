@@ -1,0 +1,114 @@
+//! What programs may not do: a table of every command that there is and of access keys that do not allow it.
+
+use std::collections::BTreeSet;
+
+use ringmaster_domain::terms::{FileRef, PathRef};
+use ringmaster_domain::{
+    AccessKey, ClusterTime, Command, CommandResult, FilePath, Permission, Proposal, RejectionKind, Stamped, UserId,
+    WallTime, command,
+};
+
+use crate::faults::busy;
+use crate::faults::commands::{COMMANDS, command, place};
+use crate::faults::source::Source;
+use crate::faults::stage::Stage;
+
+const USERS: u64 = 3;
+
+/// What the keys of each user let a program do.
+#[derive(Clone, Copy)]
+enum Kind {
+    /// Read everything.
+    Reading,
+    /// Change everything, in a directory that no other command names.
+    Elsewhere,
+    /// Change everything.
+    Everywhere,
+}
+
+fn key(user: u64, kind: Kind) -> AccessKey {
+    AccessKey(u128::from(1000 + user * 10) + kind as u128)
+}
+
+/// Three users with a key of each kind.
+fn with_keys() -> Stage {
+    let mut stage = busy();
+    // Ids that other commands name are given before.
+    for number in 0..10 {
+        let path = FilePath::parse(&format!("/filler/{number}")).expect("the path is valid");
+        stage
+            .run(command::Mkdir { user: UserId(1), at: PathRef { owner: None, path }, keeps_nothing: false }.into())
+            .expect("it is free");
+    }
+    for user in 1..=USERS {
+        let path = FilePath::parse("/elsewhere").expect("the path is valid");
+        let at = PathRef { owner: None, path };
+        stage
+            .run(command::Mkdir { user: UserId(user), at: at.clone(), keeps_nothing: false }.into())
+            .expect("it is free");
+        for kind in [Kind::Reading, Kind::Elsewhere, Kind::Everywhere] {
+            let (bound_to, permission) = match kind {
+                Kind::Reading => (None, Permission::Read),
+                Kind::Elsewhere => (Some(FileRef::Path(at.clone())), Permission::Write),
+                Kind::Everywhere => (None, Permission::Write),
+            };
+            let make = command::MakeKey {
+                user: UserId(user),
+                access_key: key(user, kind),
+                name: "test".to_owned(),
+                bound_to,
+                permission,
+                sealed: vec![1],
+                ttl_ms: None,
+                terms: None,
+            };
+            stage.run(make.into()).expect("there is room");
+        }
+    }
+    stage
+}
+
+fn run_by(stage: &mut Stage, key: AccessKey, command: Command) -> CommandResult {
+    let (at, wall) = (ClusterTime(stage.now), WallTime(stage.now));
+    stage.apply(&Stamped { at, wall, proposal: Proposal { operation: None, key: Some(key), session: None, command } })
+}
+
+/// Every command, with anything in it, is sent by the keys of all users and then by its user. The keys that do not allow it
+/// change nothing, whatever the command is.
+#[test]
+fn no_command_goes_beyond_its_access_key() {
+    let mut seed = 7_u64;
+    let mut bytes = move || {
+        let mut byte = || {
+            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            (seed >> 56) as u8
+        };
+        (0..64).map(|_| byte()).collect::<Vec<u8>>()
+    };
+    let mut done_in_person = BTreeSet::new();
+    for _ in 0..1500 {
+        let mut stage = with_keys();
+        for _ in 0..40 {
+            let made = command(&mut Source::new(&bytes()));
+            for user in 1..=USERS {
+                let kinds = [Kind::Reading, Kind::Elsewhere, Kind::Everywhere];
+                let bounded = if made.is_for_programs() { &kinds[..2] } else { &kinds[..] };
+                for kind in bounded {
+                    let before = stage.counting.store.clone();
+                    let answer = run_by(&mut stage, key(user, *kind), made.clone());
+                    assert!(stage.counting.store == before, "{made:?} has changed something: {answer:?}");
+                    if !made.is_for_programs() {
+                        let kind = answer.expect_err("no program does this").kind;
+                        assert!(matches!(kind, RejectionKind::Forbidden | RejectionKind::Unauthenticated), "{made:?}");
+                    }
+                }
+            }
+            if stage.run(made.clone()).is_ok() {
+                done_in_person.insert(place(&made));
+            }
+        }
+    }
+    // Otherwise it would show little.
+    let missing: Vec<_> = (0..COMMANDS).filter(|place| !done_in_person.contains(place)).collect();
+    assert!(missing.len() < COMMANDS / 4, "never taken in person: {missing:?}");
+}

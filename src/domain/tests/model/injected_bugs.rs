@@ -1,0 +1,19 @@
+//! Bugs that the model has to catch, each planted. `docs/TESTING.md` has the list of all of them.
+
+use ringmaster_types::injected_bug::InjectedBug;
+
+use ringmaster_testkit::rerun::expect_caught;
+
+const STORIES: &str = "model::the_model_agrees_and_no_invariant_breaks";
+
+#[test]
+fn lost_operation_record() {
+    expect_caught(InjectedBug::LostOperationRecord, STORIES, &["an operation was answered otherwise"]);
+}
+
+#[test]
+fn lock_expired_by_the_clock() {
+    // Without its token it is let in, and with it refused.
+    let signs = ["the model Err(Locked)", "the state machine says Err(Rejection { kind: Locked"];
+    expect_caught(InjectedBug::LockExpiredByTheClock, STORIES, &signs);
+}

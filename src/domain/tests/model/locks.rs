@@ -1,0 +1,127 @@
+//! Locks as the model has them.
+
+use ringmaster_domain::RejectionKind;
+use ringmaster_domain::response::Access;
+
+use crate::model::model::{HeldLock, Model, Node, Place, Proof};
+
+type Refused = RejectionKind;
+
+impl Model {
+    /// Ends somebody's lock. Answers nothing but whether there was one.
+    pub(crate) fn break_lock(&mut self, user: usize, place: Option<&Place>) -> Result<(), Refused> {
+        // The first user is the admin.
+        let place = if user == 0 {
+            place.filter(|place| self.nodes.contains_key(place)).cloned().ok_or(Refused::NotFound)?
+        } else {
+            let (place, access) = self.reach(user, place)?;
+            if access < Access::Owner {
+                return Err(Refused::Forbidden);
+            }
+            place
+        };
+        let node = self.nodes.get_mut(&place).expect("it was reached");
+        node.lock.take().map(|_| ()).ok_or(Refused::NotFound)
+    }
+
+    /// The lock that keeps others out: it goes with its holder's right to write.
+    pub(crate) fn standing(&self, place: &Place) -> Option<&HeldLock> {
+        let lock = self.nodes[place].lock.as_ref()?;
+        (self.access(lock.user, place) >= Some(Access::Write)).then_some(lock)
+    }
+
+    /// The locks of directories above that hold for a place.
+    fn over(&self, place: &Place) -> Vec<&HeldLock> {
+        let above = (0..place.1.len()).map(|length| (place.0, place.1[..length].to_vec()));
+        above.filter_map(|above| self.standing(&above)).filter(|lock| lock.deep).collect()
+    }
+
+    /// Those that hold for the names in a directory.
+    pub(crate) fn over_names(&self, directory: &Place) -> Vec<&HeldLock> {
+        self.over(directory).into_iter().chain(self.standing(directory)).collect()
+    }
+
+    /// Whoever holds all of these locks may go ahead, and who relies on one that is not among them may not.
+    pub(crate) fn pass(&self, locks: Vec<&HeldLock>, user: usize, proof: Proof) -> Result<(), Refused> {
+        let relied = |lock: &&HeldLock| lock.user == user && proof == Some((lock.fence, true));
+        let opened = |lock: &&HeldLock| relied(lock) || (lock.user == user && self.shown.contains(&lock.fence));
+        let free = locks.iter().all(opened) && (proof.is_none() || locks.iter().any(relied));
+        if free { Ok(()) } else { Err(Refused::Locked) }
+    }
+
+    /// What is locked may be changed by the holder alone.
+    pub(crate) fn unlocked(&self, place: &Place, user: usize, proof: Proof) -> Result<(), Refused> {
+        self.pass(self.over(place).into_iter().chain(self.standing(place)).collect(), user, proof)
+    }
+
+    /// The same for what leaves its place. It is locked no more then, nor is what is below it, where others hold no lock.
+    pub(crate) fn leave_place(&mut self, place: &Place, user: usize, proof: Proof) -> Result<(), Refused> {
+        let parent = (place.0, place.1[..place.1.len() - 1].to_vec());
+        let all = self.over(place).into_iter().chain(self.standing(place)).chain(self.over_names(&parent));
+        self.pass(all.collect(), user, proof)?;
+        let held: Vec<Place> = self.below(place).into_iter().filter(|below| self.standing(below).is_some()).collect();
+        if held.iter().any(|below| self.standing(below).is_some_and(|lock| lock.user != user)) {
+            return Err(Refused::Locked);
+        }
+        for place in held.iter().chain([place]) {
+            self.nodes.get_mut(place).expect("it is there").lock = None;
+        }
+        Ok(())
+    }
+
+    /// A lock that keeps nobody out does not come back after a change.
+    pub(crate) fn end_void_lock(&mut self, place: &Place) {
+        if self.standing(place).is_none() {
+            self.nodes.get_mut(place).expect("it is there").lock = None;
+        }
+    }
+
+    /// Answers with the fence.
+    pub(crate) fn lock(&mut self, user: usize, place: Option<&Place>, ttl_ms: u64, deep: bool) -> Result<u64, Refused> {
+        if ttl_ms < 1000 {
+            return Err(Refused::InvalidRequest);
+        }
+        let (place, access) = self.reach(user, place)?;
+        if access < Access::Write {
+            return Err(Refused::Forbidden);
+        }
+        let deep = deep && self.nodes[&place].version.is_none();
+        let held_below = || self.below(&place).iter().any(|below| self.standing(below).is_some());
+        if self.standing(&place).is_some() || !self.over(&place).is_empty() || (deep && held_below()) {
+            return Err(Refused::Locked);
+        }
+        let node = self.nodes.get_mut(&place).expect("it was reached");
+        // Somebody means it: it stays when it is empty.
+        node.implicit = false;
+        self.fence += 1;
+        node.lock = Some(HeldLock { user, fence: self.fence, deadline: self.now + ttl_ms, deep });
+        Ok(self.fence)
+    }
+
+    fn held(&self, user: usize, proof: Proof) -> Result<Place, Refused> {
+        let (fence, genuine) = proof.expect("renew and unlock always bring a token");
+        let holds =
+            |node: &Node| node.lock.as_ref().is_some_and(|lock| lock.user == user && lock.fence == fence && genuine);
+        let held = self.nodes.iter().find(|(_, node)| holds(node));
+        held.map(|(place, _)| place.clone()).ok_or(Refused::Locked)
+    }
+
+    pub(crate) fn renew(&mut self, user: usize, proof: Proof, ttl_ms: u64) -> Result<u64, Refused> {
+        let place = self.held(user, proof)?;
+        match self.access(user, &place) {
+            None => return Err(Refused::NotFound),
+            Some(Access::Read) => return Err(Refused::Forbidden),
+            Some(_) => {}
+        }
+        let deadline = self.now + ttl_ms;
+        let lock = self.nodes.get_mut(&place).expect("it was found").lock.as_mut().expect("it is held");
+        lock.deadline = deadline;
+        Ok(lock.fence)
+    }
+
+    pub(crate) fn unlock(&mut self, user: usize, proof: Proof) -> Result<(), Refused> {
+        let place = self.held(user, proof)?;
+        self.nodes.get_mut(&place).expect("it was found").lock = None;
+        Ok(())
+    }
+}

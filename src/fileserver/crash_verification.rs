@@ -1,0 +1,97 @@
+//! What a file server does before it vouches for what it held when its machine went down.
+//!
+//! All that was acknowledged was synced, but disks have lied about that. So what they had still to write is looked at: the directory
+//! is told what is not there at all (`inventory`), and all that was written in the last minutes before is read. All else counts as
+//! it is from then on; to read it is the scrubber's affair. Where this takes too long, the directory has copy after copy verified.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use super::check::check;
+use super::identity::Identity;
+use super::membership::held;
+use super::store::{Store, StoreError, Swept};
+use super::transfer::{IntakeError, ask, blocking};
+use ringmaster_types::BlobId;
+
+/// What the log calls it where the disk does not give something.
+const WHAT: &str = "who looks at what was written last";
+/// After something that the disk did not give.
+const DISK_PAUSE: Duration = Duration::from_secs(5);
+/// How often it is looked whether the directory was told of all damage.
+const TOLD: Duration = Duration::from_millis(50);
+
+pub(super) struct CrashVerification {
+    store: Arc<Store>,
+    identity: Arc<Mutex<Identity>>,
+}
+
+impl CrashVerification {
+    pub(super) const fn new(store: Arc<Store>, identity: Arc<Mutex<Identity>>) -> Self {
+        Self { store, identity }
+    }
+
+    /// Vouches for all that is here, where that is in doubt. The directory knows what is not: an inventory has just come to its end.
+    /// `misses` are those of the store before that; with one more since, something may have been passed by, and the next inventory
+    /// decides.
+    pub(super) async fn vouch(&self, misses: u64) {
+        let doubt = held(&self.identity).doubt();
+        let Some(doubt) = doubt else { return };
+        let (mut copies, mut damaged) = self.read_packs(doubt.pack).await;
+        let first_ms = doubt.first_ms;
+        let lately = loop {
+            if let Some(lately) = ask(&self.store, WHAT, DISK_PAUSE, move |store| store.stored_lately(first_ms)).await {
+                break lately;
+            }
+        };
+        for blob_id in lately {
+            copies += 1;
+            damaged += u64::from(self.is_damaged(blob_id).await);
+        }
+        while self.store.has_damage_to_report() {
+            tokio::time::sleep(TOLD).await;
+        }
+        if self.store.misses() != misses {
+            tracing::warn!(
+                "not all that may be missing here could be told: it is looked at again with the next inventory"
+            );
+            return;
+        }
+        while let Err(error) = self.settle().await {
+            self.put_off(&error).await;
+        }
+        tracing::info!(copies, damaged, "what was written last is looked at: all else counts again");
+    }
+
+    /// Small copies, from a file on. How many there were, and how many are damaged.
+    async fn read_packs(&self, first: u32) -> (u64, u64) {
+        let (mut after, mut copies, mut damaged) = (first.checked_sub(1), 0, 0);
+        loop {
+            let sweep = move |store: &Store| store.sweep(after, u32::MAX);
+            let Some(swept) = ask(&self.store, WHAT, DISK_PAUSE, sweep).await else { continue };
+            let Some(Swept { segment, copies: read, damaged: bad, .. }) = swept else { return (copies, damaged) };
+            (after, copies, damaged) = (Some(segment), copies + read, damaged + bad);
+        }
+    }
+
+    async fn is_damaged(&self, blob_id: BlobId) -> bool {
+        loop {
+            match check(&self.store, blob_id, None, None).await {
+                Ok(_) | Err(IntakeError::Store(StoreError::Missing | StoreError::Newer(_))) => return false,
+                Err(IntakeError::Store(StoreError::Damaged { .. })) => return true,
+                Err(error) => self.put_off(&error.to_string()).await,
+            }
+        }
+    }
+
+    async fn settle(&self) -> Result<(), String> {
+        let (store, identity) = (Arc::clone(&self.store), Arc::clone(&self.identity));
+        let settled = blocking(move || store.insisting(|| held(&identity).vouch())).await;
+        settled.map_err(|error| error.to_string())?.map_err(|error| format!("{error:#}"))
+    }
+
+    async fn put_off(&self, error: &str) {
+        tracing::error!(error, "{WHAT} cannot go on, and will try again");
+        tokio::time::sleep(DISK_PAUSE).await;
+    }
+}

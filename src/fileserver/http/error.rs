@@ -1,0 +1,140 @@
+//! Errors as answers, and the one place where they are logged.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::Json;
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use tracing::Instrument as _;
+
+use super::Context;
+use crate::store::StoreError;
+use crate::transfer::IntakeError;
+use ringmaster_client::request_id::in_request;
+use ringmaster_protocol::api::REQUEST_ID;
+use ringmaster_protocol::batch::BatchFailure;
+use ringmaster_protocol::blob::headers;
+use ringmaster_protocol::problem::{Code, MEDIA_TYPE, Problem};
+
+/// A call that came to nothing. It becomes a problem document in [`finish`], which knows the request's id.
+#[derive(Clone, Debug)]
+pub(super) struct Failure {
+    pub(super) code: Code,
+    detail: String,
+    /// Whether the connection is of no use any more, because a part of the request is still under way on it.
+    closes: bool,
+    /// Why the disk takes no writes, where that is the cause.
+    refusal: Option<Arc<str>>,
+}
+
+impl Failure {
+    pub(super) fn new(code: Code, detail: impl Into<String>) -> Self {
+        Self { code, detail: detail.into(), closes: false, refusal: None }
+    }
+
+    /// For a disk that takes no writes.
+    fn refusing(why: Arc<str>, error: &StoreError) -> Self {
+        Self { refusal: Some(why), ..Self::new(Code::NoFileServer, error.to_string()) }
+    }
+
+    /// As one of several outcomes of a call.
+    pub(super) fn of_one(self, request_id: &str) -> BatchFailure {
+        let Self { code, detail, refusal, .. } = self;
+        tracing::warn!(request_id, code = code.as_str(), detail, "one of several copies could not be stored or read");
+        BatchFailure { code: code.as_str().to_owned(), detail, refusal: refusal.map(|why| why.as_ref().to_owned()) }
+    }
+
+    #[must_use]
+    pub(super) fn closing(self) -> Self {
+        Self { closes: true, ..self }
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        let status = StatusCode::from_u16(self.code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let mut response = status.into_response();
+        response.extensions_mut().insert(self);
+        response
+    }
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Self {
+        let code = match &error {
+            StoreError::Missing => Code::NotFound,
+            StoreError::Damaged { .. } => Code::DataCorrupt,
+            StoreError::Conflict(_) => Code::AlreadyExists,
+            StoreError::Full => Code::StorageFull,
+            StoreError::Refused(why) => return Self::refusing(Arc::clone(why), &error),
+            StoreError::Unready => return Self::refusing(Arc::from(error.to_string()), &error),
+            StoreError::Io { .. } | StoreError::Newer(_) => Code::Internal,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+impl From<IntakeError> for Failure {
+    fn from(error: IntakeError) -> Self {
+        let code = match error {
+            IntakeError::Store(error) => return error.into(),
+            IntakeError::Broken(_) | IntakeError::Stalled(_) | IntakeError::WrongLength { .. } => Code::InvalidRequest,
+            IntakeError::TooLarge(_) => Code::TooLarge,
+            IntakeError::WrongDigest { .. } => Code::ChecksumMismatch,
+            IntakeError::Interrupted(_) => Code::Internal,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+/// Names each request, and turns failures into problem documents.
+pub(super) async fn finish(State(context): State<Arc<Context>>, request: Request, next: Next) -> Response {
+    let request_id = request
+        .headers()
+        .get(REQUEST_ID)
+        .and_then(|id| id.to_str().ok())
+        .filter(|id| {
+            (1..=64).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
+        })
+        .map_or_else(|| hex::encode(context.clock.random::<8>()), ToOwned::to_owned);
+    let method = request.method().clone();
+    let path = request.uri().path().to_owned();
+    let (begun, matched) = (Instant::now(), request.extensions().get::<MatchedPath>().cloned());
+    let span = tracing::info_span!("call", request_id, %method, path);
+    let mut response = in_request(&request_id, next.run(request).instrument(span)).await;
+    let pattern = matched.as_ref().map_or("unknown", MatchedPath::as_str);
+    let known = [Method::GET, Method::HEAD, Method::PUT, Method::POST, Method::DELETE].contains(&method);
+    let verb = if known { method.as_str() } else { "OTHER" };
+    context.metrics.count(format!("{verb} {pattern}"), begun.elapsed());
+    if let Some(failure) = response.extensions_mut().remove::<Failure>() {
+        let Failure { code, detail, closes, refusal } = failure;
+        let code_text = code.as_str();
+        match code.status() {
+            500 => tracing::error!(request_id, %method, path, code = code_text, detail, "a call failed"),
+            501.. => tracing::warn!(request_id, %method, path, code = code_text, detail, "a call cannot be done now"),
+            _ => tracing::debug!(request_id, %method, path, code = code_text, detail, "a call was refused"),
+        }
+        let headers = std::mem::take(response.headers_mut());
+        response = (response.status(), Json(Problem::new(code, detail, &request_id))).into_response();
+        response.headers_mut().extend(headers.into_iter().filter(|(name, _)| {
+            name.as_ref().is_some_and(|name| *name != header::CONTENT_LENGTH && *name != header::CONTENT_TYPE)
+        }));
+        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
+        response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+        response.headers_mut().insert(headers::CODE, HeaderValue::from_static(code.as_str()));
+        if let Some(refusal) = refusal {
+            let text = HeaderValue::from_str(&refusal).unwrap_or(HeaderValue::from_static("it refuses"));
+            response.headers_mut().insert(headers::REFUSAL, text);
+        }
+        if closes {
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+    }
+    if let Ok(id) = HeaderValue::from_str(&request_id) {
+        response.headers_mut().insert(REQUEST_ID, id);
+    }
+    response
+}

@@ -1,0 +1,180 @@
+//! Giving back to the disk what deleted copies took, and looking whether what is left is good.
+
+use std::collections::BTreeSet;
+
+use super::super::disk::Space;
+use super::super::{CopyRecord, StoreError};
+use super::Packs;
+use super::index::Live;
+use super::queue::Outcome;
+use super::record::{Head, Kind, Place};
+use super::reserve;
+use super::segments::SEGMENT_BYTES;
+use ringmaster_types::BlobId;
+
+/// What is moved between two syncs.
+const MOVED_AT_ONCE: u64 = 1024 * 1024;
+/// A segment is cleared when less than this is of use in it, and while the disk has little room when less than that is: to move
+/// what is left then costs seven times as much as it gives.
+const WORTH_IT: u64 = SEGMENT_BYTES / 2;
+const WORTH_IT_IF_SHORT: u64 = SEGMENT_BYTES / 8 * 7;
+/// That is, where less than this part of it is free.
+const SCARCE: u64 = 10;
+
+/// What a move takes of the disk beside the copies: the segment that they go to is made longer step by step, and the index grows.
+const MARGIN: u64 = 2 * 1024 * 1024;
+
+/// What was found in a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Swept {
+    pub(crate) segment: u32,
+    pub(crate) copies: u64,
+    /// Of the sound ones.
+    pub(crate) bytes: u64,
+    pub(crate) damaged: u64,
+}
+
+impl Packs {
+    /// Makes the index where it is lost, removes segments that nothing of use is left in, and moves away what is left in one
+    /// more. Whether it did anything. `lock` holds off all changes of a blob.
+    pub(in super::super) fn clear_up<G>(
+        &self,
+        space: &Space,
+        lock: impl Fn(BlobId) -> G,
+        mut damaged: impl FnMut(&CopyRecord),
+    ) -> Result<bool, StoreError> {
+        if self.freeing(|| self.index.make(&self.segments))? {
+            return Ok(true);
+        }
+        let is_reserve_held = self.reserve.keep()?;
+        let mut emptiest: Option<(u32, Live)> = None;
+        let mut empty = Vec::new();
+        let worth_it = if space.free < space.total / SCARCE { WORTH_IT_IF_SHORT } else { WORTH_IT };
+        // What deletions may need is taken only for a move that comes to its end with it.
+        let reserve = reserve::share(space);
+        let fits_in_reserve = |live: &Live| live.length <= reserve / 4;
+        let left_alone = if is_reserve_held { MARGIN } else { reserve };
+        // Of later ones not all records are in the index yet.
+        let through = self.index.through();
+        for segment in self.segments.numbers()?.into_iter().filter(|segment| *segment < through) {
+            let live = self.index.live(segment);
+            if live.copies == 0 {
+                empty.push(segment);
+            } else if live.length < worth_it
+                && emptiest.is_none_or(|(_, least)| live.length < least.length)
+                && (fits_in_reserve(&live) || live.length + left_alone < space.free)
+                && self.stuck().get(&segment) != Some(&live)
+            {
+                emptiest = Some((segment, live));
+            }
+        }
+        if !empty.is_empty() {
+            self.index.sync(&self.segments)?;
+        }
+        for segment in &empty {
+            self.segments.remove(*segment)?;
+            self.index.forget(&self.segments, *segment)?;
+            self.stuck().remove(segment);
+        }
+        let Some((segment, left)) = emptiest else { return Ok(!empty.is_empty()) };
+        let mut work = || self.move_away(segment, &lock, &mut damaged);
+        if fits_in_reserve(&left) { self.freeing(work) } else { work() }?;
+        match self.index.live(segment) {
+            Live { copies: 0, .. } => {}
+            left => _ = self.stuck().insert(segment, left),
+        }
+        Ok(true)
+    }
+
+    fn move_away<G>(
+        &self,
+        segment: u32,
+        lock: impl Fn(BlobId) -> G,
+        damaged: &mut impl FnMut(&CopyRecord),
+    ) -> Result<(), StoreError> {
+        let mut unsettled: Option<Outcome> = None;
+        let mut moved = 0;
+        self.segments.each(segment, 0, false, |place, head, bytes| -> Result<(), StoreError> {
+            // It must not be deleted between the look at it and the record that says that it lies elsewhere: whoever reads the
+            // records again would have it back.
+            let held = lock(head.copy.blob_id);
+            self.rest(head.copy.blob_id);
+            if !self.is_at(place, &head)? {
+                return Ok(());
+            }
+            if crc32c::crc32c(bytes) != head.crc {
+                damaged(&head.copy);
+                return Ok(());
+            }
+            let outcome = self.add(&Head { kind: Kind::Moved, ..head }, bytes)?;
+            // Whoever comes for this copy waits until it rests. Others of its shard need not.
+            drop(held);
+            moved += head.length();
+            if moved >= MOVED_AT_ONCE {
+                self.settle(&outcome)?;
+                (unsettled, moved) = (None, 0);
+            } else {
+                unsettled = Some(outcome);
+            }
+            Ok(())
+        })?;
+        unsettled.map_or(Ok(()), |outcome| self.settle(&outcome))
+    }
+
+    /// Whether the copy that is here of a blob is the one at this place.
+    fn is_at(&self, place: Place, head: &Head) -> Result<bool, StoreError> {
+        Ok(self.index.get(&self.segments, head.copy.blob_id)?.is_some_and(|row| row.place == place))
+    }
+
+    /// The newest segment that is known.
+    pub(in super::super) fn newest(&self) -> Result<u32, StoreError> {
+        if self.index.is_lost() { Err(StoreError::Unready) } else { Ok(self.index.through()) }
+    }
+
+    /// Reads the first segment behind `after` as the disk has it, from front to back, and tells of damaged copies. Nothing where
+    /// there is none up to `last`.
+    pub(in super::super) fn sweep(
+        &self,
+        after: Option<u32>,
+        last: u32,
+        mut damaged: impl FnMut(&CopyRecord),
+    ) -> Result<Option<Swept>, StoreError> {
+        if self.index.is_lost() {
+            return Err(StoreError::Unready);
+        }
+        let is_next = |segment: &u32| after.is_none_or(|after| *segment > after) && *segment <= last;
+        // Also those that somebody has taken away.
+        let known = self.segments.numbers()?.into_iter().chain(self.index.segments());
+        let Some(segment) = known.filter(is_next).min() else { return Ok(None) };
+        // What is written or settled from now on is not looked at: a part of it may have been read too early.
+        let (through, live) = self.index.reach(segment);
+        let (mut swept, mut seen) = (Swept { segment, copies: 0, bytes: 0, damaged: 0 }, BTreeSet::new());
+        let mut lost = |copy: &CopyRecord| {
+            damaged(copy);
+            1
+        };
+        self.segments.each(segment, 0, true, |place, head, bytes| -> Result<(), StoreError> {
+            if place < through && self.is_at(place, &head)? {
+                swept.copies += 1;
+                seen.insert(place.offset);
+                if crc32c::crc32c(bytes) == head.crc {
+                    swept.bytes += head.copy.size;
+                } else {
+                    swept.damaged += lost(&head.copy);
+                }
+            }
+            Ok(())
+        })?;
+        if swept.copies < live.copies {
+            // Heads that cannot be read, or the whole file: the index knows whose they are.
+            for row in self.index.rows_in(&self.segments, segment)? {
+                let is_missing = row.place < through && !seen.contains(&row.place.offset);
+                if is_missing && self.is_at(row.place, &row.head)? {
+                    swept.copies += 1;
+                    swept.damaged += lost(&row.head.copy);
+                }
+            }
+        }
+        Ok(Some(swept))
+    }
+}

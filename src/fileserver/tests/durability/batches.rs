@@ -1,0 +1,28 @@
+//! A disk that runs out while copies come many in a call.
+
+use futures_util::future::join_all;
+use ringmaster_protocol::batch::BatchedCopy;
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn room_or_inodes_that_end_in_mid_batch_cost_no_copy_that_has_its_receipt() {
+    // The last one has every other copy in a file of its own.
+    for (options, pack_below) in [("16m", PACKED), ("16m", 0), ("64m,nr_inodes=100", 60_000)] {
+        let Some(disk) = SmallDisk::mount(options) else { return };
+        let directory = Directory::new();
+        let node = directory.node().await;
+        let process = Process::start_packing(&directory, &node, disk.0.path(), pack_below).await;
+        let (blobs, bytes) = (client(), |id: u128| content(60_000 + id as usize % 2));
+        let copy = |id| BatchedCopy { blob_id: BlobId(id), copy_id: CopyId(1), bytes: bytes(id).into() };
+        let outcomes = join_all((0..400).map(|id| blobs.put_small(&process.address, copy(id)))).await;
+        assert!(outcomes.iter().any(Result::is_ok) && outcomes.iter().any(Result::is_err), "{options}");
+        for (id, outcome) in (0..).zip(outcomes) {
+            match (outcome, get(&blobs, &process.address, BlobId(id), None).await) {
+                (Ok(_) | Err(BlobError::Full { .. }), Ok(read)) => assert!(read == bytes(id), "{options}: {id}"),
+                (Err(BlobError::Full { .. }), Err(BlobError::Missing { .. })) => {}
+                (outcome, read) => panic!("{options}: {id}: {outcome:?}, then {:?}", read.err()),
+            }
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! Tests of real file servers, with a stand-in for the directory.
+
+mod blobs;
+mod durability;
+mod incarnations;
+mod integrity;
+mod inventory;
+mod membership;
+mod support;

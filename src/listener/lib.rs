@@ -1,0 +1,196 @@
+//! The HTTP listener behind every port, with its connection limits and timeouts. It knows no routes. Start with [`serve`].
+//!
+//! For each connection it asks the [`Gate`] for a slot, completes the TLS handshake, and passes each request to the router
+//! with the connection's `Lease` in its extensions. The router authenticates the caller and reports that to the lease.
+//!
+//! When all slots are taken, a new connection evicts the unauthenticated one that has been silent longest. A real client
+//! authenticates within milliseconds, so silent connections cannot lock it out, as they could with a queue of permits.
+//!
+//! Timeouts count only the time spent waiting for the peer: for request headers (`pace`), for a body (`body`), or for a
+//! response to be read (`pace`).
+
+mod admission;
+mod body;
+pub mod descriptors;
+mod http2;
+mod limits;
+mod metrics;
+pub mod monitoring;
+mod origin;
+mod pace;
+mod rejection;
+mod sign;
+mod tls;
+
+use std::convert::Infallible;
+use std::error::Error;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body::Body;
+use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+pub use self::admission::Gate;
+use self::admission::Held;
+pub use self::admission::{Block, Crowded, Lease, Who};
+pub use self::body::Arriving;
+use self::body::Leaving;
+pub use self::limits::Limits;
+pub use self::limits::Purpose;
+pub use self::metrics::Counts;
+pub use self::origin::{Origin, Proxies};
+use self::pace::Paced;
+pub use self::tls::Handshake;
+use ringmaster_trust::Proven;
+
+/// After a failed accept, most often for want of descriptors: those that were cut give theirs back meanwhile.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+/// For so long connections that were cut off are waited for.
+const CUT_OFF: Duration = Duration::from_secs(2);
+/// The most bytes of a head, and of what hyper reads at once. The longest path, percent-encoded, takes a fifth of it.
+const MOST_AT_ONCE: usize = 64 * 1024;
+
+/// A port: its socket, its places, and its TLS, where it has any.
+pub struct Port {
+    pub listener: TcpListener,
+    pub gate: Gate,
+    pub handshake: Option<Handshake>,
+}
+
+/// Serves until `stop`, then lets the requests in hand finish for `grace`. When it is dropped, all its connections end.
+pub async fn serve<S, B>(port: Port, service: S, stop: CancellationToken, grace: Duration)
+where
+    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Clone + Send + Sync + 'static,
+    S::Future: Send + 'static,
+    B: Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<Box<dyn Error + Send + Sync>>,
+{
+    let Port { listener, gate, handshake } = port;
+    let connections = TaskTracker::new();
+    let abort = CancellationToken::new();
+    let _abort_when_dropped = abort.clone().drop_guard();
+    loop {
+        let accepted = tokio::select! {
+            biased;
+            () = stop.cancelled() => break,
+            accepted = listener.accept() => accepted,
+        };
+        let Some((stream, held)) = let_in(&gate, accepted).await else { continue };
+        let (service, stop, abort, handshake) = (service.clone(), stop.clone(), abort.clone(), handshake.clone());
+        connections.spawn(async move {
+            let cut = held.lease().cut();
+            tokio::select! {
+                biased;
+                () = abort.cancelled() => {}
+                () = cut.cancelled() => {}
+                () = greet(stream, held.lease(), handshake, service, stop) => {}
+            }
+        });
+    }
+    drop(listener);
+    connections.close();
+    if tokio::time::timeout(grace, connections.wait()).await.is_err() {
+        tracing::warn!(listener = gate.name(), "requests that were not done in time are cut off");
+        abort.cancel();
+        // One that waits for a disk in its own task does not hear of it.
+        _ = tokio::time::timeout(CUT_OFF, connections.wait()).await;
+    }
+}
+
+async fn let_in(gate: &Gate, accepted: io::Result<(TcpStream, SocketAddr)>) -> Option<(TcpStream, Held)> {
+    let (stream, from) = match accepted {
+        Ok(accepted) => accepted,
+        Err(error) => {
+            gate.make_room();
+            tracing::warn!(listener = gate.name(), %error, "a connection could not be accepted");
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            return None;
+        }
+    };
+    // Without it a small answer waits up to 40 ms for the acknowledgement of the one before.
+    if let Err(error) = stream.set_nodelay(true) {
+        tracing::debug!(listener = gate.name(), %error, "a connection was gone at once");
+        return None;
+    }
+    Some((stream, gate.admit(from)?))
+}
+
+/// Serves one connection, from its handshake on.
+async fn greet<S, B>(
+    stream: TcpStream,
+    lease: &Lease,
+    handshake: Option<Handshake>,
+    service: S,
+    stop: CancellationToken,
+) where
+    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Send + Sync + 'static,
+    S::Future: Send + 'static,
+    B: Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<Box<dyn Error + Send + Sync>>,
+{
+    match handshake {
+        None => hold(stream, None, lease, service, stop).await,
+        Some(handshake) => {
+            let Some(stream) = tls::unless_plain(stream, lease).await else { return };
+            let Some((stream, proven)) = tls::accept(stream, lease, &handshake).await else { return };
+            // Who has shown a certificate of this cluster is no stranger from here on.
+            if proven.is_some()
+                && let Err(crowded) = lease.is_of(Who::Member)
+            {
+                tracing::warn!(?crowded, "a member of the cluster has no place: this is a bug");
+            }
+            if tls::is_http2(&stream) {
+                return http2::hold(stream, lease, service, stop).await;
+            }
+            hold(stream, proven, lease, service, stop).await;
+        }
+    }
+}
+
+/// Serves the requests of one connection to its end. Each has what was [`Proven`] among its extensions.
+async fn hold<T, S, B>(stream: T, proven: Option<Proven>, lease: &Lease, service: S, stop: CancellationToken)
+where
+    T: AsyncRead + AsyncWrite + Unpin + Send,
+    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Send + Sync + 'static,
+    S::Future: Send + 'static,
+    B: Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<Box<dyn Error + Send + Sync>>,
+{
+    let io = TokioIo::new(Paced::new(stream, lease.clone()));
+    let service = service_fn(|request: Request<hyper::body::Incoming>| {
+        let (arriving, leaving, alone) = lease.begin();
+        let mut request = request.map(|body| Arriving::new(body, lease.clone(), arriving));
+        lease.sign(&mut request, alone);
+        if let Some(proven) = &proven {
+            request.extensions_mut().insert(proven.clone());
+        }
+        let answer = service.call(request);
+        async move { answer.await.map(|response| response.map(|body| Leaving::new(body, leaving))) }
+    });
+    let mut builder = http1::Builder::new();
+    // Heads have their time from `Paced`, which tells waiting for one from waiting in the middle of one.
+    builder.header_read_timeout(None).max_header_size(MOST_AT_ONCE).max_buf_size(MOST_AT_ONCE);
+    let mut connection = std::pin::pin!(builder.serve_connection(io, service));
+    let ended = tokio::select! {
+        ended = connection.as_mut() => ended,
+        () = stop.cancelled() => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(listener = lease.listener(), from = %lease.from(), %error, "a connection broke");
+    }
+}
+
+#[cfg(test)]
+mod tests;

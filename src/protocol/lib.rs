@@ -1,0 +1,39 @@
+//! The data that travels over HTTP: JSON types, error codes, capabilities and tickets.
+//!
+//! This crate holds types and their validation only; it opens no connection and knows no rule of the state machine. Start
+//! with [`api`] and [`problem`].
+
+pub mod accounts;
+pub mod admin;
+pub mod api;
+pub mod batch;
+pub mod blob;
+pub mod capability;
+pub mod groups;
+pub mod health;
+pub mod inventory;
+pub mod join;
+pub mod key_ring;
+pub mod keys;
+pub mod problem;
+pub mod properties;
+pub mod range;
+pub mod registration;
+pub mod restore;
+pub mod retention;
+pub mod sealed;
+pub mod secret;
+pub mod setup;
+pub mod sharing;
+pub mod shown;
+pub mod sign_in;
+pub mod signature;
+pub mod ticket;
+pub mod uploads;
+pub mod versions;
+pub mod visit;
+
+pub use ringmaster_types::parse_sha256;
+
+#[cfg(test)]
+mod tests;

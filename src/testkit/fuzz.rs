@@ -1,0 +1,129 @@
+//! Bytes that nobody should have sent or stored, for the tests of whatever reads some: arbitrary ones, and valid ones that
+//! were bent.
+//!
+//! Each reader is tried for a fraction of a second, or for `RINGMASTER_TEST_BENT_SECS`. What it fails on is made as small as
+//! it can be, and shown. `docs/TESTING.md` lists the readers.
+
+use std::fmt;
+use std::time::{Duration, Instant};
+
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use proptest::test_runner::{Config, TestRunner};
+
+/// For one reader, where nobody says for how long.
+const USUAL: Duration = Duration::from_millis(150);
+/// Cases between two looks at the clock.
+const CASES: u32 = 64;
+/// The longest of what is made up; valid ones may be longer.
+const MOST: usize = 300;
+/// What is read here is short: whoever takes longer goes in circles. Generous, since machines are shared.
+const LONGEST: Duration = Duration::from_secs(5);
+
+/// Shown as text, as far as it is one.
+#[derive(Clone)]
+struct Shown(Vec<u8>);
+
+impl fmt::Debug for Shown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "b\"{}\"", self.0.escape_ascii())
+    }
+}
+
+/// One change of something valid. Where it is past the end it is at the end.
+#[derive(Clone, Debug)]
+enum Bend {
+    Set(Index, u8),
+    Flip(Index, u8),
+    Cut(Index),
+    Remove(Index, usize),
+    Insert(Index, Vec<u8>),
+    /// A part comes again behind itself, so many times.
+    Repeat(Index, usize, usize),
+}
+
+impl Bend {
+    fn any() -> impl Strategy<Value = Self> {
+        let place = || any::<Index>();
+        prop_oneof![
+            (place(), any::<u8>()).prop_map(|(at, byte)| Self::Set(at, byte)),
+            // What lengths and numbers are made of.
+            (place(), select(&[0, 1, 0x7f, 0x80, 0xff, b'0', b'9', b'"', b'<', b',', b';'][..]))
+                .prop_map(|(at, byte)| Self::Set(at, byte)),
+            (place(), 0..8_u8).prop_map(|(at, bit)| Self::Flip(at, bit)),
+            place().prop_map(Self::Cut),
+            (place(), 1..20_usize).prop_map(|(at, length)| Self::Remove(at, length)),
+            (place(), prop::collection::vec(any::<u8>(), 1..20)).prop_map(|(at, bytes)| Self::Insert(at, bytes)),
+            (place(), 1..40_usize, 1..60_usize).prop_map(|(at, length, times)| Self::Repeat(at, length, times)),
+        ]
+    }
+
+    fn bend(&self, bytes: &mut Vec<u8>) {
+        let place = |at: &Index, bytes: &Vec<u8>| if bytes.is_empty() { 0 } else { at.index(bytes.len()) };
+        let part = |at: &Index, length: usize, bytes: &Vec<u8>| {
+            let start = place(at, bytes);
+            start..(start + length).min(bytes.len())
+        };
+        match self {
+            Self::Set(at, byte) => {
+                let at = place(at, bytes);
+                bytes.splice(at..(at + 1).min(bytes.len()), [*byte]);
+            }
+            Self::Flip(at, bit) => {
+                let at = place(at, bytes);
+                bytes.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 1 << bit);
+            }
+            Self::Cut(at) => bytes.truncate(place(at, bytes)),
+            Self::Remove(at, length) => drop(bytes.drain(part(at, *length, bytes))),
+            Self::Insert(at, more) => {
+                let at = place(at, bytes);
+                bytes.splice(at..at, more.iter().copied());
+            }
+            Self::Repeat(at, length, times) => {
+                let part = part(at, *length, bytes);
+                let (end, again) = (part.end, bytes[part].repeat(*times));
+                bytes.splice(end..end, again);
+            }
+        }
+    }
+}
+
+fn bytes(valid: Vec<Vec<u8>>) -> impl Strategy<Value = Shown> {
+    let made_up = prop::collection::vec(any::<u8>(), 0..MOST);
+    // Some are left as they are: they have to be read.
+    let bent = (select(valid), prop::collection::vec(Bend::any(), 0..5)).prop_map(|(mut bytes, bends)| {
+        bends.iter().for_each(|bend| bend.bend(&mut bytes));
+        bytes
+    });
+    prop_oneof![1 => made_up, 9 => bent].prop_map(Shown)
+}
+
+fn time() -> Duration {
+    let told = std::env::var("RINGMASTER_TEST_BENT_SECS").ok();
+    told.map_or(USUAL, |text| Duration::from_secs(text.parse().expect("RINGMASTER_TEST_BENT_SECS is a number")))
+}
+
+/// Has `read` meet them. It is to panic where it finds something wrong, as the reader itself would.
+#[track_caller]
+pub fn try_bytes<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8])) {
+    let (begun, strategy) = (Instant::now(), bytes(valid.iter().map(|valid| valid.as_ref().to_vec()).collect()));
+    let config = Config { cases: CASES, failure_persistence: None, ..Config::default() };
+    let mut runner = TestRunner::new(config);
+    while begun.elapsed() < time() {
+        let tried = runner.run(&strategy, |Shown(bytes)| {
+            let begun = Instant::now();
+            read(&bytes);
+            prop_assert!(begun.elapsed() < LONGEST, "it took {:?}", begun.elapsed());
+            Ok(())
+        });
+        if let Err(failure) = tried {
+            panic!("{failure}");
+        }
+    }
+}
+
+/// The same for who reads text.
+#[track_caller]
+pub fn try_text<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&str)) {
+    try_bytes(valid, |bytes| read(&String::from_utf8_lossy(bytes)));
+}

@@ -1,0 +1,33 @@
+//! Certificates and TLS between machines: the cryptography, who signs which certificate, and which peer a connection must
+//! reach. Other crates only name the peer that they expect; this crate knows nothing about user accounts.
+//!
+//! Start with [`CertificateAuthority`], which is derived from the cluster secret that only directory nodes hold. It signs
+//! certificates that bind a key to an [`Identity`]. A member's [`Credentials`] are its certificate and the CA's public key.
+//! [`Members`] and [`Pool`] make outgoing connections with them.
+
+mod ca;
+mod credentials;
+mod crypto;
+mod dial;
+mod identity;
+mod members;
+pub mod pem;
+mod pool;
+mod reason;
+mod users;
+mod users_ca;
+
+pub use self::ca::{CertificateAuthority, LIFETIME_MS};
+pub use self::credentials::{Credentials, Meeting};
+pub use self::crypto::{http, provider};
+pub use self::dial::dial;
+pub use self::identity::{Expected, Identity, Proven};
+pub use self::members::Members;
+pub use self::pool::{Pool, Post, PostError};
+pub use self::reason::causes;
+pub use self::reason::why;
+pub use self::users::{Pair, distrust, for_users};
+pub use self::users_ca::{Issued, USERS_LIFETIME_MS, UsersCa};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,102 @@
+//! Certificates for users from the cluster's own authority, for those who have none of an authority that the world knows.
+//!
+//! It is another authority than the one between machines, with another key, so that no member's certificate is ever taken for
+//! a node's towards users, and none of these for a member's. Browsers do not know Ed25519, hence the other curve.
+
+use anyhow::Context as _;
+use p256::pkcs8::EncodePrivateKey as _;
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    KeyPair, KeyUsagePurpose,
+};
+use rustls_pki_types::PrivatePkcs8KeyDer;
+
+use super::ca::set_time;
+use ringmaster_protocol::secret::ClusterSecret;
+
+/// How long a certificate holds: under the 825 days after which Apple's systems refuse any.
+pub const USERS_LIFETIME_MS: u64 = 365 * 24 * 3600 * 1000;
+
+/// Signs what nodes show users. Its key follows from the cluster secret, so it is the same wherever that is.
+pub struct UsersCa(CertifiedIssuer<'static, KeyPair>);
+
+/// A certificate with its key, each in PEM.
+pub struct Issued {
+    pub certificate: String,
+    pub key: String,
+}
+
+impl UsersCa {
+    /// # Errors
+    /// When the cryptography refuses the key, which it does for no secret.
+    pub fn new(secret: &ClusterSecret) -> anyhow::Result<Self> {
+        // One seed of four billion is no number of the curve's.
+        let key = (0..8)
+            .find_map(|turn| p256::SecretKey::from_slice(&secret.derive(&format!("users' authority {turn}"))).ok())
+            .context("no seed is a key")?;
+        let name = hex::encode(&secret.derive("users' authority's name")[..4]);
+        let der = key.to_pkcs8_der()?;
+        let mut params = CertificateParams::default();
+        params.distinguished_name = DistinguishedName::new();
+        params.distinguished_name.push(DnType::CommonName, format!("Ringmaster {name}"));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        Ok(Self(CertifiedIssuer::self_signed(params, KeyPair::try_from(&PrivatePkcs8KeyDer::from(der.as_bytes()))?)?))
+    }
+
+    /// What clients are given to believe, in PEM.
+    pub fn certificate(&self) -> String {
+        self.0.pem()
+    }
+
+    /// A certificate for a node's names and addresses, with a new key, from a day before `now_ms` (since the Unix epoch) on.
+    ///
+    /// # Errors
+    /// When one of the names cannot stand in a certificate.
+    pub fn issue(&self, names: &[String], now_ms: u64) -> anyhow::Result<Issued> {
+        let mut params = CertificateParams::new(names)?;
+        params.distinguished_name = DistinguishedName::new();
+        if let Some(name) = names.first() {
+            params.distinguished_name.push(DnType::CommonName, name);
+        }
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        set_time(&mut params, now_ms, USERS_LIFETIME_MS);
+        let key = KeyPair::generate()?;
+        Ok(Issued { certificate: params.signed_by(&key, &self.0)?.pem(), key: key.serialize_pem() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::RootCertStore;
+    use rustls::client::WebPkiServerVerifier;
+    use rustls::client::danger::ServerCertVerifier as _;
+    use rustls::pki_types::pem::PemObject as _;
+    use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+
+    use super::*;
+    use crate::provider;
+
+    #[test]
+    fn any_node_of_the_cluster_issues_what_its_users_believe() {
+        let authority = |byte| UsersCa::new(&ClusterSecret::from_bytes([byte; 32])).expect("an authority");
+        let der = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate");
+        let issued =
+            authority(7).issue(&["10.0.0.1".to_owned(), "node1".to_owned()], 1_800_000_000_000).expect("issued");
+        let believes = |byte, name: &str, seconds| {
+            let mut roots = RootCertStore::empty();
+            roots.add(der(&authority(byte).certificate())).expect("an authority");
+            let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build().expect("one");
+            let name = ServerName::try_from(name).expect("a name");
+            let now = UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds));
+            verifier.verify_server_cert(&der(&issued.certificate), &[], &name, &[], now).is_ok()
+        };
+        let now = 1_800_000_000;
+        assert!(believes(7, "10.0.0.1", now) && believes(7, "node1", now));
+        assert!(!believes(7, "10.0.0.2", now), "another address");
+        assert!(!believes(8, "10.0.0.1", now), "another cluster's");
+        assert!(!believes(7, "10.0.0.1", now + USERS_LIFETIME_MS / 1000 + 1), "run out");
+    }
+}

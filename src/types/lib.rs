@@ -1,0 +1,21 @@
+//! The values that all other crates share: ids, paths, and the binary encoding of stored records.
+//!
+//! This crate is pure and synchronous. It knows no rule of the state machine, so a change to a rule does not rebuild
+//! the crates that only need these values. Start with [`ids`], then [`record`](mod@record).
+
+mod copy_sum;
+mod fault;
+pub mod ids;
+pub mod injected_bug;
+mod json;
+pub mod path;
+pub mod record;
+mod wrapped_key;
+
+pub use copy_sum::CopySum;
+pub use fault::Fault;
+pub use ids::*;
+pub use json::parse_sha256;
+pub use path::{FilePath, PathError};
+pub use record::Schema;
+pub use wrapped_key::WrappedKey;

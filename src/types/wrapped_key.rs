@@ -1,0 +1,14 @@
+//! The cluster's data key in encrypted form, as the state machine stores it and the protocol opens it.
+
+use crate::SecretId;
+use crate::record::declare::record;
+
+record! {
+    /// The data key, from which follows what must outlive a change of the cluster secret.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct WrappedKey as "data key" {
+        /// The cluster secret that opens it.
+        pub by: SecretId = 1,
+        pub sealed: Vec<u8> = 2,
+    }
+}

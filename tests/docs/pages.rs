@@ -1,0 +1,148 @@
+//! Pages that must not lag behind the code, or lead nowhere.
+
+use std::path::Path;
+
+use ringmaster::config::{DirectoryConfig, FileServerConfig, reference};
+use ringmaster::domain::plant::Plant;
+
+fn page(name: &str) -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
+    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// The README and everything in `docs/`, each by its name.
+fn pages() -> Vec<String> {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let names = std::fs::read_dir(docs).expect("docs/ is there").map(|entry| entry.expect("docs/ can be read"));
+    let names = names.map(|entry| format!("docs/{}", entry.file_name().to_string_lossy()));
+    let mut pages: Vec<_> = names.filter(|name| name.ends_with(".md")).collect();
+    pages.push("README.md".to_owned());
+    pages
+}
+
+#[test]
+fn the_reference_lists_exactly_the_keys_that_are_known() {
+    let page = page("docs/CONFIGURATION.md");
+    let (_, rest) = page.split_once("<!-- configuration: begin -->\n").expect("the page has the reference's beginning");
+    let (listed, _) = rest.split_once("<!-- configuration: end -->").expect("the page has the reference's end");
+    assert!(listed == reference(), "put this between the page's two marks:\n\n{}", reference());
+}
+
+/// The name by which a heading is linked to, as GitHub makes it.
+fn anchor(heading: &str) -> String {
+    let kept = heading.trim().chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
+    kept.collect::<String>().to_lowercase().replace(' ', "-")
+}
+
+#[test]
+fn no_link_leads_nowhere() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut wrong = Vec::new();
+    for name in pages() {
+        let text = page(&name);
+        let targets = text.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(target, _)| target);
+        for target in targets.filter(|target| !target.contains("://")) {
+            let (file, heading) = target.split_once('#').unwrap_or((target, ""));
+            let path = match file {
+                "" => root.join(&name),
+                file => root.join(&name).parent().expect("a page is in a folder").join(file),
+            };
+            let there = match std::fs::read_to_string(&path) {
+                Ok(text) if !heading.is_empty() => {
+                    text.lines().any(|line| line.starts_with('#') && anchor(line.trim_start_matches('#')) == heading)
+                }
+                _ => path.exists(),
+            };
+            if !there {
+                wrong.push(format!("{name} leads to {target}, which is not there"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn the_files_of_the_local_cluster_load() {
+    let local = Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/local");
+    let mut members = None;
+    for id in 1..=3 {
+        let config = DirectoryConfig::load(&local.join(format!("directory-{id}.toml")), Vec::new(), &[])
+            .unwrap_or_else(|error| panic!("directory-{id}: {error}"));
+        assert_eq!(config.node.id, id);
+        let first = members.get_or_insert_with(|| config.cluster.members.clone());
+        assert_eq!(*first, config.cluster.members, "every node lists the same members");
+    }
+    let urls: Vec<_> = members.into_iter().flatten().map(|member| member.peer).collect();
+    for id in 1..=4 {
+        let config = FileServerConfig::load(&local.join(format!("fileserver-{id}.toml")), Vec::new(), &[])
+            .unwrap_or_else(|error| panic!("fileserver-{id}: {error}"));
+        assert_eq!(config.cluster.directory, urls, "every file server knows all directory nodes");
+    }
+}
+
+#[test]
+fn the_examples_for_systemd_load() {
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/systemd");
+    let directory = DirectoryConfig::load(&examples.join("directory.toml"), Vec::new(), &[]).expect("it is right");
+    let server = FileServerConfig::load(&examples.join("fileserver.toml"), Vec::new(), &[]).expect("it is right");
+    let members: Vec<_> = directory.cluster.members.into_iter().map(|member| member.peer).collect();
+    assert_eq!(server.cluster.directory, members);
+}
+
+#[test]
+fn every_dependency_says_why_it_is_there() {
+    let manifest = page("Cargo.toml");
+    let reasons = page("docs/DEPENDENCIES.md");
+    let mut in_dependencies = false;
+    let mut silent = Vec::new();
+    for line in manifest.lines() {
+        if line.starts_with('[') {
+            in_dependencies = line.ends_with("dependencies]");
+        } else if let Some((name, _)) = line.split_once(" =").filter(|_| in_dependencies) {
+            let named = reasons.lines().filter(|row| row.starts_with("| ")).any(|row| {
+                let first = row.trim_start_matches("| ").split('|').next().unwrap_or_default();
+                first.split([',', ' ']).any(|word| word == name)
+            });
+            if !named {
+                silent.push(name);
+            }
+        }
+    }
+    assert!(silent.is_empty(), "docs/DEPENDENCIES.md does not say why these are there: {}", silent.join(", "));
+}
+
+#[test]
+fn the_page_says_of_every_planted_bug_which_test_catches_it() {
+    let rows = page("docs/TESTING.md");
+    for bug in Plant::all() {
+        let start = format!("| `{bug}` |");
+        let row = rows.lines().find(|line| line.starts_with(&start));
+        let row = row.unwrap_or_else(|| panic!("docs/TESTING.md has no row for the bug {bug}"));
+        // Where it is planted, and the test that has to fail then: that these are there is looked at below.
+        let tests = row.split('`').filter(|quoted| quoted.starts_with("tests/") && quoted.contains("::")).count();
+        assert!(tests >= 2, "the row for {bug} names no test by its function: {row}");
+    }
+}
+
+#[test]
+fn what_the_pages_name_is_there() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut wrong = Vec::new();
+    for name in pages() {
+        let text = page(&name);
+        for quoted in text.split('`').skip(1).step_by(2) {
+            let (path, function) = quoted.split_once("::").unwrap_or((quoted, ""));
+            let path = path.split(' ').next().unwrap_or_default();
+            let ours = ["tests/", "src/", "scripts/", "benches/", "docs/"].iter().any(|start| path.starts_with(start));
+            if !ours {
+                continue;
+            }
+            match std::fs::read_to_string(root.join(path)) {
+                Ok(source) if function.is_empty() || source.contains(&format!("fn {function}(")) => {}
+                _ if function.is_empty() && root.join(path).is_dir() => {}
+                _ => wrong.push(format!("{name} names `{quoted}`, which is not there")),
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
