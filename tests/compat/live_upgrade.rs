@@ -1,0 +1,167 @@
+//! Upgrades a running cluster of each frozen release to the current build, one process at a time and under load.
+//!
+//! This builds the old releases from git, so only `scripts/test --all` runs it.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use ringmaster::client::{Directory, ReadOptions, Source, UpdateOptions, WriteOptions, etag};
+use ringmaster::protocol::api::FileName;
+use ringmaster_harness::{Cluster, Process, Setup, noise, this_release, until};
+use serde_json::json;
+use tokio::task::JoinHandle;
+
+use crate::release::{Release, output, repository, terminate};
+
+const CLIENTS: u64 = 3;
+/// The smallest extent that the policy allows.
+const EXTENT_BYTES: usize = 4 << 20;
+/// The file sizes that each client cycles through: packed blobs, blob files, and one file of two extents.
+const SIZES: [usize; 8] = [100, 200_000, 0, 5_000, EXTENT_BYTES + 1, 70_000, 1, 300_000];
+
+/// The last acknowledged content of each path, as the arguments of [`noise`].
+type Acknowledged = BTreeMap<String, (u64, usize)>;
+
+/// Clients that create, update and read files with the retry policy of the command line.
+struct Load {
+    stop: Arc<AtomicBool>,
+    clients: Vec<Client>,
+}
+
+struct Client {
+    rounds: Arc<AtomicU64>,
+    task: JoinHandle<Acknowledged>,
+}
+
+impl Load {
+    fn start(cluster: &Cluster) -> Self {
+        let stop = Arc::new(AtomicBool::new(false));
+        let start_client = |id| {
+            let rounds = Arc::new(AtomicU64::new(0));
+            let task = tokio::spawn(run_client(id, cluster.client(), Arc::clone(&stop), Arc::clone(&rounds)));
+            Client { rounds, task }
+        };
+        let clients = (0..CLIENTS).map(start_client).collect();
+        Self { stop, clients }
+    }
+
+    /// Waits until the clients together have written a file of every size.
+    async fn make_progress(&self, after: &str) {
+        let more = (SIZES.len() as u64).div_ceil(CLIENTS);
+        let goals: Vec<u64> = self.clients.iter().map(|client| client.rounds.load(Ordering::Relaxed) + more).collect();
+        until(&format!("the clients make progress after {after}"), async || {
+            assert!(!self.clients.iter().any(|client| client.task.is_finished()), "a request failed after {after}");
+            self.clients.iter().zip(&goals).all(|(client, goal)| client.rounds.load(Ordering::Relaxed) >= *goal)
+        })
+        .await;
+    }
+
+    async fn finish(self) -> Acknowledged {
+        self.stop.store(true, Ordering::Relaxed);
+        let mut acknowledged = Acknowledged::new();
+        for client in self.clients {
+            acknowledged.extend(client.task.await.expect("no request failed"));
+        }
+        acknowledged
+    }
+}
+
+/// Panics on the first failed request or wrong result.
+async fn run_client(id: u64, directory: Directory, stop: Arc<AtomicBool>, rounds: Arc<AtomicU64>) -> Acknowledged {
+    let mut acknowledged = Acknowledged::new();
+    let counter = format!("/client-{id}/counter");
+    let created = directory.write(&name(&counter), Source::bytes(Vec::new()), WriteOptions::default()).await;
+    let file_id = created.expect("the file is created").file_id;
+    while !stop.load(Ordering::Relaxed) {
+        let round = rounds.load(Ordering::Relaxed);
+        let (path, seed) = (format!("/client-{id}/{round}"), id << 32 | round);
+        let size = SIZES[(round + id * CLIENTS) as usize % SIZES.len()];
+        let written = directory.write(&name(&path), Source::bytes(noise(seed, size)), WriteOptions::default()).await;
+        written.unwrap_or_else(|error| panic!("writing {path}: {error}"));
+        assert_content(&directory, &path, (seed, size)).await;
+        acknowledged.insert(path, (seed, size));
+
+        // The condition fails if an earlier update was lost or applied twice.
+        let options = UpdateOptions { if_match: Some(etag(file_id, round + 1)), ..UpdateOptions::default() };
+        let updated = directory.update(&name(&counter), Source::bytes(noise(seed, 64)), options).await;
+        updated.unwrap_or_else(|error| panic!("updating {counter}: {error}"));
+        acknowledged.insert(counter.clone(), (seed, 64));
+        rounds.fetch_add(1, Ordering::Relaxed);
+    }
+    acknowledged
+}
+
+fn name(path: &str) -> FileName {
+    FileName { file_id: None, path: Some(path.to_owned()), owner: None }
+}
+
+async fn assert_content(directory: &Directory, path: &str, (seed, size): (u64, usize)) {
+    let mut bytes = Vec::new();
+    let read = directory.read(&name(path), &ReadOptions::default(), &mut bytes).await;
+    read.unwrap_or_else(|error| panic!("reading {path}: {error}"));
+    assert!(bytes == noise(seed, size), "{path} differs from what was acknowledged");
+}
+
+async fn upgrade(process: &mut Process) {
+    terminate(process.pid());
+    assert_eq!(process.wait_exit().await, Some(0), "{}", process.log_tail());
+    process.binary = this_release();
+    process.start();
+}
+
+async fn upgrade_file_server(cluster: &mut Cluster, index: usize) {
+    let epoch = cluster.ring_row(index).await["epoch"].clone();
+    upgrade(&mut cluster.servers[index]).await;
+    until("the file server has registered again", async || {
+        let server = cluster.ring_row(index).await;
+        server["state"] == "up" && server["epoch"].as_u64() > epoch.as_u64()
+    })
+    .await;
+}
+
+async fn transfer_leadership(cluster: &Cluster, index: usize) {
+    until(&format!("node {} leads", index + 1), async || {
+        cluster.post(&cluster.admin, index, "/admin/transfer", &json!({"node_id": index + 1})).await;
+        cluster.leader().await == index
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
+    for release in Release::all() {
+        let built = output(Command::new(repository().join("scripts/lib/build-release")).arg(&release.commit));
+        let mut cluster = Cluster::prepare(&Setup::new(3, 3));
+        for process in cluster.nodes.iter_mut().chain(&mut cluster.servers) {
+            process.binary = PathBuf::from(built.trim_end());
+        }
+        cluster.open().await;
+        let policy = json!({"extent_bytes": EXTENT_BYTES});
+        assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
+        let load = Load::start(&cluster);
+        load.make_progress("the start").await;
+
+        // Alternating the roles makes old and new directory nodes work with both old and new file servers.
+        for index in 0..3 {
+            upgrade_file_server(&mut cluster, index).await;
+            load.make_progress(&format!("the upgrade of file server {}", index + 1)).await;
+
+            // Each node leads before and after its upgrade, so each release replicates to the other.
+            transfer_leadership(&cluster, index).await;
+            load.make_progress("an old node became the leader").await;
+            upgrade(&mut cluster.nodes[index]).await;
+            cluster.wait_ready_after("its upgrade").await;
+            transfer_leadership(&cluster, index).await;
+            load.make_progress(&format!("the upgrade of node {}", index + 1)).await;
+        }
+
+        let directory = cluster.client();
+        for (path, content) in load.finish().await {
+            assert_content(&directory, &path, content).await;
+        }
+        until("every file is fully replicated", async || cluster.get(0, "/replication").await.1["pending"] == 0).await;
+    }
+}
