@@ -113,13 +113,15 @@ async fn upgrade(process: &mut Process) {
 }
 
 async fn upgrade_file_server(cluster: &mut Cluster, index: usize) {
-    let epoch = cluster.ring_row(index).await["epoch"].clone();
     upgrade(&mut cluster.servers[index]).await;
     until("the file server has registered again", async || {
-        let server = cluster.ring_row(index).await;
-        server["state"] == "up" && server["epoch"].as_u64() > epoch.as_u64()
+        let metrics = cluster.try_metrics(&cluster.servers[index]).await.unwrap_or_default();
+        let registrations =
+            metrics.lines().find_map(|line| line.strip_prefix("ringmaster_fileserver_registrations_total "));
+        registrations.is_some_and(|count| count != "0")
     })
     .await;
+    cluster.wait_for_servers(cluster.servers.len()).await;
 }
 
 async fn transfer_leadership(cluster: &Cluster, index: usize) {

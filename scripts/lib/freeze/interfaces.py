@@ -153,7 +153,8 @@ def configuration_keys(reference: str) -> dict[str, object]:
                 key["takes"] = VALUE_TYPES[takes]
             if default == "**required**":
                 key["required"] = True
-            elif literal := re.fullmatch(r"`([^`]*)`", default):
+            # A default that names another key is a description, not a value.
+            elif (literal := re.fullmatch(r"`([^`]*)`", default)) and f"{role} {literal[1]}" not in keys:
                 key["default"] = literal[1].strip('"')
             keys[f"{role} {name}"] = key
     return keys

@@ -11,6 +11,10 @@ use tempfile::TempDir;
 use super::manifest::{Fixture, Server};
 use crate::release::{Release, read, ringmaster};
 
+/// Keeps a busy machine from causing an election, which would leave the outcome of a replayed write unknown.
+const SLOW_ELECTIONS: [(&str, &str); 2] =
+    [("RINGMASTER__RAFT__ELECTION_MIN", "1500ms"), ("RINGMASTER__RAFT__ELECTION_MAX", "3s")];
+
 pub(super) struct Deployment {
     folder: TempDir,
     /// The replacement for each port in the fixture.
@@ -64,6 +68,9 @@ impl Deployment {
             let log = File::create(self.log(server)).expect("a log file");
             let mut command = ringmaster(self.folder.path());
             command.args(&server.arguments).stdin(Stdio::null()).stdout(log.try_clone().expect("a handle")).stderr(log);
+            if server.arguments[0] == "directory" {
+                command.envs(SLOW_ELECTIONS);
+            }
             self.running.push(command.spawn().expect("the binary starts"));
         }
     }

@@ -48,11 +48,13 @@ async fn crashed_cluster_recovers_and_serves_its_data_logins_and_metrics() {
         // The third node's state comes from the current code applying the old release's log.
         let mut session = Session::new(cluster.url(lagging), &manifest.password);
         session.wait_for_file_servers(2).await;
-        until("the interrupted account removal and the pending repair are finished", async || {
+        until("the interrupted account removal is finished", async || {
             let users = session.get("/admin/users").await;
-            let removed =
-                users["users"].as_array().is_some_and(|users| users.iter().all(|user| user["heir"].is_null()));
-            removed && session.get("/replication").await["pending"] == 0
+            users["users"].as_array().is_some_and(|users| users.iter().all(|user| user["heir"].is_null()))
+        })
+        .await;
+        until("the file that was written while a file server was down is repaired", async || {
+            session.get("/stat?path=/one-copy.txt").await["replicas"][1]["counts"] == true
         })
         .await;
         session.replay(&release, &manifest.cluster.checks).await;
