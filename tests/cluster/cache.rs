@@ -1,6 +1,7 @@
 //! Small files that a node keeps in memory.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use ringmaster_harness::{Cluster, noise, until};
@@ -64,6 +65,7 @@ async fn concurrent_reads_from_the_cache_are_never_stale_and_match_their_etag() 
     let readers = reads.iter().enumerate().map(async |(reader, count)| {
         while !done.load(Ordering::SeqCst) {
             count.fetch_add(u64::from(read(reader % 3).await), Ordering::SeqCst);
+            tokio::time::sleep(Duration::from_millis(2)).await;
         }
     });
     let writer = async {

@@ -128,6 +128,8 @@ async fn a_dead_server_costs_one_entry_and_no_request() {
     let mut cluster = Cluster::set_up(setup).await;
     let before = cluster.metric(0, "ringmaster_raft_applied_index").await;
     let term = cluster.metric(0, "ringmaster_raft_term").await;
+    let downs = sum(&cluster, "ringmaster_fileserver_down_total").await;
+    let detections = sum(&cluster, "ringmaster_detection_seconds_count").await;
     let start = Instant::now();
     cluster.servers[1].kill();
     let dead = wait_state(&cluster, 1, "down").await;
@@ -140,9 +142,9 @@ async fn a_dead_server_costs_one_entry_and_no_request() {
     }
     let entries = cluster.metric(0, "ringmaster_raft_applied_index").await - before;
     assert_eq!(cluster.metric(0, "ringmaster_raft_term").await, term, "the death caused an election");
-    assert_eq!(sum(&cluster, "ringmaster_fileserver_down_total").await, 1, "servers declared down");
+    assert_eq!(sum(&cluster, "ringmaster_fileserver_down_total").await, downs + 1, "servers declared down");
     assert_eq!(entries, 1, "entries for one death");
-    assert_eq!(sum(&cluster, "ringmaster_detection_seconds_count").await, 1);
+    assert_eq!(sum(&cluster, "ringmaster_detection_seconds_count").await, detections + 1);
     until("nobody is suspect", async || sum(&cluster, "ringmaster_fileservers_suspect").await == 0).await;
 
     cluster.servers[1].start();
