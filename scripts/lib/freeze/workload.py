@@ -23,10 +23,12 @@ EXTENT_BYTES = 4 * MIB
 TUS = {"Tus-Resumable": "1.0.0"}
 TUS_PATCH = TUS | {"Content-Type": "application/offset+octet-stream"}
 MULTI_EXTENT_FILE = "/large/extents.bin"
-# Expiry uses cluster time, which stands still while a cluster is stopped, so even a one-hour lock outlives any test.
+# Most expiry uses cluster time, which stands still while a cluster is stopped, so a one-hour lock is enough.
 POLICY = {
     "extent_bytes": EXTENT_BYTES,
     "part_min_bytes": KIB,
+    # Sessions also expire by the wall clock. This is the longest lifetime that the policy allows.
+    "session_ttl_ms": 10 * YEAR_MS,
     "versions_ms": YEAR_MS,
     "trash_ms": YEAR_MS,
     "audit_ms": 10 * YEAR_MS,

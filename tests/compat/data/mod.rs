@@ -1,7 +1,7 @@
 //! Opens the data that each frozen release wrote and reads everything back.
 //!
-//! The fixtures do not age: sessions, locks, uploads and the trash expire by cluster time, which stands still while a
-//! cluster is stopped, and members replace their expired certificates at startup.
+//! The fixtures are good for ten years, the lifetime of their sessions. Locks, uploads and the trash expire by cluster
+//! time, which stands still while a cluster is stopped, and every member gets a new certificate at startup.
 
 mod coverage;
 mod deployment;
