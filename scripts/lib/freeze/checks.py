@@ -1,4 +1,4 @@
-"""Requests whose responses go into the manifest. `tests/compat/data/replay.rs` repeats them against the current binary."""
+"""Requests whose responses go into the manifest. `tests/compat/data/replay.rs` repeats them."""
 
 from __future__ import annotations
 
