@@ -4,6 +4,7 @@
 //! no business rules and never proposes a command itself. Start with [`ROUTERS`], then [`http`].
 
 mod dav;
+mod error;
 pub(crate) mod headers;
 pub mod http;
 mod markup;

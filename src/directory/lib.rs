@@ -98,10 +98,13 @@ pub struct Options {
 
 /// What answers the requests to a node.
 pub struct Routers {
+    #[doc(hidden)]
     pub users: fn(App) -> Router,
     /// Answers at `s3.listen`.
+    #[doc(hidden)]
     pub s3: fn(App, ringmaster_config::S3) -> Router,
     /// Answers at `node.peer_listen`, after consensus.
+    #[doc(hidden)]
     pub members: fn(App) -> Router,
 }
 

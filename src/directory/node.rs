@@ -181,7 +181,7 @@ impl Node {
         self.handle.get().expect("consensus is started before requests are accepted")
     }
 
-    /// The key from which follows what users have. See [`Secrets::is_open`].
+    /// The key from which follows what users have. See `Secrets::is_open`.
     pub fn data_key(&self) -> ClusterSecret {
         self.secrets.data_key()
     }

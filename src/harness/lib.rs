@@ -5,6 +5,7 @@
 //! pass unnoticed. Start with [`Cluster`].
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests print seeds and the logs of failed processes")]
+#![allow(clippy::disallowed_methods, reason = "the harness is never simulated")]
 
 mod bytes;
 mod cluster;

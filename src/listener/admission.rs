@@ -177,6 +177,7 @@ impl Gate {
     }
 
     /// The same where these proxies tell for whom their connections are.
+    #[doc(hidden)]
     pub fn behind(proxies: Proxies, name: &'static str, limits: Limits, counts: Counts) -> Self {
         let gate = Self(Arc::new(Inner { name, limits, counts, proxies, book: Mutex::default() }));
         for who in [Who::Stranger, Who::User(UserId(0)), Who::Member] {

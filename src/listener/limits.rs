@@ -60,6 +60,7 @@ impl Limits {
     }
 
     /// What is configured, and for the rest what the descriptors of this process allow.
+    #[doc(hidden)]
     pub fn new(purpose: Purpose, configured: &Connections) -> Self {
         let mut limits = Self::for_descriptors(purpose, descriptors::allowed());
         if let Some(most) = configured.max {

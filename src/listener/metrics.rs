@@ -29,24 +29,30 @@ pub struct Counts {
 pub(crate) type Named = (&'static str, &'static str);
 
 impl Counts {
+    #[doc(hidden)]
     pub const OPEN: Named = ("ringmaster_connections", "Connections that are open, by listener and by who has them");
+    #[doc(hidden)]
     pub const CUT: Named = (
         "ringmaster_connections_cut_total",
         "Connections that were cut for keeping us waiting or to make room, by why",
     );
+    #[doc(hidden)]
     pub const REFUSED: Named = (
         "ringmaster_connections_refused_total",
         "Connections that found no place, as members and users had all of them",
     );
 
+    #[doc(hidden)]
     pub fn open(&self) -> Family<Of, Gauge> {
         self.open.clone()
     }
 
+    #[doc(hidden)]
     pub fn cut(&self) -> Family<Of, Counter> {
         self.cut.clone()
     }
 
+    #[doc(hidden)]
     pub fn refused(&self) -> Family<At, Counter> {
         self.refused.clone()
     }

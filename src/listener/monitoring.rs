@@ -106,6 +106,7 @@ impl Monitoring {
     }
 
     /// Answers until `stop`.
+    #[doc(hidden)]
     pub async fn serve(self, counts: Counts, page: Page, stop: CancellationToken) {
         let watched = Arc::new(Watched { token: self.token, page, shared: Shared::default() });
         let router = Router::new()

@@ -123,6 +123,7 @@ impl Clock for SystemClock {
         self.origin.elapsed()
     }
 
+    #[allow(clippy::disallowed_methods, reason = "this is the one reader of the wall clock")]
     fn wall_ms(&self) -> u64 {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

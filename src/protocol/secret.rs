@@ -37,6 +37,7 @@ impl ClusterSecret {
     }
 
     /// As it is written.
+    #[doc(hidden)]
     pub fn text(&self) -> String {
         hex::encode(self.0)
     }

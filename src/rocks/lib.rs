@@ -37,6 +37,12 @@ pub struct Shared {
     cache: Cache,
 }
 
+impl Default for Shared {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Shared {
     /// With a cache of the default size.
     pub fn new() -> Self {

@@ -128,6 +128,7 @@ impl Credentials {
 
     /// Another number with each certificate that is shown, and each change of who is believed. A connection keeps what it
     /// began with.
+    #[doc(hidden)]
     pub fn generation(&self) -> u64 {
         self.now().generation
     }

@@ -38,10 +38,13 @@ pub enum InjectedBug {
     /// A lock is open when its time is over, though no entry of the log has ended it.
     LockExpiredByTheClock,
     /// A file server acknowledges a blob file without syncing its contents.
+    #[doc(hidden)]
     NoBlobSync,
     /// A file server acknowledges a blob file without syncing the directory that it was renamed into.
+    #[doc(hidden)]
     NoBlobDirectorySync,
     /// A file server acknowledges a packed copy without syncing its segment.
+    #[doc(hidden)]
     NoPackSync,
 }
 
@@ -66,6 +69,7 @@ impl InjectedBug {
     const ADDITIONAL: &[Self] = &[Self::NoBlobSync, Self::NoBlobDirectorySync, Self::NoPackSync];
 
     /// Every bug that can be injected.
+    #[doc(hidden)]
     pub fn all() -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().chain(Self::ADDITIONAL.iter().copied())
     }

@@ -74,6 +74,7 @@ impl FilePath {
 
     /// Builds a path from components that were checked before, as those are that the store names. Nothing where they are
     /// too many or too long together: a path that does not read back as itself would stop every node that reads the log.
+    #[doc(hidden)]
     pub fn from_components(components: Vec<String>) -> Option<Self> {
         let bytes: usize = components.iter().map(|component| component.len() + 1).sum();
         (components.len() <= MAX_COMPONENTS && bytes <= MAX_PATH_BYTES).then_some(Self { components })

@@ -1,4 +1,6 @@
 //! The cluster's data key in encrypted form, as the state machine stores it and the protocol opens it.
+//!
+//! It is part of the protocol's public API, so unlike other rows it cannot gain a field.
 
 use crate::SecretId;
 use crate::record::declare::record;

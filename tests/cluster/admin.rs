@@ -132,6 +132,7 @@ pub(crate) fn cluster_command(cluster: &Cluster, arguments: &[&str]) -> Output {
         .env("RINGMASTER_URL", urls.join(","))
         .env("RINGMASTER_TOKEN", &cluster.admin.token)
         .env("HOME", cluster.dir.path())
+        .env_remove("XDG_CONFIG_HOME")
         .output()
         .expect("the binary runs")
 }

@@ -71,7 +71,7 @@ async fn python_requests_at_a_follower() {
     let python = ["/usr/bin/python3", "python3"]
         .into_iter()
         .find(|python| run(python, &["-c", "import requests"]).status.success())
-        .expect("python3 with requests is there: run scripts/prerequisites");
+        .expect("python3 with requests is there: run scripts/prerequisites --test-all");
     let cluster = Cluster::start(3, 3).await;
     let follower = cluster.follower().await;
     let script = r#"
@@ -137,5 +137,5 @@ fn bearer(cluster: &Cluster) -> String {
 
 fn run(program: &str, arguments: &[&str]) -> Output {
     let output = Command::new(program).args(arguments).env("no_proxy", "*").output();
-    output.unwrap_or_else(|error| panic!("{program} does not run ({error}): run scripts/prerequisites"))
+    output.unwrap_or_else(|error| panic!("{program} does not run ({error}): run scripts/prerequisites --test-all"))
 }

@@ -29,7 +29,12 @@ pub(crate) async fn cli(cluster: &Cluster, args: &[&str]) -> Run {
 
 pub(crate) async fn run(urls: &str, token: &str, args: &[&str]) -> Run {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
-    command.arg("--json").args(args).env("RINGMASTER_URL", urls).env("RINGMASTER_TOKEN", token);
+    command
+        .arg("--json")
+        .args(args)
+        .env("RINGMASTER_URL", urls)
+        .env("RINGMASTER_TOKEN", token)
+        .env("XDG_CONFIG_HOME", env!("CARGO_TARGET_TMPDIR"));
     let output: Output =
         tokio::task::spawn_blocking(move || command.output()).await.expect("it runs").expect("it starts");
     Run {
@@ -434,6 +439,7 @@ async fn a_backup_that_breaks_off_leaves_the_last_one_and_goes_on() {
         .args(["backup", text(&dir), "--parallel", "1"])
         .env("RINGMASTER_URL", cluster.url(0))
         .env("RINGMASTER_TOKEN", &cluster.admin.token)
+        .env("XDG_CONFIG_HOME", cluster.dir.path())
         .spawn()
         .expect("it starts");
     until("a blob has come", async || blobs() > 2).await;

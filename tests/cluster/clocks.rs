@@ -124,5 +124,8 @@ fn curl(url: &str, token: &str, file: &std::path::Path, headers: &[&str]) -> Str
 fn faketime() -> PathBuf {
     let folders = fs::read_dir("/usr/lib").expect("it is there").filter_map(|entry| Some(entry.ok()?.path()));
     let libraries = folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1"));
-    libraries.into_iter().find(|library| library.exists()).expect("libfaketime is there: run scripts/prerequisites")
+    libraries
+        .into_iter()
+        .find(|library| library.exists())
+        .expect("libfaketime is there: run scripts/prerequisites --test-all")
 }

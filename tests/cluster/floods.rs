@@ -14,9 +14,6 @@ const DESCRIPTORS: u32 = 1024;
 /// A request of a user who is alone takes milliseconds; this one waits for nothing that a flood could hold.
 const NORMAL: Duration = Duration::from_secs(10);
 
-/// How often is looked.
-const ROUNDS: usize = 3;
-
 /// Waits until no other flood runs, because two at once would saturate the processors. A file lock excludes tests in
 /// other processes as well as those in this one. Dropping the file releases it.
 async fn one_flood_at_a_time() -> File {
@@ -29,7 +26,8 @@ async fn one_flood_at_a_time() -> File {
 }
 
 async fn cluster_of_few_descriptors() -> Cluster {
-    let mut cluster = Cluster::prepare(&Setup::new(3, 3));
+    // The crowd shares the processors with the nodes, which must not be mistaken for a failure of the leader.
+    let mut cluster = Cluster::prepare(&Setup::new(3, 3).with_long_election_timeout());
     for process in cluster.nodes.iter_mut().chain(&mut cluster.servers) {
         process.descriptors = Some(DESCRIPTORS);
     }
@@ -101,15 +99,7 @@ async fn strangers_at_every_port_are_not_noticed() {
     for manner in Manner::ALL {
         let flood = Crowd::start(&addresses(&cluster), manner);
         flood.stands().await;
-        let mut seen = Vec::new();
-        // On a machine that others keep busy a node may miss its heartbeats without any flood, and the next round shows it.
-        for round in 0..ROUNDS {
-            match nobody_notices(&cluster, &format!("{manner:?}-{round}")).await {
-                Ok(()) => break,
-                Err(noticed) => seen.push(noticed),
-            }
-        }
-        assert!(seen.len() < ROUNDS, "{manner:?}: {seen:#?}");
+        assert_eq!(nobody_notices(&cluster, &format!("{manner:?}")).await, Ok(()), "{manner:?}");
     }
     // Each listener holds what it may and no more.
     for at in 0..3 {

@@ -59,7 +59,11 @@ fn put(cluster: &Cluster, local: &Path) -> Child {
     let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
     command.arg("put").arg(local).arg("/large").env("RINGMASTER_URL", urls.join(","));
-    command.env("RINGMASTER_TOKEN", &cluster.admin.token).stdin(Stdio::null()).stdout(Stdio::piped());
+    command
+        .env("RINGMASTER_TOKEN", &cluster.admin.token)
+        .env("XDG_CONFIG_HOME", cluster.dir.path())
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped());
     command.stderr(Stdio::piped()).spawn().expect("it starts")
 }
 
@@ -159,7 +163,9 @@ async fn a_large_file_gets_through_whatever_dies() {
 
     let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
     let mut back = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
-    back.env("RINGMASTER_URL", urls.join(",")).env("RINGMASTER_TOKEN", &cluster.admin.token);
+    back.env("RINGMASTER_URL", urls.join(","))
+        .env("RINGMASTER_TOKEN", &cluster.admin.token)
+        .env("XDG_CONFIG_HOME", cluster.dir.path());
     let fetched = cluster.dir.path().join("back");
     let (status, came) = tokio::task::spawn_blocking(move || {
         if mib < HUGE_MIB {

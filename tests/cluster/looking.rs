@@ -55,7 +55,11 @@ async fn files_are_found_and_shown_as_a_tree() {
 /// The exit code of `edit` with that editor, and what it has said.
 fn edit(cluster: &Cluster, editor: &str, temporary: &Path) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
-    command.args(["edit", "/notes.txt"]).env("RINGMASTER_URL", cluster.url(0)).env("HOME", cluster.dir.path());
+    command
+        .args(["edit", "/notes.txt"])
+        .env("RINGMASTER_URL", cluster.url(0))
+        .env("HOME", cluster.dir.path())
+        .env_remove("XDG_CONFIG_HOME");
     command.env("RINGMASTER_TOKEN", &cluster.admin.token).env("TMPDIR", temporary).stdin(Stdio::null());
     command.env_remove("VISUAL").env("EDITOR", editor).env("R", env!("CARGO_BIN_EXE_ringmaster"));
     let output = command.output().expect("it runs");

@@ -135,7 +135,8 @@ fn begin(cluster: &Cluster, block: &str, command: impl Fn(&Path, &str) -> Comman
     let log = File::create(dir.join("log")).expect("a log");
     let mut command = command(&dir, &block);
     command.stdin(Stdio::null()).stdout(log.try_clone().expect("a log")).stderr(log);
-    let child = command.spawn().unwrap_or_else(|error| panic!("{command:?} ({error}): run scripts/prerequisites"));
+    let child =
+        command.spawn().unwrap_or_else(|error| panic!("{command:?} ({error}): run scripts/prerequisites --test-all"));
     Proxy { child, url: port.url(), _port: port }
 }
 

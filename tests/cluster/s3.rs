@@ -36,7 +36,7 @@ impl Key {
 
 pub(crate) async fn run(mut command: Command) -> Output {
     let output = tokio::task::spawn_blocking(move || command.output()).await.expect("it ends");
-    output.expect("it is installed: see scripts/prerequisites")
+    output.expect("it is installed: see scripts/prerequisites --test-all")
 }
 
 /// Runs a client, which must succeed.

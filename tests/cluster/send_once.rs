@@ -170,10 +170,10 @@ fn python(module: &str) -> String {
     let pythons = ["/usr/bin/python3", "python3"];
     let found =
         pythons.into_iter().find(|python| run(&[python, "-c", &format!("import {module}")], &[]).status.success());
-    found.unwrap_or_else(|| panic!("python3 with {module} is missing: run scripts/prerequisites")).to_owned()
+    found.unwrap_or_else(|| panic!("python3 with {module} is missing: run scripts/prerequisites --test-all")).to_owned()
 }
 
 fn run(command: &[&str], arguments: &[&str]) -> Output {
     let output = Command::new(command[0]).args(&command[1..]).args(arguments).env("NO_PROXY", "*").output();
-    output.unwrap_or_else(|error| panic!("{} does not run ({error}): run scripts/prerequisites", command[0]))
+    output.unwrap_or_else(|error| panic!("{} does not run ({error}): run scripts/prerequisites --test-all", command[0]))
 }

@@ -49,7 +49,11 @@ fn begin(cluster: &Cluster, from: &str, to: &str, told: usize) -> (Child, BufRea
     let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
     command.args(["sync", from, to, "--parallel", "16"]).env("RINGMASTER_URL", urls.join(","));
-    command.env("RINGMASTER_TOKEN", &cluster.admin.token).stdin(Stdio::null()).stdout(Stdio::piped());
+    command
+        .env("RINGMASTER_TOKEN", &cluster.admin.token)
+        .env("XDG_CONFIG_HOME", cluster.dir.path())
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped());
     let mut child = command.spawn().expect("it starts");
     let mut lines = BufReader::new(child.stdout.take().expect("it is piped"));
     for _ in 0..told {

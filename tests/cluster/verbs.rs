@@ -238,8 +238,10 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
         .env("RINGMASTER_URL", cluster.url(0))
         .env("RINGMASTER_TOKEN", &cluster.admin.token)
         .env("HOME", cluster.dir.path())
+        .env_remove("XDG_CONFIG_HOME")
         .output();
-    let output = output.unwrap_or_else(|error| panic!("python3 does not run ({error}): run scripts/prerequisites"));
+    let output =
+        output.unwrap_or_else(|error| panic!("python3 does not run ({error}): run scripts/prerequisites --test-all"));
     (output.status.code().expect("it was not killed"), text(&output.stdout) + &text(&output.stderr))
 }
 

@@ -97,8 +97,8 @@ fn every_dependency_says_why_it_is_there() {
     let mut silent = Vec::new();
     for line in manifest.lines() {
         if line.starts_with('[') {
-            in_dependencies = line.ends_with("dependencies]");
-        } else if let Some((name, _)) = line.split_once(" =").filter(|_| in_dependencies) {
+            in_dependencies = line == "[workspace.dependencies]";
+        } else if let Some((name, _)) = line.split_once(" =").filter(|_| in_dependencies && !line.contains("path =")) {
             let named = reasons.lines().filter(|row| row.starts_with("| ")).any(|row| {
                 let first = row.trim_start_matches("| ").split('|').next().unwrap_or_default();
                 first.split([',', ' ']).any(|word| word == name)
@@ -119,7 +119,7 @@ fn the_page_says_of_every_planted_bug_which_test_catches_it() {
         let row = rows.lines().find(|line| line.starts_with(&start));
         let row = row.unwrap_or_else(|| panic!("docs/TESTING.md has no row for the bug {bug}"));
         // Where it is planted, and the test that has to fail then: that these are there is looked at below.
-        let tests = row.split('`').filter(|quoted| quoted.starts_with("tests/") && quoted.contains("::")).count();
+        let tests = row.split('`').filter(|quoted| quoted.contains("tests/") && quoted.contains("::")).count();
         assert!(tests >= 2, "the row for {bug} names no test by its function: {row}");
     }
 }

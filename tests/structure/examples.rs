@@ -148,7 +148,7 @@ fn finds_paths_of_one_machine() {
 fn reads_paths_and_skips_comments_and_literals() {
     let text = r##"
         //! crate::comment::x and /* not */ "here"
-        use crate::{alpha::One, beta::{two::Three}};
+        use crate::{alpha::One, beta::{self, two::Three}};
         use super::gamma::*;
         fn f<'a>(c: char) -> &'a str { let _ = ('"', b'\'', r#"crate::raw::x"#); crate::delta::f(); "crate::text::x" }
         #[cfg(test)]

@@ -31,7 +31,7 @@ impl Script {
         let found =
             |program: &str| std::env::split_paths(&path).map(|folder| folder.join(program)).find(|file| file.exists());
         let Some(browser) = found("chromium").or_else(|| found("chromium-browser")) else {
-            skip("a page in a browser", "there is no chromium: scripts/prerequisites installs it");
+            skip("a page in a browser", "there is no chromium: scripts/prerequisites --test-all installs it");
             return None;
         };
         let modules = match from_npm("web") {
@@ -64,7 +64,7 @@ impl Script {
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .spawn()
-                .expect("node starts: scripts/prerequisites installs it"),
+                .expect("node starts: scripts/prerequisites --test-all installs it"),
         );
         let mut input = child.0.stdin.take().expect("it was asked for");
         let lines = BufReader::new(child.0.stdout.take().expect("it was asked for")).lines();

@@ -3,7 +3,7 @@
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use ringmaster_directory::error::ApiError;
 use ringmaster_protocol::problem::Code;
 

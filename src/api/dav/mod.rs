@@ -27,8 +27,8 @@ use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, options};
 
+use crate::error::HttpError;
 use crate::http::auth::{sent, user};
-use crate::http::error::HttpError;
 use crate::http::finish::finish;
 use crate::http::linger::{expects_continue, linger};
 use error::{Answer, Refusal};

@@ -8,7 +8,7 @@ use axum::http::{StatusCode, header};
 use super::request::{StrangersJson, idempotency_key};
 use super::{App, view};
 use crate::connection;
-use crate::http::error::{HttpError, HttpResult};
+use crate::error::{HttpError, HttpResult};
 use crate::http::state::ApiState;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::service::accounts;

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 
 use super::request::{Json, Keyed, Query};
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::terms::{Policy, SignupMode};

@@ -4,7 +4,7 @@ use axum::Json as Body;
 
 use super::request::Query;
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query;
 use ringmaster_protocol::accounts::{Audit, AuditEntry, AuditQuery};

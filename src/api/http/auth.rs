@@ -7,8 +7,8 @@ use axum::http::{Extensions, HeaderMap, header};
 
 use super::App;
 use crate::connection;
+use crate::error::HttpError;
 use crate::headers::basic;
-use crate::http::error::HttpError;
 use crate::http::state::ApiState;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::{Caller, Proof};

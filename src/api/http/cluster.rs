@@ -4,7 +4,7 @@ use axum::Json as Body;
 use axum::extract::State;
 
 use super::App;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_protocol::api::{Cluster, Replication, Ring};
 

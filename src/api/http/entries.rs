@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::request::{Json, Keyed, LockHeader, Query, file_ref, paging, precondition};
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files::{self, Deletion, Move, Over, path_ref};
 use ringmaster_domain::query;

@@ -8,7 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use super::auth::sent;
-use super::error::HttpError;
+use crate::error::HttpError;
 use ringmaster_client::request_id::in_request;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::metrics::requests::{ANSWERED_WITHIN, Asked};

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::request::{Json, Keyed, Query, paging};
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query::{GroupStat, MemberStat};
 use ringmaster_protocol::groups::{

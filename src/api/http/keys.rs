@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 
 use super::request::{Json, Keyed, file_ref};
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::service::accounts::NewKey;
 use ringmaster_directory::service::caller::Caller;

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use super::request::{Json, Query, file_ref};
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::error::ApiResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files::path_ref;

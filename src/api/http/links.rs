@@ -22,7 +22,7 @@ use super::request::{Query, STRANGERS_BYTES, cookie, read_bounded};
 use super::tickets::{PLAIN, attachment, disposition};
 use super::zip::{archive, name_of};
 use crate::connection;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::accounts::{Link, no_link};
 use ringmaster_directory::service::caller::{Caller, Proof, SecretKey};

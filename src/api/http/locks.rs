@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 
 use super::request::{Json, Keyed, LockHeader, file_ref};
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files::{Held, LockToken, Locking};
 use ringmaster_domain::{Depth, query};

@@ -8,7 +8,6 @@ pub(crate) mod backup;
 pub(crate) mod body;
 pub(crate) mod cluster;
 pub(crate) mod entries;
-pub(crate) mod error;
 pub(crate) mod finish;
 pub(crate) mod groups;
 pub(crate) mod invites;

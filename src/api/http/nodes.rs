@@ -4,7 +4,7 @@ use axum::Json as Body;
 use axum::http::StatusCode;
 
 use super::request::Json;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_protocol::admin::{AddMember, MemberProgress, RemoveMember, SetAddress, Transfer};
 

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use super::accounts::Stranger;
 use super::request::{Json, Keyed, Query, StrangersJson, cookie};
 use super::{App, view};
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::accounts::{self, Back, Shown};
 use ringmaster_directory::service::caller::Caller;

@@ -4,7 +4,7 @@ use axum::Json as Body;
 use axum::http::{HeaderMap, StatusCode};
 
 use super::request::{Json, Keyed, LockHeader, Query, file_ref, precondition};
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::rows;
 use ringmaster_protocol::api::FileName;

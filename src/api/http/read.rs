@@ -9,10 +9,10 @@ use base64::Engine as _;
 
 use super::request::{Query, conditions, file_ref};
 use super::tickets::{Reader, attachment};
+use crate::error::{HttpError, HttpResult};
 use crate::headers::condition::{ETag, Verdict, range_applies};
 use crate::headers::dates;
 use crate::headers::range::{Wanted, content_range, unsatisfied_range, wanted};
-use crate::http::error::{HttpError, HttpResult};
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::Version;

@@ -4,7 +4,7 @@ use axum::Json as Body;
 use axum::http::StatusCode;
 
 use super::request::{Json, Keyed, Query, file_ref};
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files;
 use ringmaster_domain::query::RetentionStat;

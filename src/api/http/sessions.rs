@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 
 use super::request::{Json, Keyed};
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::service::accounts::{Ended, no_session};
 use ringmaster_directory::service::caller::Caller;

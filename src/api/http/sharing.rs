@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::entries::listing;
 use super::request::{Json, Keyed, Query, file_ref, paging};
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::{FileId, Permission, query};
 use ringmaster_protocol::accounts::LeaveShare;

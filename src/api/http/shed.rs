@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use super::App;
 use super::auth::user;
 use super::linger::linger;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use ringmaster_directory::service::shedding::Class;
 
 /// The layer around each call.

@@ -11,7 +11,7 @@ use super::request::{Json, file_ref};
 use super::routing::holder;
 use super::view;
 use crate::connection;
-use crate::http::error::{HttpError, HttpResult};
+use crate::error::{HttpError, HttpResult};
 use crate::http::state::ApiState;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::{Caller, Proof};

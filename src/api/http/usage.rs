@@ -2,7 +2,7 @@
 
 use axum::Json as Body;
 
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query::UsageStat;
 use ringmaster_protocol::versions::Usage;

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::request::{Json, Keyed, Query, paging};
 use super::usage::shown;
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::accounts::OneTimeCode;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query::UserStat;

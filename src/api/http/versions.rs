@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::request::{Json, Keyed, LockHeader, Query, file_ref, paging, path, precondition};
 use super::view;
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query;
 use ringmaster_domain::{FileId, Version};

@@ -18,7 +18,7 @@ use zip::{CompressionMethod, ZipWriter};
 
 use super::request::{Query, file_ref};
 use super::tickets::{Reader, attachment};
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files::{Paging, path_ref};

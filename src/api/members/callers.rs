@@ -3,7 +3,7 @@
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::http::state::ApiState;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::membership::FileServer;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::http::nodes;
 use super::http::request::{Json, StrangersJson};
 use super::http::route::{Route, router_of};
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use callers::{LockService, Operator};
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::membership::{self, FileServer};

@@ -9,8 +9,8 @@ use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 
 use super::callers::Operator;
+use crate::error::HttpResult;
 use crate::http::body;
-use crate::http::error::HttpResult;
 use crate::http::linger::linger;
 use crate::http::request::{Json, parse_query};
 use crate::http::routing::content_length;

@@ -13,7 +13,7 @@ use axum::response::{IntoResponse, Response};
 
 pub(crate) use origins::admit;
 
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::node::App;
 use ringmaster_directory::service::accounts::entrance;

@@ -18,9 +18,9 @@
 
 mod balance;
 mod cluster_view;
-pub mod expiry;
+mod expiry;
 mod garbage;
-pub mod repair;
+mod repair;
 
 use std::collections::{BTreeMap, BTreeSet};
 

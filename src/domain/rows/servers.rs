@@ -133,6 +133,7 @@ impl Tally {
 
 impl Server {
     /// A server that is up and has nothing yet, in its first epoch.
+    #[doc(hidden)]
     pub fn new(server_id: ServerId, uuid: ServerUuid, now: ClusterTime) -> Self {
         Self {
             server_id,

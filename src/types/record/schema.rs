@@ -26,6 +26,7 @@ impl Schema {
     }
 
     /// The fault of a program that meets a schema which it does not know.
+    #[doc(hidden)]
     pub fn unknown(self, place: &str) -> Fault {
         Fault(format!(
             "{place} is of schema {self}, and this release knows {}: start the release that the other directory nodes run, \

@@ -3,7 +3,7 @@
 use axum::Json as ResponseBody;
 use serde::Deserialize;
 
-use crate::http::error::HttpResult;
+use crate::error::HttpResult;
 use crate::http::request::{Query, file_ref, paging};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query::ExtentStat;

@@ -10,8 +10,8 @@ use serde::Deserialize;
 
 use super::metadata::target;
 use super::{Page, another, known_id, text};
+use crate::error::HttpResult;
 use crate::http::body::{announced_digest, check_codings, checked_content_type, told};
-use crate::http::error::HttpResult;
 use crate::http::linger::linger;
 use crate::http::request::{Json, Keyed, LockHeader, Query, paging, parse_query, precondition};
 use crate::http::routing::content_length;

@@ -199,27 +199,10 @@ fn finish_restore(new: &Cluster, (id, row): &(ContentId, Vec<u8>), size: u64) ->
     }
 }
 
+/// Unlike the contents of the old cluster's table, those of the backup leave out unfinished uploads.
 fn seal(old: &Cluster) -> Command {
-    let count = |table| rows(old, table) as u64;
-    let (entries, users, grants) = (count(Table::Entries), count(Table::Users), count(Table::Grants));
-    let (versions, trash) = (count(Table::Versions), count(Table::Trash));
-    let contents = contents(old).len() as u64;
-    let (retentions, properties) = (count(Table::Retention), count(Table::Properties));
-    let (backup, keys, groups) = (BACKUP, 0, 0);
-    command::RestoreDone {
-        backup,
-        entries,
-        users,
-        grants,
-        contents,
-        versions,
-        trash,
-        retentions,
-        properties,
-        keys,
-        groups,
-    }
-    .into()
+    let Command::RestoreDone(done) = super::backup::seal(BACKUP, old) else { unreachable!("a seal is a RestoreDone") };
+    command::RestoreDone { contents: contents(old).len() as u64, ..done }.into()
 }
 
 fn of_file(store: &MemoryStore, path: &str) -> ContentStat {
