@@ -3,7 +3,7 @@
 use ringmaster_domain::RejectionKind;
 use ringmaster_domain::response::Access;
 
-use crate::model::model::{HeldLock, Model, Node, Place, Proof};
+use crate::model::reference::{HeldLock, Model, Node, Place, Proof};
 
 type Refused = RejectionKind;
 

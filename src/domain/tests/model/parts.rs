@@ -8,7 +8,7 @@ use ringmaster_domain::terms::{NewContent, NewPiece, Purpose};
 use ringmaster_domain::{Command, ContentId, RejectionKind, Sha256, command};
 
 use crate::model::acts::{self, Aim, Copies, Step, aim};
-use crate::model::model::Model;
+use crate::model::reference::Model;
 use crate::model::stage::{Stage, Verdict, user_id};
 use crate::model::uploads::Goal;
 

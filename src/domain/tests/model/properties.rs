@@ -5,7 +5,7 @@ use ringmaster_domain::terms::{FileRef, PathRef};
 use ringmaster_domain::{Command, RejectionKind, command, query};
 
 use crate::model::acts::{Said, Step};
-use crate::model::model::{IfMatch, Model, Place, Proof};
+use crate::model::reference::{IfMatch, Model, Place, Proof};
 use crate::model::stage::{Stage, Verdict, path, user_id, username};
 
 /// Names and values of one entry.

@@ -12,7 +12,7 @@ use ringmaster_domain::{
 };
 
 use crate::model::acts::{Act, Condition, Copies, GROUPS, Names, Step, Target, Token, USERS};
-use crate::model::model::{KEEP, Model, Place, Proof, TRASH_MS, VERSIONS_MS};
+use crate::model::reference::{KEEP, Model, Place, Proof, TRASH_MS, VERSIONS_MS};
 use crate::model::shown::{effects, shown};
 
 const OPERATION_TTL_MS: u64 = 6000;

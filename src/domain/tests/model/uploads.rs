@@ -4,7 +4,7 @@ use ringmaster_domain::terms::{FileRef, NewContent, NewExtent, Purpose};
 use ringmaster_domain::{Command, ContentId, RejectionKind, command, query};
 
 use crate::model::acts::{Aim, Copies};
-use crate::model::model::{Model, Place, Proof};
+use crate::model::reference::{Model, Place, Proof};
 use crate::model::stage::{Stage, Verdict, path_ref, user_id};
 
 /// An upload ends when nothing has come for so long.
