@@ -27,7 +27,7 @@ fn each_line_names_a_test_and_each_test_has_a_line() {
     let without: Vec<_> = rows.filter(|row| !row.contains("::") && !row.ends_with("| test |")).collect();
     assert!(without.is_empty(), "{without:?}");
     let named = page.split('`').filter(|name| name.contains("::") && !name.contains(' '));
-    let sources: String = ["tests/cluster/machine", "tests/cli_exit", "tests"]
+    let sources: String = ["tests/cluster/machine", "tests/cli", "src/client/tests"]
         .iter()
         .flat_map(|folder| fs::read_dir(root.join(folder)).expect("a folder"))
         .filter_map(|entry| fs::read_to_string(entry.ok()?.path()).ok())

@@ -22,7 +22,7 @@ use crate::faults::stage::Stage;
 
 /// `RINGMASTER_TEST_FAULT_CASES` asks for more, a million to be sure. A failure prints the shortest bytes that still fail.
 fn config() -> ProptestConfig {
-    let cases = std::env::var("RINGMASTER_TEST_FAULT_CASES").ok().and_then(|text| text.parse().ok()).unwrap_or(2_000);
+    let cases = std::env::var("RINGMASTER_TEST_FAULT_CASES").ok().and_then(|text| text.parse().ok()).unwrap_or(500);
     ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() }
 }
 

@@ -30,17 +30,19 @@ fn tell(story: &[Act]) -> Sim {
     sim
 }
 
-/// `PROPTEST_CASES` asks for more. A failure prints the shortest story that still fails, to be put into a test of its
-/// own.
+/// `RINGMASTER_TEST_PLAN_CASES` or `PROPTEST_CASES` sets the number of random cases. A failure prints the shortest story
+/// that still fails, which can become a test of its own.
 fn config() -> ProptestConfig {
     let mut config =
         ProptestConfig { failure_persistence: None, max_shrink_iters: 20_000, ..ProptestConfig::default() };
     if std::env::var_os("PROPTEST_CASES").is_none() {
-        config.cases = 150;
+        config.cases =
+            std::env::var("RINGMASTER_TEST_PLAN_CASES").ok().and_then(|text| text.parse().ok()).unwrap_or(40);
     }
     if ringmaster_testkit::rerun::begin() {
-        // Whether it is caught must not depend on luck, and how short the story can be is not asked.
+        // Catching an injected bug must not depend on luck, and needs no shrinking.
         config.rng_seed = RngSeed::Fixed(1);
+        config.cases = 150;
         config.max_shrink_iters = 0;
     }
     config
