@@ -92,6 +92,8 @@ pub mod proposal {
 }
 
 pub mod query {
+    #[cfg(feature = "next-schema")]
+    pub use ringmaster_domain::query::label;
     pub use ringmaster_domain::query::{
         AbsencePage, AccessDecision, AccessMode, Asked, AtRisk, AuditPage, AuditStat, BlobRange, ExtentPage,
         ExtentStat, GroupPage, GroupStat, Heard, Held, HeldCopy, HeldLock, Judged, KeyStat, LockPage, MAX_PAGE,

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use super::request::{Json, Query, file_ref};
 use crate::error::HttpResult;
-use ringmaster_directory::error::ApiResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files::path_ref;
 use ringmaster_protocol::api::FileName;

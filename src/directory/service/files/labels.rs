@@ -8,13 +8,13 @@ use ringmaster_domain::{command, query};
 impl Caller {
     /// # Errors
     /// When it is not there, or not to be seen.
-    pub(crate) async fn label(&self, file: FileRef) -> ApiResult<Option<String>> {
+    pub async fn label(&self, file: FileRef) -> ApiResult<Option<String>> {
         Ok(self.read(move |store, who| query::label(store, who.user, &file)).await??)
     }
 
     /// # Errors
     /// When the caller may not change it.
-    pub(crate) async fn set_label(&self, file: FileRef, text: String) -> ApiResult<()> {
+    pub async fn set_label(&self, file: FileRef, text: String) -> ApiResult<()> {
         let user = self.user().await?;
         self.node().command(command::Label { user, file, text }.into()).await
     }
@@ -23,7 +23,7 @@ impl Caller {
     ///
     /// # Errors
     /// As for [`Self::mkdir`].
-    pub(crate) async fn mkdir_with_label(&self, at: PathRef, label: String) -> ApiResult<()> {
+    pub async fn mkdir_with_label(&self, at: PathRef, label: String) -> ApiResult<()> {
         let user = self.user().await?;
         self.node().command(command::Mkdir { user, at, label: Some(label), keeps_nothing: false }.into()).await
     }
