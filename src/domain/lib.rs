@@ -29,6 +29,7 @@ pub mod restored;
 mod row_cache;
 pub mod rows;
 mod rules;
+pub mod safe_mode;
 mod scope;
 mod stop;
 pub mod store;

@@ -289,6 +289,8 @@ record! {
         pub audit_bytes: Option<u64> = 32,
         /// The audit has a row for every change of every file.
         pub audit_files: bool = 33,
+        /// How long an orphan is kept after an inventory has found it; `None` for 7 days.
+        pub garbage_quarantine_ms: Option<u64> = 40 since super::Schema::SECOND,
     }
 }
 
@@ -313,11 +315,17 @@ impl Default for Policy {
             audit_ms: None,
             audit_bytes: None,
             audit_files: false,
+            garbage_quarantine_ms: None,
         }
     }
 }
 
 impl Policy {
+    /// How long an orphan is kept after an inventory has found it, in milliseconds.
+    pub fn quarantine_ms(&self) -> u64 {
+        self.garbage_quarantine_ms.unwrap_or(7 * DAY_MS)
+    }
+
     /// For how long the audit keeps its rows, in milliseconds.
     pub fn kept_audit_ms(&self) -> u64 {
         self.audit_ms.unwrap_or(90 * DAY_MS)

@@ -70,7 +70,7 @@ async fn a_cluster_is_upgraded_under_clients_and_back_until_the_last_node() {
     work.goes_on().await;
     for (status, said) in use_the_next_schema(&cluster, first).await {
         assert_eq!(status, 400, "{said}");
-        assert!(said.contains("schema 2") && said.contains("upgrade all directory nodes"), "{said}");
+        assert!(said.contains("schema 3") && said.contains("upgrade all directory nodes"), "{said}");
     }
 
     // And back: nothing was promised, and nothing of the next schema was written.
@@ -78,16 +78,16 @@ async fn a_cluster_is_upgraded_under_clients_and_back_until_the_last_node() {
         change_release(&mut cluster, node, &this_release()).await;
     }
     work.goes_on().await;
-    assert_eq!(schema(&cluster, third).await, Some(1));
+    assert_eq!(schema(&cluster, third).await, Some(2));
 
     // In another order, and to the last one: then it rises by itself.
     for node in [third, first, second] {
-        assert_eq!(schema(&cluster, third).await, Some(1));
+        assert_eq!(schema(&cluster, third).await, Some(2));
         change_release(&mut cluster, node, &next).await;
         work.goes_on().await;
     }
     for node in 0..3 {
-        until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(2)).await;
+        until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(3)).await;
     }
     for (status, said) in use_the_next_schema(&cluster, second).await {
         assert!([201, 204].contains(&status), "{status} {said}");
@@ -113,17 +113,17 @@ async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
         change_release(&mut cluster, node, &next).await;
     }
     for node in 0..3 {
-        until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(2)).await;
+        until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(3)).await;
     }
 
     // A member that promised and comes back older.
     stop(&mut cluster.nodes[0]).await;
-    refuses_to_start(&mut cluster, 0, this_release(), "has promised its cluster to understand schema 2").await;
+    refuses_to_start(&mut cluster, 0, this_release(), "has promised its cluster to understand schema 3").await;
     // Were the promise lost with node.json's field, the state and the log would say it.
     let identity = cluster.nodes[0].data.join("node.json");
     let text = std::fs::read_to_string(&identity).expect("node.json");
-    std::fs::write(&identity, text.replace("\"promised_schema\": 2", "\"promised_schema\": 1")).expect("it is written");
-    refuses_to_start(&mut cluster, 0, this_release(), "is of schema 2, and this release knows 1").await;
+    std::fs::write(&identity, text.replace("\"promised_schema\": 3", "\"promised_schema\": 2")).expect("it is written");
+    refuses_to_start(&mut cluster, 0, this_release(), "is of schema 3, and this release knows 2").await;
     cluster.nodes[0].binary.clone_from(&next);
     cluster.nodes[0].start();
     cluster.wait_ready_after("its return to the next release").await;
@@ -133,11 +133,11 @@ async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
     cluster.nodes[3].binary = this_release();
     cluster.nodes[3].start();
     let (code, said) = members::add(&cluster, 4).await;
-    assert!(code != 0 && said.contains("knows schema 1 at most, and the cluster is at 2"), "{code} {said}");
+    assert!(code != 0 && said.contains("knows schema 2 at most, and the cluster is at 3"), "{code} {said}");
     cluster.nodes[3].kill();
     cluster.nodes[3].binary = next;
     cluster.nodes[3].start();
     let (code, said) = members::add(&cluster, 4).await;
     assert_eq!(code, 0, "{said}");
-    until("the new node is at the cluster's schema", async || schema(&cluster, 3).await == Some(2)).await;
+    until("the new node is at the cluster's schema", async || schema(&cluster, 3).await == Some(3)).await;
 }

@@ -73,8 +73,8 @@ pub(crate) struct Forming {
 /// What the other members said.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Survey {
-    /// All of them are there, and empty.
-    AllEmpty,
+    /// All members are reachable and empty, and this is the newest schema that all of them know.
+    AllEmpty(Schema),
     /// Somebody is missing, or is not as far. The text is for people.
     Wait(String),
 }
@@ -100,9 +100,11 @@ impl Forming {
     pub(crate) async fn ask_all(&self) -> anyhow::Result<Survey> {
         let calls = self.others().map(|member| async move { (member, self.ask(member).await) });
         let mut missing = Vec::new();
+        let mut common = Schema::NEWEST;
         for (member, answer) in futures_util::future::join_all(calls).await {
             match answer {
                 Ok(hello) => {
+                    common = common.min(Schema(hello.supports));
                     if let Some(wait) = self.judge(member, &hello)? {
                         missing.push(wait);
                     }
@@ -110,7 +112,7 @@ impl Forming {
                 Err(error) => missing.push(format!("node {} at {}: {error}", member.id, member.peer)),
             }
         }
-        Ok(if missing.is_empty() { Survey::AllEmpty } else { Survey::Wait(missing.join("; ")) })
+        Ok(if missing.is_empty() { Survey::AllEmpty(common) } else { Survey::Wait(missing.join("; ")) })
     }
 
     async fn ask(&self, member: &Member) -> Result<Hello, CallError> {
@@ -165,13 +167,13 @@ impl Forming {
         Ok(None)
     }
 
-    /// Tells the others the cluster's id. Gives those that have not written it down yet.
-    pub(crate) async fn tell_all(&self, id: ClusterId) -> Vec<String> {
+    /// Sends the cluster's id and first schema to the other members. Returns those that have not stored them yet.
+    pub(crate) async fn tell_all(&self, id: ClusterId, schema: Schema) -> Vec<String> {
         let form = Form {
             cluster_id: id.to_string(),
             cluster_name: self.cluster_name.clone(),
             members: self.members.iter().map(Into::into).collect(),
-            schema: Schema::FIRST.0,
+            schema: schema.0,
         };
         let calls = self.others().map(|member| {
             let target = Target { id: member.id, address: member.peer.clone() };

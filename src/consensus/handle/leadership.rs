@@ -77,10 +77,14 @@ async fn set_up(node: &Arc<Node>, raft: &RaftNode, leader: LeaderId) -> bool {
         let tasks = node.environment.tasks.clone();
         let bootstrap = move || {
             let name = &node.settings.cluster_name;
-            node.machine
-                .bootstrap(&node.storage.state.db().view(), cluster, name)?
-                .map(|proposal| node.machine.stamp(at, wall, &mut std::iter::once(&proposal[..]), Schema::FIRST))
-                .transpose()
+            let Some(first) = node.machine.bootstrap(&node.storage.state.db().view(), cluster, name)? else {
+                return Ok(None);
+            };
+            // Every founding member has promised this schema, so the cluster serves no request at an older one.
+            let schema = node.identity.get().promised;
+            let raises = (Schema::SECOND.0..=schema.0).map(|to| node.machine.rise(Schema(to)));
+            let proposals: Vec<_> = std::iter::once(first).chain(raises).collect();
+            node.machine.stamp(at, wall, &mut proposals.iter().map(Vec::as_slice), schema).map(Some)
         };
         tasks.blocking(bootstrap).await
     };

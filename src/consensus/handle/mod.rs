@@ -287,6 +287,11 @@ impl Handle {
         self.node.compute_status()
     }
 
+    /// The cluster's schema as far as this node has applied the log. It never falls.
+    pub fn schema(&self) -> ringmaster_domain::Schema {
+        self.node.storage.state.applied().schema
+    }
+
     /// Where users reach a member, as of the last second.
     pub fn url_of(&self, id: NodeId) -> Option<String> {
         let status = self.node.board.status.borrow();

@@ -199,7 +199,7 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
             break; // The first member has told it in the meantime: the answers are of a moment that is over.
         }
         let reason = match asked? {
-            Survey::AllEmpty if forming.is_first() && !node.settings.join => {
+            Survey::AllEmpty(common) if forming.is_first() && !node.settings.join => {
                 let (id, saver) = (ClusterId(node.environment.clock.random_u128()), Arc::clone(node));
                 let save = move || {
                     saver.identity.change(|identity| match &identity.cluster {
@@ -211,7 +211,8 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
                         )),
                         None => {
                             let formed = Formed { id, members: saver.settings.members.clone() };
-                            Ok(Identity { cluster: Some(formed), ..identity.clone() })
+                            let promised = common.min(saver.machine.newest());
+                            Ok(Identity { cluster: Some(formed), promised, ..identity.clone() })
                         }
                     })
                 };
@@ -220,7 +221,7 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
                 break;
             }
             _ if node.settings.join => "waiting to be added: `ringmaster cluster add` on a running node".to_owned(),
-            Survey::AllEmpty => "the first member to form the cluster".to_owned(),
+            Survey::AllEmpty(_) => "the first member to form the cluster".to_owned(),
             Survey::Wait(reason) => reason,
         };
         if reminded.is_none_or(|at| at.elapsed() > REMIND) {
@@ -237,7 +238,7 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
 async fn begin(node: &Arc<Node>, forming: &Forming, raft: &RaftNode) -> anyhow::Result<()> {
     let id = node.identity.cluster_id().context("the cluster's id is written down before")?;
     loop {
-        let missing = forming.tell_all(id).await;
+        let missing = forming.tell_all(id, node.identity.get().promised).await;
         if missing.is_empty() {
             break;
         }

@@ -1,4 +1,4 @@
-//! The example of a change that a next release brings: a command, a table and a field of schema 2. All of it is behind the
+//! The example of a change that a next release brings: a command, a table and a field of the next schema. All of it is behind the
 //! feature `next-schema`, with which the test of upgrades builds its second release.
 
 use super::{Act, Schema};
@@ -28,7 +28,7 @@ single! {
 }
 
 impl Act for Label {
-    const SINCE: Schema = Schema::SECOND;
+    const SINCE: Schema = Schema::EXAMPLE;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;

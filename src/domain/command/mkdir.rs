@@ -15,7 +15,7 @@ record! {
         pub at: PathRef = 2,
         /// The example of a field that came later.
         #[cfg(feature = "next-schema")]
-        pub label: Option<String> = 3 since Schema::SECOND,
+        pub label: Option<String> = 3 since Schema::EXAMPLE,
         /// Neither older versions nor what is deleted are kept of what is below it, whatever is said further up: it is a new
         /// one, so that nothing is lost by it.
         pub keeps_nothing: bool = 4,

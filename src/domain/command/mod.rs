@@ -211,6 +211,8 @@ commands! {
     rotate_secret: RotateSecret = 191,
     follow_rotation: FollowRotation = 192,
     end_credentials: EndCredentials = 193,
+    check_state: CheckState = 200,
+    set_safe_mode: SetSafeMode = 201,
     #[cfg(feature = "next-schema")]
     label: Label = 1000,
 }

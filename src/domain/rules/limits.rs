@@ -120,8 +120,9 @@ pub(crate) fn check_origin(from: &str, agent: &str) -> Result<(), Stop> {
 pub(crate) fn check_policy(policy: &Policy) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
     require((1..=u32::from(MAX_COPIES)).contains(&policy.copies), invalid, "copies is 1 to 5")?;
-    let bounded = [policy.garbage_linger_ms, policy.garbage_grace_ms].iter().all(|ms| *ms <= MAX_POLICY_MS);
-    require(bounded, invalid, "garbage linger and grace are at most ten years")?;
+    let garbage = [policy.garbage_linger_ms, policy.garbage_grace_ms, policy.quarantine_ms()];
+    let bounded = garbage.iter().all(|ms| *ms <= MAX_POLICY_MS);
+    require(bounded, invalid, "garbage linger, grace and quarantine are at most ten years")?;
     // A policy from before there were extents has none.
     let sized = policy.extent_bytes == 0 || (MIN_EXTENT_BYTES..=MAX_EXTENT_BYTES).contains(&policy.extent_bytes);
     let even = policy.extent_bytes.is_multiple_of(EXTENT_UNIT);

@@ -10,14 +10,17 @@ use crate::Fault;
 pub struct Schema(pub u64);
 
 impl Schema {
-    /// What a cluster starts with.
+    /// The schema of the first release.
     pub const FIRST: Self = Self(1);
-    /// The newest that this program knows.
-    pub const NEWEST: Self = if cfg!(feature = "next-schema") { Self(2) } else { Self::FIRST };
-
-    /// The example of a next one.
-    #[cfg(feature = "next-schema")]
+    /// Adds safe mode, the quarantine of orphans, replica checks and `min_copies`.
     pub const SECOND: Self = Self(2);
+    /// The newest that this program knows.
+    pub const NEWEST: Self = if cfg!(feature = "next-schema") { Self(3) } else { Self::SECOND };
+
+    /// The schema of the `next-schema` example.
+    #[cfg(feature = "next-schema")]
+    #[doc(hidden)]
+    pub const EXAMPLE: Self = Self(3);
 
     /// The one after it.
     #[must_use]

@@ -54,5 +54,6 @@ fn changed(old: &Policy, asked: &PolicyAsked) -> Policy {
         audit_ms: asked.audit_ms.or(old.audit_ms),
         audit_bytes: asked.audit_bytes.or(old.audit_bytes),
         audit_files: asked.audit_files.unwrap_or(old.audit_files),
+        garbage_quarantine_ms: old.garbage_quarantine_ms,
     }
 }

@@ -39,3 +39,5 @@ pub(crate) const RESTORE: &[u8] = b"restore";
 pub(crate) const DATA_KEY: &[u8] = b"data_key";
 /// The cluster secret is being changed.
 pub(crate) const ROTATION: &[u8] = b"rotation";
+/// Present while safe mode is on.
+pub(crate) const SAFE_MODE: &[u8] = b"safe_mode";

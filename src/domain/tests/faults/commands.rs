@@ -1,6 +1,7 @@
 //! Every command, with anything in its fields.
 
 use ringmaster_domain::rows::{LinkTerms, Rotation, SweepKind, WrappedKey};
+use ringmaster_domain::safe_mode::SafeModeReason;
 use ringmaster_domain::terms::{NewContent, NewPiece, RestoredRow};
 use ringmaster_domain::{
     ClusterId, ClusterTime, Command, HoldId, PublicKey, Schema, SecretId, ServerUuid, Sha256, Table, TokenId, Version,
@@ -10,7 +11,7 @@ use ringmaster_domain::{
 use crate::faults::source::Source;
 
 /// How many commands there are. `place` knows each by its name.
-pub(crate) const COMMANDS: usize = 91;
+pub(crate) const COMMANDS: usize = 93;
 
 /// Does not compile until a new command is made below, too.
 pub(crate) fn place(command: &Command) -> usize {
@@ -106,6 +107,8 @@ pub(crate) fn place(command: &Command) -> usize {
         Command::CountDownload(_) => 87,
         Command::SetAsksFirst(_) => 88,
         Command::AnswerShare(_) => 89,
+        Command::CheckState(_) => 91,
+        Command::SetSafeMode(_) => 92,
     }
 }
 
@@ -417,6 +420,9 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         87 => command::CountDownload { access_key: s.access_key() }.into(),
         88 => command::SetAsksFirst { user: s.user(), asks_first: s.flag() }.into(),
         89 => command::AnswerShare { user: s.user(), file_id: s.file(), accept: s.flag() }.into(),
+        91 => command::CheckState {}.into(),
+        92 => command::SetSafeMode { reason: SafeModeReason::Operator, detail: s.text(), admin: s.maybe(Source::user) }
+            .into(),
         72 => command::SetTags {
             user: s.user(),
             file: s.file_ref(),

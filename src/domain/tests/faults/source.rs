@@ -361,6 +361,7 @@ impl<'a> Source<'a> {
             audit_ms: self.one_in(4).then(|| self.number()),
             audit_bytes: self.one_in(4).then(|| self.number()),
             audit_files: self.flag(),
+            garbage_quarantine_ms: self.one_in(4).then(|| self.number()),
             signup_mode: self
                 .maybe(|source| [SignupMode::Open, SignupMode::Invite, SignupMode::Closed][source.pick(3) as usize]),
         }

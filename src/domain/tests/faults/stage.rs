@@ -115,7 +115,7 @@ impl Stage {
 
     /// Through its bytes, as in the log.
     pub(crate) fn apply(&mut self, stamped: &Stamped) -> CommandResult {
-        let bytes = LogEntry::from(stamped.clone()).encode(Schema::FIRST);
+        let bytes = LogEntry::from(stamped.clone()).encode(Schema::NEWEST);
         let read = LogEntry::decode(&bytes).expect("what was written can be read").into_stamped().next();
         let stamped = read.expect("one proposal");
         self.index += 1;

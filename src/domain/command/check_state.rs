@@ -1,0 +1,23 @@
+use super::{Act, Schema};
+use crate::Outcome;
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+
+record! {
+    /// Marks the log entry at which every node hashes its whole state for comparison. It changes no row.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct CheckState as "check of the replicas" {}
+}
+
+impl Act for CheckState {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = true;
+    const WHILE_RESTORING: bool = true;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = false;
+
+    fn act(&self, _: &mut Change<'_>) -> Result<Outcome, Stop> {
+        Ok(Outcome::Done)
+    }
+}

@@ -1,0 +1,74 @@
+//! Safe mode: a replicated flag that stops every deletion of stored bytes until an operator has looked at its cause.
+//!
+//! Reads, writes and repairs continue. The flag exists from [`Schema::SECOND`](crate::Schema::SECOND) on.
+
+use crate::record::Record as _;
+use crate::record::declare::{numbered, record};
+use crate::tables::{self, keys};
+use crate::{Fault, ReadStore, Store, Table};
+
+/// The longest description of a cause, in bytes. A longer one is cut.
+pub const MAX_DETAIL_BYTES: usize = 1_000;
+
+numbered! {
+    /// Why safe mode was entered.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    #[non_exhaustive]
+    pub enum SafeModeReason as "reason for safe mode" {
+        /// An admin turned it on.
+        Operator = 1,
+        /// Directory nodes hold different states at the same log index.
+        ReplicasDisagree = 2,
+        /// The cluster was recovered from one surviving node.
+        Recovered = 3,
+        /// The index was restored from a backup onto existing file servers.
+        IndexRestored = 4,
+        /// A file server has seen a later commit index than the directory has.
+        DirectoryBehind = 5,
+        /// Inventories found too many copies that no record names.
+        TooManyOrphans = 6,
+    }
+}
+
+record! {
+    /// One reason for safe mode, with the first evidence for it.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Cause as "cause of safe mode" {
+        pub reason: SafeModeReason = 1,
+        /// A sentence for the operator.
+        pub detail: String = 2,
+    }
+}
+
+record! {
+    /// The row that exists while safe mode is on.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    struct SafeMode as "safe mode" {
+        /// In order of occurrence, at most one per reason.
+        causes: Vec<Cause> = 1,
+    }
+}
+
+/// The causes of safe mode; empty while it is off.
+///
+/// # Errors
+/// When the storage fails.
+pub fn causes(store: &dyn ReadStore) -> Result<Vec<Cause>, Fault> {
+    let row: Option<SafeMode> = tables::read(store, Table::Meta, keys::meta::SAFE_MODE)?;
+    Ok(row.map(|row| row.causes).unwrap_or_default())
+}
+
+/// Turns safe mode on, and returns whether `reason` is new. A reason that is recorded already keeps its first detail.
+///
+/// # Errors
+/// When the storage fails.
+pub fn enter(store: &mut dyn Store, reason: SafeModeReason, detail: &str) -> Result<bool, Fault> {
+    let mut causes = causes(store)?;
+    if causes.iter().any(|cause| cause.reason == reason) {
+        return Ok(false);
+    }
+    let detail = detail[..detail.floor_char_boundary(MAX_DETAIL_BYTES)].replace(char::is_control, " ");
+    causes.push(Cause { reason, detail });
+    store.put(Table::Meta, keys::meta::SAFE_MODE, &SafeMode { causes }.to_bytes())?;
+    Ok(true)
+}

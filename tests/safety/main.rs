@@ -1,0 +1,9 @@
+//! Single faults and disasters against real processes: no acknowledged file is lost, and every loss has a way back.
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests print what they measured")]
+
+mod once;
+mod packs;
+mod recover;
+mod replicas;
+mod safe_mode;

@@ -1,0 +1,1 @@
+//! Damage to a file server's folder, and missing mounts.

@@ -1,0 +1,1 @@
+//! Recovery from a lost quorum, a lost index or the loss of everything.

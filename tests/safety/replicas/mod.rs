@@ -1,0 +1,1 @@
+//! Damage to a directory node's folder, and replicas that disagree.

@@ -1,0 +1,1 @@
+//! Safe mode, and the evidence that every erasure needs.
