@@ -19,6 +19,9 @@ pub enum MembershipChange {
     Transfer { to: Option<u64> },
     /// Has all members promise to understand a schema, then has the cluster rise to it. The leader asks for it by itself.
     Rise { schema: u64 },
+    /// Like `Add`, but a node that would be the second voter stays a learner until a third one arrives. Two voters fail
+    /// when either does, so they are less available than one.
+    Join { node: u64, url: String, peer: String },
 }
 
 impl MembershipChange {
@@ -34,7 +37,7 @@ impl MembershipChange {
 impl std::fmt::Display for MembershipChange {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Add { node, .. } => write!(f, "adding node {node}"),
+            Self::Add { node, .. } | Self::Join { node, .. } => write!(f, "adding node {node}"),
             Self::Remove { node, .. } => write!(f, "removing node {node}"),
             Self::SetAddress { node, .. } => write!(f, "changing the address of node {node}"),
             Self::Transfer { .. } => write!(f, "handing over leadership"),
@@ -80,6 +83,8 @@ pub enum Stage {
     Rising,
     /// Done: the cluster uses it.
     Risen,
+    /// Done: it replicates the log, and votes once there is a third node.
+    Learner,
 }
 
 impl MembershipProgress {
@@ -88,7 +93,10 @@ impl MembershipProgress {
     }
 
     pub const fn is_done(&self) -> bool {
-        matches!(self.stage, Stage::Voter | Stage::Removed | Stage::Moved | Stage::Leads | Stage::Risen)
+        matches!(
+            self.stage,
+            Stage::Voter | Stage::Removed | Stage::Moved | Stage::Leads | Stage::Risen | Stage::Learner
+        )
     }
 }
 

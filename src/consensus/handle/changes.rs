@@ -67,7 +67,9 @@ impl MembershipChanges {
             }
         }
         let first = match change {
-            MembershipChange::Add { node, .. } => MembershipProgress::at(*node, Stage::Greeting),
+            MembershipChange::Add { node, .. } | MembershipChange::Join { node, .. } => {
+                MembershipProgress::at(*node, Stage::Greeting)
+            }
             MembershipChange::SetAddress { node, .. } => MembershipProgress::at(*node, Stage::Moving),
             MembershipChange::Remove { node, .. } => MembershipProgress::at(*node, Stage::Removing),
             MembershipChange::Transfer { to } => MembershipProgress::at(to.unwrap_or_default(), Stage::HandingOver),

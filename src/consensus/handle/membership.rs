@@ -27,7 +27,7 @@ use super::RaftNode;
 use super::changes::ChangeState;
 use super::leaders::Leader;
 use super::node::Node;
-use super::transfer;
+use super::{learners, transfer};
 use ringmaster_domain::{NodeId, Schema};
 
 /// How long an answer waits for the end of a change before it says how far it is.
@@ -155,10 +155,14 @@ impl Node {
         Ok(state)
     }
 
-    /// Ends a change that a former leader left between its two majorities. Called again and again on the leader.
+    /// Completes a joint configuration that a former leader has left, or promotes the learners that are due. Called
+    /// periodically.
     pub(super) fn settle_membership(self: &Arc<Self>, raft: &RaftNode) {
-        if !self.submissions.leads() || !is_joint(raft) || self.changes.is_running() {
+        if !self.submissions.leads() || self.changes.is_running() {
             return;
+        }
+        if !is_joint(raft) {
+            return self.promote_due_learners(raft);
         }
         let raft = raft.clone();
         self.environment.tasks.spawn(async move {
@@ -190,8 +194,17 @@ impl Task<'_> {
     async fn run(&self, change: &MembershipChange) -> Attempt {
         match change {
             MembershipChange::Add { node, url, peer } => {
-                self.add(*node, &PeerNode { url: url.clone(), peer: peer.clone() }).await?;
+                self.add_learner(*node, &PeerNode { url: url.clone(), peer: peer.clone() }).await?;
+                self.tell(MembershipProgress::at(*node, Stage::Promoting));
+                self.promote(learners::due(self.node, self.raft).into_iter().chain([*node])).await?;
                 Ok(MembershipProgress::at(*node, Stage::Voter))
+            }
+            MembershipChange::Join { node, url, peer } => {
+                self.add_learner(*node, &PeerNode { url: url.clone(), peer: peer.clone() }).await?;
+                let has_peers = membership(self.raft).voter_ids().count() > 1;
+                self.promote(learners::due(self.node, self.raft).into_iter().chain(has_peers.then_some(*node))).await?;
+                let votes = transfer::is_voter(self.raft, *node);
+                Ok(MembershipProgress::at(*node, if votes { Stage::Voter } else { Stage::Learner }))
             }
             MembershipChange::Remove { node, force } => {
                 self.remove(*node, *force).await?;
@@ -206,6 +219,7 @@ impl Task<'_> {
                 Ok(MembershipProgress::at(0, Stage::Risen))
             }
             MembershipChange::Transfer { to } => {
+                self.promote_successor(*to).await?;
                 let leader = transfer::hand_over(self.node, self.raft, *to, StepDownReason::Asked).await;
                 let leader = leader.map_err(|error| Obstacle::Refused(format!("{error:#}")))?;
                 match to {
@@ -222,7 +236,8 @@ impl Task<'_> {
         self.told.send_replace(ChangeState::Runs(progress));
     }
 
-    async fn add(&self, id: u64, new: &PeerNode) -> Result<(), Obstacle> {
+    /// Makes a node a member, and returns when it has caught up.
+    async fn add_learner(&self, id: u64, new: &PeerNode) -> Result<(), Obstacle> {
         let members = membership(self.raft);
         match members.get_node(&id) {
             Some(there) if there != new => {
@@ -238,10 +253,7 @@ impl Task<'_> {
                 self.commit("taking in the new node", || self.raft.add_learner(id, new.clone(), false)).await?;
             }
         }
-        self.catch_up(id).await?;
-        self.tell(MembershipProgress::at(id, Stage::Promoting));
-        let vote = || self.raft.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([id])), true);
-        self.commit("giving it its vote", vote).await
+        self.catch_up(id).await
     }
 
     /// Looks whether the node is who it should be and has nothing, and tells it which cluster it now belongs to.
@@ -349,6 +361,9 @@ impl Task<'_> {
     }
 
     async fn remove(&self, id: u64, force: bool) -> Result<(), Obstacle> {
+        if id == self.node.id().0 {
+            self.promote_successor(None).await?;
+        }
         let members = membership(self.raft);
         if members.get_node(&id).is_none() {
             let roster = self.node.storage.state.db().roster().map_err(|fault| Obstacle::Refused(fault.to_string()))?;

@@ -10,6 +10,7 @@ mod introductions;
 mod journal;
 mod leaders;
 mod leadership;
+mod learners;
 mod membership;
 mod node;
 mod peer_status;

@@ -68,7 +68,7 @@ pub(super) async fn hand_over(
     handed_over.unwrap_or_else(|_| bail!("node {successor} did not take over leadership in time"))
 }
 
-fn is_voter(raft: &RaftNode, id: u64) -> bool {
+pub(super) fn is_voter(raft: &RaftNode, id: u64) -> bool {
     raft.metrics().borrow_watched().membership_config.voter_ids().any(|voter| voter == id)
 }
 

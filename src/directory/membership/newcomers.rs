@@ -3,6 +3,8 @@
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
 use crate::service::admin::add_node;
+use ringmaster_consensus::MembershipChange;
+use ringmaster_domain::Schema;
 use ringmaster_protocol::admin::{AddMember, MemberProgress, Members};
 
 /// Who is there, and an id for one more.
@@ -19,10 +21,16 @@ pub fn members(node: &App) -> ApiResult<Members> {
     Ok(Members { free_id: node.handle().free_id().map_err(ApiError::internal)?.0, members: members.collect() })
 }
 
-/// Takes a directory node in, or says how far that is.
+/// Adds a directory node, or reports the progress of that. The second node of a cluster stays a learner.
 ///
 /// # Errors
 /// As of an admin who asks for it.
 pub async fn take_in(node: &App, asked: AddMember) -> ApiResult<MemberProgress> {
-    add_node(node, asked.node_id, &asked.url, &asked.peer).await
+    // At schema 1 the leader may run a release that does not know `Join`.
+    let change: fn(u64, String, String) -> MembershipChange = if node.handle().schema() < Schema::SECOND {
+        |node, url, peer| MembershipChange::Add { node, url, peer }
+    } else {
+        |node, url, peer| MembershipChange::Join { node, url, peer }
+    };
+    add_node(node, asked.node_id, &asked.url, &asked.peer, change).await
 }

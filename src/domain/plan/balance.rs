@@ -53,7 +53,7 @@ pub fn unable<'a>(servers: impl Iterator<Item = &'a Server>, refusals: &BTreeMap
 
 /// Whether what the fullest server has too much and what the emptiest lacks are more than `percent` of the mean together.
 pub(super) fn is_uneven(scene: &ClusterView, percent: u32) -> bool {
-    Loads::new(scene).are_uneven(percent)
+    scene.copies > 1 && Loads::new(scene).are_uneven(percent)
 }
 
 /// How many primaries each member has, as far as this window has planned it.
@@ -100,7 +100,8 @@ impl Loads {
     /// Where a file is to go; nothing where it is there already, or where it cannot go.
     pub(super) fn goal(&mut self, scene: &ClusterView, extent: &Extent) -> Option<Vec<ServerId>> {
         let current: Vec<ServerId> = extent.replicas.iter().map(|replica| replica.server_id).collect();
-        let primary = *current.first()?;
+        // Spreading sole copies would make the loss of any one server lose files.
+        let primary = *current.first().filter(|_| scene.copies > 1)?;
         let own = self.members.get(&primary)?;
         let lightest = self.members.iter().min_by_key(|(id, load)| (load.with(0), **id));
         let target = match lightest {

@@ -16,7 +16,7 @@ impl Caller {
     /// When the caller is no admin, or it cannot be done now.
     pub async fn add_node(&self, node: u64, url: &str, peer: &str) -> ApiResult<MemberProgress> {
         self.admin().await?;
-        add_node(self.node(), node, url, peer).await
+        add_node(self.node(), node, url, peer, |node, url, peer| MembershipChange::Add { node, url, peer }).await
     }
 
     /// A directory node has moved.
@@ -52,16 +52,22 @@ impl Caller {
     }
 }
 
-/// Takes a directory node in, for who may have that done.
+/// Adds a directory node by the membership change that `change` makes. The caller has checked the right to do so.
 ///
 /// # Errors
 /// When it cannot be done now.
-pub(crate) async fn add_node(at: &App, node: u64, url: &str, peer: &str) -> ApiResult<MemberProgress> {
+pub(crate) async fn add_node(
+    at: &App,
+    node: u64,
+    url: &str,
+    peer: &str,
+    change: fn(u64, String, String) -> MembershipChange,
+) -> ApiResult<MemberProgress> {
     let (url, peer) = addresses(url, peer)?;
     if node == 0 {
         return Err(ApiError::invalid("0 is no node's id: ids begin at 1"));
     }
-    Ok(shown(&at.handle().change(MembershipChange::Add { node, url, peer }).await?))
+    Ok(shown(&at.handle().change(change(node, url, peer)).await?))
 }
 
 fn addresses(url: &str, peer: &str) -> ApiResult<(String, String)> {
@@ -75,7 +81,8 @@ fn shown(progress: &MembershipProgress) -> MemberProgress {
         node_id: progress.node,
         stage: match progress.stage {
             Stage::Greeting => MemberStage::Greeting,
-            Stage::CatchingUp => MemberStage::CatchingUp,
+            // The public enum is closed, so a learner that has joined is `catching_up` and `done`.
+            Stage::CatchingUp | Stage::Learner => MemberStage::CatchingUp,
             Stage::Promoting => MemberStage::Promoting,
             Stage::Voter => MemberStage::Voter,
             Stage::Removing => MemberStage::Removing,

@@ -1,0 +1,67 @@
+//! When a learner gets its vote without being asked for by name.
+//!
+//! The second node of a growing cluster waits as a learner. It is promoted together with the third, or when the only voter
+//! needs a successor.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use openraft::ChangeMembers;
+
+use super::super::membership::{MembershipChange, Obstacle};
+use super::membership::{Task, membership};
+use super::node::Node;
+use super::{RaftNode, transfer};
+
+/// The fewest voters that survive the loss of one.
+const TOLERANT: usize = 3;
+
+/// The learners that respond to this leader and have caught up, the most advanced first.
+fn ready(node: &Node, raft: &RaftNode) -> Vec<u64> {
+    let has_caught_up = |id: &u64| transfer::lacks(raft, *id).is_some_and(|entries| entries <= transfer::CAUGHT_UP);
+    let learners: Vec<u64> = membership(raft).learner_ids().collect();
+    let mut ready: Vec<u64> =
+        learners.into_iter().filter(|id| transfer::hears(node, raft, *id) && has_caught_up(id)).collect();
+    ready.sort_by_cached_key(|id| transfer::lacks(raft, *id));
+    ready
+}
+
+/// The learners whose votes would together make a cluster of one or two voters fault-tolerant.
+pub(super) fn due(node: &Node, raft: &RaftNode) -> Vec<u64> {
+    let voters = membership(raft).voter_ids().count();
+    let ready = if voters < TOLERANT { ready(node, raft) } else { Vec::new() };
+    if voters + ready.len() >= TOLERANT { ready } else { Vec::new() }
+}
+
+impl Node {
+    /// Covers a learner that was away when the third node joined.
+    pub(super) fn promote_due_learners(self: &Arc<Self>, raft: &RaftNode) {
+        let Some(&node) = due(self, raft).first() else { return };
+        if let Some(known) = membership(raft).get_node(&node) {
+            let change = MembershipChange::Join { node, url: known.url.clone(), peer: known.peer.clone() };
+            // The result is logged, and a failure is retried with the next call.
+            drop(self.begin(change, raft.clone()));
+        }
+    }
+}
+
+impl Task<'_> {
+    /// Makes voters of those of `ids` that are learners, in one change.
+    pub(super) async fn promote(&self, ids: impl IntoIterator<Item = u64>) -> Result<(), Obstacle> {
+        let ids: BTreeSet<u64> = ids.into_iter().filter(|id| !transfer::is_voter(self.raft, *id)).collect();
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let vote = || self.raft.change_membership(ChangeMembers::AddVoterIds(ids.clone()), true);
+        self.commit("giving it its vote", vote).await
+    }
+
+    /// Promotes a ready learner if this leader is the only voter: `wanted`, or the most advanced one.
+    pub(super) async fn promote_successor(&self, wanted: Option<u64>) -> Result<(), Obstacle> {
+        if membership(self.raft).voter_ids().count() > 1 {
+            return Ok(());
+        }
+        let successor = ready(self.node, self.raft).into_iter().find(|id| wanted.is_none_or(|wanted| wanted == *id));
+        self.promote(successor).await
+    }
+}
