@@ -22,6 +22,12 @@ groups:
         annotations:
           summary: "The disks of most directory nodes are full: only deletions are taken"
 
+      - alert: RingmasterSafeMode
+        expr: max(ringmaster_safe_mode) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Safe mode is on: no stored data is deleted until an operator has checked the cause"
+
       - alert: RingmasterCopiesAreMissingForLong
         expr: max(ringmaster_repair_oldest_age_seconds) > 3600
         for: 5m

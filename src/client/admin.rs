@@ -3,6 +3,7 @@
 use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
+use ringmaster_protocol::safe_mode::{SafeMode, SafeModeChange};
 use ringmaster_protocol::{admin, api};
 
 /// Files of a plan that are named.
@@ -61,6 +62,22 @@ impl Directory {
     /// As every call.
     pub async fn secret_change(&self) -> Result<api::SecretChange, ClientError> {
         self.call_json(&Request::get("/admin/secret")).await
+    }
+
+    /// Whether safe mode is on, and what waits to be deleted. Any user may ask.
+    ///
+    /// # Errors
+    /// As every call.
+    pub async fn safe_mode(&self) -> Result<SafeMode, ClientError> {
+        self.call_json(&Request::get("/safe-mode")).await
+    }
+
+    /// Turns safe mode on or off.
+    ///
+    /// # Errors
+    /// Refused with `version_conflict` if safe mode has a cause that `change` does not accept.
+    pub async fn set_safe_mode(&self, change: &SafeModeChange) -> Result<SafeMode, ClientError> {
+        self.call_json(&Request::change("/admin/safe-mode", self.next_key(), change)?).await
     }
 
     /// Forgets a file server on which nothing is left.

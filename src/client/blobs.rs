@@ -12,6 +12,7 @@ use futures_util::stream::BoxStream;
 use ringmaster_protocol::batch::BatchedCopy;
 #[cfg(doc)]
 use ringmaster_protocol::batch::MAX_COPY_BYTES;
+use ringmaster_protocol::safe_mode::LogPosition;
 use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, ServerUuid, Sha256};
 
 /// Where a file server is, and which one is expected there: another that answers at the same address is not the one
@@ -140,4 +141,14 @@ pub trait Blobs: Send + Sync + 'static {
 
     /// Has the server read and check everything that it holds; answers once it has begun.
     fn scrub(&self, at: &ServerAddress) -> BoxFuture<'static, Result<(), BlobError>>;
+
+    /// Sends the directory's log position, and returns the highest one that the server has received. `None` if the server
+    /// runs a release that stores none.
+    fn exchange_position(
+        &self,
+        _at: &ServerAddress,
+        _position: LogPosition,
+    ) -> BoxFuture<'static, Result<Option<LogPosition>, BlobError>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
 }

@@ -193,6 +193,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
         latest_servers: ServerListCache::default(),
         reads,
         doubts: Suspects::new(),
+        adoptions: Arc::new(tokio::sync::Semaphore::new(repair::adoption::AT_ONCE)),
         clocks: Clocks::default(),
         passwords: Passwords::start(&metrics)?,
         guesses: Guesses::new(config.logins.clone(), &metrics),

@@ -36,7 +36,7 @@ use ringmaster_domain::rows::Server;
 use ringmaster_domain::{Command, NodeId, Outcome, Proposal, ServerId};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_telemetry::{Counter, Metrics};
+use ringmaster_telemetry::{Counter, Gauge, Metrics};
 
 /// Machines that may be asking to be let in at once: they are strangers until they have shown their tokens.
 pub(crate) const MOST_JOINING: usize = 16;
@@ -67,6 +67,8 @@ pub struct Node {
     pub(super) latest_servers: ServerListCache,
     pub(super) reads: Reads,
     pub(super) doubts: Suspects,
+    /// Bounds the stray copies that are verified at once.
+    pub(super) adoptions: Arc<Semaphore>,
     pub(super) clocks: Clocks,
     pub(super) handle: OnceLock<Handle>,
     pub(super) passwords: Passwords,
@@ -149,7 +151,9 @@ pub(crate) struct Counters {
     pub(crate) sent: Counter,
     pub(crate) fallovers: Counter,
     pub(crate) orphans: Counter,
+    pub(crate) adopted: Counter,
     pub(crate) damaged_copies: Counter,
+    pub(crate) safe_mode: Gauge,
     pub(crate) upkeep: MaintenanceGauges,
     pub(crate) refusals: RefusalGauges,
     pub(crate) step_downs: StepDowns,
@@ -166,6 +170,11 @@ impl Counters {
                 "ringmaster_inventory_orphans_total",
                 "Copies that no record names, found at file servers and listed as garbage by this node",
             ),
+            adopted: metrics.counter(
+                "ringmaster_inventory_adopted_total",
+                "Copies that an inventory found and that this node added to a file with too few good copies",
+            ),
+            safe_mode: metrics.gauge("ringmaster_safe_mode", "1 while safe mode is on and no stored copy is deleted"),
             damaged_copies: metrics
                 .counter("ringmaster_damaged_copies_total", "Copies that this node has reported as damaged or missing"),
             upkeep: MaintenanceGauges::new(metrics),

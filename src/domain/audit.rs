@@ -171,6 +171,8 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
             of(empty.user, "trash.empty", empty.file_id.map(|id| format!("id:{id}")).unwrap_or_default(), none())
         }
         Command::SetQuota(quota) => of(by, "quota.set", format!("account {}", quota.user), none()),
+        Command::SetSafeMode(enter) => enter.admin.and_then(|admin| of(admin, "safe_mode.on", none(), none())),
+        Command::LeaveSafeMode(leave) => of(leave.admin, "safe_mode.off", none(), none()),
         // Of what the leader does by itself, nothing.
         _ if operation.is_none() => match command {
             Command::RemoveServer(remove) => of(by, "server.remove", remove.server_id.to_string(), none()),

@@ -10,6 +10,7 @@ mod parts;
 mod properties;
 mod reading;
 mod retention;
+mod safe_mode;
 mod secrets;
 mod servers;
 mod uploads;
@@ -176,8 +177,11 @@ fn rows(golden: &mut Golden) {
     golden.add("row.session", &accounts::session());
     locks::rows(golden);
     servers::rows(golden);
-    golden.add("row.garbage", &Garbage { since: ClusterTime(1), deleted_at: None });
-    golden.add("row.garbage.deleted", &Garbage { since: ClusterTime(1), deleted_at: Some(ClusterTime(0)) });
+    golden.add("row.garbage", &Garbage { since: ClusterTime(1), deleted_at: None, orphan_bytes: None });
+    golden.add(
+        "row.garbage.deleted",
+        &Garbage { since: ClusterTime(1), deleted_at: Some(ClusterTime(0)), orphan_bytes: None },
+    );
     golden.add("row.repair.short", &Repair { reason: RepairReason::ShortWrite, since: ClusterTime(1) });
     golden.add("row.repair.bad", &Repair { reason: RepairReason::BadCopy, since: ClusterTime(1) });
     golden.add("row.hold", &Hold { since: ClusterTime(1), expires_at: ClusterTime(2) });
@@ -460,6 +464,7 @@ fn records_keep_their_bytes() {
     rows(&mut golden);
     commands(&mut golden);
     answers(&mut golden);
+    safe_mode::records(&mut golden);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/records.txt");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(&file, &golden.lines).expect("the golden file can be written");

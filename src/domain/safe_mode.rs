@@ -5,7 +5,7 @@
 use crate::record::Record as _;
 use crate::record::declare::{numbered, record};
 use crate::tables::{self, keys};
-use crate::{Fault, ReadStore, Store, Table};
+use crate::{ClusterTime, Fault, ReadStore, ServerId, Store, Table};
 
 /// The longest description of a cause, in bytes. A longer one is cut.
 pub const MAX_DETAIL_BYTES: usize = 1_000;
@@ -30,6 +30,13 @@ numbered! {
     }
 }
 
+impl SafeModeReason {
+    /// Whether the directory's log may be shorter than one that the file servers have seen.
+    pub const fn is_rewind(self) -> bool {
+        matches!(self, Self::Recovered | Self::IndexRestored | Self::DirectoryBehind)
+    }
+}
+
 record! {
     /// One reason for safe mode, with the first evidence for it.
     #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +54,56 @@ record! {
         /// In order of occurrence, at most one per reason.
         causes: Vec<Cause> = 1,
     }
+}
+
+record! {
+    /// Evidence that has not been accepted by an operator yet.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct Evidence as "evidence for safe mode" {
+        /// See [`era`].
+        pub(crate) era: u64 = 1,
+        /// The highest era that a file server has reported.
+        pub(crate) highest_era_seen: u64 = 2,
+        /// At most one per file server.
+        pub(crate) orphans: Vec<OrphanCount> = 3,
+    }
+}
+
+record! {
+    /// The orphans that inventories have found on one file server within a day.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub(crate) struct OrphanCount as "count of orphans" {
+        pub(crate) server_id: ServerId = 1,
+        /// When the first of them was found.
+        pub(crate) since: ClusterTime = 2,
+        pub(crate) copies: u64 = 3,
+        pub(crate) bytes: u64 = 4,
+    }
+}
+
+pub(crate) fn evidence(store: &dyn ReadStore) -> Result<Evidence, Fault> {
+    Ok(tables::read(store, Table::Meta, keys::meta::EVIDENCE)?.unwrap_or_default())
+}
+
+pub(crate) fn put_evidence(store: &mut dyn Store, evidence: &Evidence) -> Result<(), Fault> {
+    store.put(Table::Meta, keys::meta::EVIDENCE, &evidence.to_bytes())
+}
+
+/// A counter that rises whenever an operator accepts that the log was rewound. File servers order log positions by era
+/// first, so an accepted rewind counts as progress and a later one is noticed again.
+///
+/// # Errors
+/// When the storage fails.
+pub fn era(store: &dyn ReadStore) -> Result<u64, Fault> {
+    Ok(evidence(store)?.era)
+}
+
+/// Whether safe mode is on.
+///
+/// # Errors
+/// When the storage fails.
+pub fn is_on(store: &dyn ReadStore) -> Result<bool, Fault> {
+    Ok(store.get(Table::Meta, keys::meta::SAFE_MODE)?.is_some())
 }
 
 /// The causes of safe mode; empty while it is off.

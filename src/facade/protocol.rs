@@ -100,6 +100,10 @@ pub mod retention {
     pub use ringmaster_protocol::retention::{OwnRetention, Retained, Retention, Retentions, SetRetention};
 }
 
+pub mod safe_mode {
+    pub use ringmaster_protocol::safe_mode::{LogPosition, SafeMode, SafeModeCause, SafeModeChange};
+}
+
 pub mod sealed {
     pub use ringmaster_protocol::sealed::{SEAL_BYTES, seal, unseal, unwrap, wrap};
 }

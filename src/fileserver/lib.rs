@@ -14,6 +14,7 @@ mod identity;
 mod idleness;
 mod inventory;
 mod joining;
+mod log_position;
 mod membership;
 mod metrics;
 mod pace;
@@ -116,6 +117,7 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
     }
     let advertise = advertise.trim_end_matches('/').to_owned();
     let metrics = Arc::new(Metrics::default());
+    let positions = Arc::new(log_position::PositionFile::new(&data_dir));
     let opening = {
         let clock = clock.clone();
         let metrics = Arc::clone(&metrics);
@@ -168,6 +170,7 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
         joining: joining.clone(),
         clock,
         scrub: scrubber.demand(),
+        positions,
         checks: Semaphore::new(http::MAX_CHECKS),
         advertise,
         pause: limits.pause,

@@ -21,6 +21,7 @@ pub mod range;
 pub mod registration;
 pub mod restore;
 pub mod retention;
+pub mod safe_mode;
 pub mod sealed;
 pub mod secret;
 pub mod setup;

@@ -16,6 +16,7 @@ pub(crate) fn brisk(nodes: usize, servers: usize) -> Setup {
         .with("RINGMASTER__REPLICATION__INTERVAL", "2s")
         .with("RINGMASTER__GARBAGE__LINGER", "1s")
         .with("RINGMASTER__GARBAGE__GRACE", "3s")
+        .with("RINGMASTER__GARBAGE__QUARANTINE", "1s")
         .with("RINGMASTER__GARBAGE__INVENTORY", "4s")
 }
 

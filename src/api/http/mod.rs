@@ -25,7 +25,8 @@ pub(crate) mod request;
 pub(crate) mod retention;
 pub(super) mod route;
 pub(crate) mod routing;
-pub(crate) mod sessions;
+pub(crate) mod safe_mode;
+mod sessions;
 pub(crate) mod sharing;
 mod shed;
 pub(crate) mod state;
@@ -127,6 +128,8 @@ fn routes() -> Vec<Route> {
         Route::get("/cluster", cluster::cluster).of(Class::Cluster),
         Route::get("/ring", cluster::ring).of(Class::Cluster),
         Route::get("/replication", cluster::replication).of(Class::Cluster),
+        Route::get("/safe-mode", safe_mode::show).of(Class::Cluster),
+        Route::post("/admin/safe-mode", safe_mode::set).of(Class::Cluster),
         Route::get_and_post("/admin/policy", admin::policy, admin::set_policy).of(Class::Cluster),
         Route::get_and_post("/admin/users", users::list, users::add).of(Class::Listings),
         Route::post("/admin/users/set", users::set).of(Class::Cluster),

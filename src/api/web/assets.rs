@@ -28,7 +28,7 @@ page! {
     app: "App.js" "Passage.js" "Top.js" "main.js" "ring.svg";
     base: "format.js" "poll.js" "preact.js" "route.js" "store.js" "task.js" "words.js";
     calls: "call.js" "issuer.js" "nodes.js" "session.js" "tickets.js" "vigil.js";
-    cluster: "ClusterPage.js" "Events.js" "Nodes.js" "Repairs.js" "RingView.js" "Servers.js" "verdict.js" "watch.js";
+    cluster: "ClusterPage.js" "Events.js" "Nodes.js" "Repairs.js" "RingView.js" "SafeMode.js" "Servers.js" "verdict.js" "watch.js";
     files: "CompareDialog.js" "Details.js" "DropZone.js" "FilesPage.js" "Keeping.js" "LinkMaker.js" "MoveDialog.js" "NewFolderDialog.js" "Preview.js" "Properties.js" "Row.js" "Section.js" "ShareDialog.js" "SharedPage.js" "Table.js" "Tools.js" "Trail.js" "TrashPage.js" "Versions.js" "Viewer.js" "Waiting.js" "actions.js" "drag.js" "listing.js" "shared.js" "text.js";
     parts: "Confirm.js" "Dialog.js" "Form.js" "Icon.js" "Menu.js" "Notes.js" "RingMark.js";
     people: "Audit.js" "GroupDialog.js" "Groups.js" "Invites.js" "Policy.js" "QuotaDialog.js" "RemoveDialog.js" "Secret.js" "Users.js";

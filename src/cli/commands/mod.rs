@@ -41,6 +41,7 @@ mod restore;
 mod retention;
 mod ring;
 mod rm;
+mod safe_mode;
 mod secret;
 #[cfg(feature = "server")]
 mod serve;
@@ -117,6 +118,9 @@ pub(super) enum Command {
     /// The copying of files that have too few copies
     #[command(subcommand)]
     Replication(replication::Command),
+    /// Stop or resume the deletion of stored data
+    #[command(subcommand)]
+    SafeMode(safe_mode::Command),
     Users(users::Args),
     Groups(groups::Args),
     Audit(audit::Args),
@@ -195,6 +199,7 @@ impl Command {
             Self::Cluster(command) => cluster::run(command, session).await,
             Self::Ring(command) => ring::run(command, session).await,
             Self::Replication(command) => replication::run(command, session).await,
+            Self::SafeMode(command) => safe_mode::run(command, session).await,
             Self::Audit(args) => audit::run(args, session).await,
             Self::Users(args) => users::run(args, session).await,
             Self::Groups(args) => groups::run(args, session).await,

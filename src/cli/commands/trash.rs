@@ -166,7 +166,7 @@ async fn empty(directory: &Directory, session: &Session, what: Option<Trashed>, 
 }
 
 /// Asks at the terminal.
-async fn confirm(question: String) -> Result<(), CliError> {
+pub(super) async fn confirm(question: String) -> Result<(), CliError> {
     if !stdin().is_terminal() {
         return Err(CliError::usage("there is no terminal to ask at").hint("use --yes where it is meant"));
     }

@@ -1,6 +1,7 @@
 //! The blob calls over HTTP. Each call mints its own capability.
 
 mod batches;
+mod position;
 mod response;
 mod streams;
 mod turns;
@@ -23,6 +24,7 @@ use ringmaster_protocol::api::REQUEST_ID;
 use ringmaster_protocol::batch::{BACKGROUND, BatchedCopy, MAX_COPY_BYTES, Part};
 use ringmaster_protocol::blob::{CopyRequest, InventoryPage, InventoryQuery, Receipt, VerifyQuery};
 use ringmaster_protocol::capability::{Capability, Method};
+use ringmaster_protocol::safe_mode::LogPosition;
 use ringmaster_protocol::signature::SigningKey;
 use ringmaster_trust::{Credentials, Identity, Members, Pool};
 use ringmaster_types::{BlobId, ClusterId, CopyId, ServerId};
@@ -427,6 +429,14 @@ impl Blobs for HttpBlobs {
     fn scrub(&self, at: &ServerAddress) -> BoxFuture<'static, Result<(), BlobError>> {
         let (this, at) = (self.on_behalf(), at.clone());
         async move { Self::scrub(&this, &at).await }.boxed()
+    }
+
+    fn exchange_position(
+        &self,
+        at: &ServerAddress,
+        position: LogPosition,
+    ) -> BoxFuture<'static, Result<Option<LogPosition>, BlobError>> {
+        position::exchange(self.clone(), at.clone(), position).boxed()
     }
 }
 

@@ -1,15 +1,21 @@
 //! A file server tells what it holds, and what does not agree with the records is put in order.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use futures_util::{StreamExt, stream};
+use tokio::time::{Instant, timeout_at};
 
 use super::FileServer;
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::address;
 use crate::node::App;
+use crate::repair::adoption;
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_consensus::QueryKind;
+use ringmaster_domain::command::Orphan;
 use ringmaster_domain::query::{self, BlobRange, Held, HeldCopy, Missing, Reporter};
-use ringmaster_domain::{CopyAt, CopySum};
+use ringmaster_domain::{BlobId, CopyAt, CopySum, ExtentAt};
 use ringmaster_protocol::blob::MAX_INVENTORY_ITEMS;
 use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
 use ringmaster_protocol::problem::Code;
@@ -20,6 +26,8 @@ const WINDOW: usize = 1_000;
 const WINDOWS: usize = 10;
 /// Copies that are asked for at once.
 const ASKED_AT_ONCE: usize = 16;
+/// How long one report may spend on stray copies: a third of the time that the file server waits for the response.
+const STRAY_BUDGET: Duration = Duration::from_secs(10);
 
 impl FileServer {
     /// Compares the sum of what the server holds in a range with that of the records. This node may lag behind: then they differ,
@@ -62,8 +70,11 @@ impl FileServer {
         let surplus = surplus?;
         let server = server.ok_or_else(|| ApiError::internal("a server that may report is known"))?;
         self.is_known(server.uuid).await?;
-        let orphans = node.condemn_copies(&surplus.orphans).await?;
+        let Unnamed { orphans, strays } = classify(node, report, surplus.orphans).await?;
+        let orphans = node.quarantine(report.server_id, &orphans).await?;
         let mut owed = node.report_copies(&surplus.damaged).await?;
+        let cut_short = settle_strays(node, strays).await?;
+        let range = BlobRange { through: cut_short.or(range.through), ..range };
 
         let mut left = Some(range);
         for _ in 0..WINDOWS {
@@ -83,8 +94,64 @@ impl FileServer {
             }
             left = next.map(|after| BlobRange { after: Some(after), ..range });
         }
-        Ok(InventoryAnswer { orphans, owed, next: left.and_then(|range| range.after) })
+        Ok(InventoryAnswer { orphans, owed, next: left.and_then(|range| range.after).or(cut_short) })
     }
+}
+
+/// Copies that no record names on their server.
+#[derive(Default)]
+struct Unnamed {
+    /// No record names their blob anywhere.
+    orphans: Vec<Orphan>,
+    /// A record names their blob on other servers.
+    strays: Vec<(CopyAt, ExtentAt)>,
+}
+
+async fn classify(node: &App, report: &InventoryReport, copies: Vec<CopyAt>) -> ApiResult<Unnamed> {
+    if copies.is_empty() {
+        return Ok(Unnamed::default());
+    }
+    let sizes: BTreeMap<BlobId, u64> = report.items.iter().map(|item| (item.blob_id, item.size)).collect();
+    let classified = node.handle().read_local_as(QueryKind::Listing, move |store| {
+        let (servers, mut unnamed) = (query::servers(store)?, Unnamed::default());
+        for copy @ CopyAt { blob_id, copy_id, .. } in copies {
+            match query::extent_of_blob(store, &servers, blob_id)? {
+                Some(at) => unnamed.strays.push((copy, at)),
+                None => {
+                    unnamed.orphans.push(Orphan { blob_id, copy_id, size: sizes.get(&blob_id).copied().unwrap_or(0) })
+                }
+            }
+        }
+        Ok(unnamed)
+    });
+    Ok(classified.await?)
+}
+
+/// Starts to adopt or condemn strays, in tasks that outlive the request because verifying a large copy takes long.
+///
+/// If there is no time to start all of them, returns the last blob that was started.
+async fn settle_strays(node: &App, strays: Vec<(CopyAt, ExtentAt)>) -> ApiResult<Option<BlobId>> {
+    let deadline = Instant::now() + STRAY_BUDGET;
+    let mut last = None;
+    for (stray, at) in strays {
+        let permit = timeout_at(deadline, node.adoptions.clone().acquire_owned());
+        let Some(permit) = permit.await.ok().and_then(Result::ok).filter(|_| Instant::now() < deadline) else {
+            let busy = || ApiError::new(Code::Overloaded, "other copies are being verified: report this part again");
+            return last.map(Some).ok_or_else(busy);
+        };
+        last = Some(stray.blob_id);
+        let node = node.clone();
+        tokio::spawn(async move {
+            let (_permit, mut stopped) = (permit, node.handle().stopped());
+            tokio::select! {
+                settled = adoption::settle(&node, stray, at) => if let Err(error) = settled {
+                    tracing::warn!(server_id = %stray.server_id, blob_id = %stray.blob_id, %error, "a stray copy waits for the next inventory");
+                },
+                _ = stopped.changed() => {}
+            }
+        });
+    }
+    Ok(None)
 }
 
 /// Whether the server does not have `copies`: one that was committed after the items were listed is there. Nothing where it does not say.
@@ -121,7 +188,7 @@ fn read_report(report: &InventoryReport) -> ApiResult<(BlobRange, Vec<Held>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ringmaster_domain::{BlobId, CopyId, Epoch, ServerId, Sha256};
+    use ringmaster_domain::{CopyId, Epoch, ServerId, Sha256};
     use ringmaster_protocol::blob::{InventoryCopy, InventoryItem};
 
     fn item(blob: u128) -> InventoryItem {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::{ReachCall, ReachReply};
 use crate::placement::placer::message::{PlacerCall, PlacerReply};
+use crate::repair::confirmation::{Deletion, Verdict};
 use crate::repair::progress::JobStatus;
 use crate::security::secrets::{SecretsCall, SecretsReply};
 use ringmaster_consensus::{AskError, Handle};
@@ -34,6 +35,8 @@ pub(crate) enum PeerCall {
     /// To the leader: a file was refused for want of room.
     RoomWanted,
     Secrets(SecretsCall),
+    /// Whether its own state allows a deletion.
+    ConfirmDeletion(Deletion),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +53,7 @@ pub(crate) enum PeerReply {
     },
     Noted,
     Secrets(SecretsReply),
+    Verdict(Verdict),
 }
 
 /// The bytes are no such message.

@@ -5,7 +5,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::node::{App, Node};
 use ringmaster_consensus::QueryKind;
-use ringmaster_domain::query;
+use ringmaster_domain::{query, safe_mode};
 use ringmaster_listener::Counts;
 use ringmaster_listener::monitoring::{Monitoring, Page};
 use ringmaster_telemetry::Metrics;
@@ -41,6 +41,9 @@ impl Drop for Watch {
 async fn page(node: &Node) -> String {
     if let Ok(upkeep) = node.handle().read_local_as(QueryKind::Listing, |store| query::upkeep(store)).await {
         node.counters.upkeep.set(&upkeep, node.handle().cluster_time());
+    }
+    if let Ok(on) = node.handle().read_local(|store| safe_mode::is_on(store)).await {
+        node.counters.safe_mode.set(on.into());
     }
     node.counters.refusals.set(&node.servers.refusals());
     node.counters.step_downs.set(&node.handle().metrics());

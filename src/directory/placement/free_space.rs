@@ -7,11 +7,12 @@ use futures_util::future::join_all;
 use crate::error::ApiError;
 use crate::membership::peers::{self, PeerCall, PeerReply, ask_leader};
 use crate::node::Node;
+use crate::service::admin::SAFE_MODE_IS_ON;
 use crate::transfer::active_reads::{LEAST_LINGER_MS, unread_before};
 use ringmaster_domain::plan;
 use ringmaster_domain::query::{self, Maintenance};
 use ringmaster_domain::rows::Server;
-use ringmaster_domain::{ClusterTime, WallTime};
+use ringmaster_domain::{ClusterTime, WallTime, safe_mode};
 use ringmaster_protocol::api::{ToDelete, time};
 use ringmaster_protocol::problem::Code;
 
@@ -33,12 +34,15 @@ impl Node {
         let refusals = self.servers.refusals();
         let read = self.handle().read_local(move |store| {
             let servers = query::servers(store)?;
-            Ok((plan::unable(servers.iter(), &refusals), query::upkeep(store)?, servers))
+            Ok((plan::unable(servers.iter(), &refusals), query::upkeep(store)?, servers, safe_mode::is_on(store)?))
         });
         // What this node knows is enough for an explanation.
-        if let Ok((unable, upkeep, servers)) = read.await {
+        if let Ok((unable, upkeep, servers, is_safe_mode)) = read.await {
             if !unable.is_empty() {
                 detail += &format!(" ({})", unable.join(", "));
+            }
+            if is_safe_mode {
+                return ApiError::new(Code::StorageFull, format!("{detail}; {SAFE_MODE_IS_ON}"));
             }
             detail += &waiting(&self.to_delete(&upkeep, &servers));
         }

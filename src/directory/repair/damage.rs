@@ -7,7 +7,7 @@ use crate::error::ApiResult;
 use crate::node::{App, Node};
 use ringmaster_client::blobs::{BlobError, ServerAddress};
 use ringmaster_domain::terms::MAX_COPIES_LISTED;
-use ringmaster_domain::{Command, CopyAt, Outcome, Proposal, Sha256, command};
+use ringmaster_domain::{Command, CopyAt, Outcome, Proposal, Schema, ServerId, Sha256, command};
 
 /// How a copy showed that something is wrong with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,9 +95,26 @@ impl Node {
             self.counters.orphans.inc_by(u64::from(condemned));
             if condemned > 0 {
                 let (server_id, first) = (batch[0].server_id, batch[0].blob_id);
-                tracing::info!(%server_id, copies = condemned, %first, "copies that no file names will be deleted");
+                tracing::info!(%server_id, copies = condemned, %first, "surplus copies will be deleted");
             }
             rows += condemned;
+        }
+        Ok(rows)
+    }
+
+    /// Puts copies of blobs that no record names into quarantine, and returns how many were not there yet.
+    pub(crate) async fn quarantine(&self, server_id: ServerId, orphans: &[command::Orphan]) -> ApiResult<u32> {
+        // Until every node knows the quarantine, orphans stay where they are.
+        if self.handle().schema() < Schema::SECOND {
+            return Ok(0);
+        }
+        let mut rows = 0;
+        for batch in orphans.chunks(MAX_COPIES_LISTED) {
+            rows += self.propose_rows(command::Quarantine { server_id, orphans: batch.to_vec() }.into()).await?;
+        }
+        if rows > 0 {
+            self.counters.orphans.inc_by(rows.into());
+            tracing::warn!(%server_id, copies = rows, "copies that belong to no file are in quarantine");
         }
         Ok(rows)
     }

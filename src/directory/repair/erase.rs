@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream;
 
+use super::confirmation::Deletion;
 use crate::health::monitor::address;
 use crate::node::App;
 use ringmaster_client::blobs::BlobError;
@@ -17,11 +18,13 @@ use ringmaster_protocol::batch::MAX_COPIES;
 const AT_ONCE: usize = 2 * MAX_COPIES;
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Deletes copies from a server, as many as one command takes, and enters which are gone. Where one is not answered, the rest is
-/// left for the next round.
+/// Deletes one batch of copies from a file server and records which are gone. The server must not have seen a later log
+/// position, and a quorum must confirm the batch. After a deletion without a response, the rest waits for the next round.
 pub(super) async fn erase(node: App, server_id: ServerId, copies: Vec<CopyAt>) -> anyhow::Result<()> {
     let server = node.handle().read_local_as(QueryKind::Job, move |store| query::server(store, server_id)).await?;
     let Some(to) = server.as_ref().map(address) else { return Ok(()) };
+    super::rewind::check(&node, &to).await?;
+    node.confirm_deletion(Deletion::garbage(server_id, &copies)).await?;
     let deletions = copies.into_iter().map(|copy| {
         let call = node.blobs.delete(&to, copy.blob_id, copy.copy_id);
         async move { (copy, tokio::time::timeout(PATIENCE, call).await) }

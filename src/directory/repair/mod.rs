@@ -14,8 +14,10 @@
 //!
 //! A round begins every `replication.interval`, and earlier when a server's state changes or a repair is asked for.
 
+pub(crate) mod adoption;
 mod assess;
 mod commit;
+pub(crate) mod confirmation;
 pub(crate) mod damage;
 mod erase;
 pub(crate) mod expiry;
@@ -23,6 +25,7 @@ pub(crate) mod leader;
 mod limits;
 pub(crate) mod progress;
 mod queue;
+mod rewind;
 mod scheduler;
 pub(crate) mod suspects;
 mod walk;

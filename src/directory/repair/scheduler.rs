@@ -86,8 +86,9 @@ impl RepairScheduler {
         let (looker, looking) = Assessor::start(node.clone());
         let (limits, giving_out) = Limits::start(settings);
         let mut tasks = JoinSet::new();
+        let watching = super::rewind::watch(node.clone());
         tasks.spawn(async move {
-            tokio::join!(looking, committing, giving_out);
+            tokio::join!(looking, committing, giving_out, watching);
             Ended::Support
         });
         Self {

@@ -13,7 +13,7 @@ use crate::health::monitor::address;
 use crate::node::App;
 use ringmaster_client::blobs::{BlobError, CopyOrder, ServerAddress, StoredCopy};
 use ringmaster_domain::plan::{ClusterView, ExtentRepair, OwedExtent};
-use ringmaster_domain::terms::{Receipt, Slot};
+use ringmaster_domain::terms::{NewHome, Receipt, Slot};
 use ringmaster_domain::{Command, CopyAt, CopyId, Proposal, ServerId, command};
 use ringmaster_protocol::batch::{BatchedCopy, MAX_COPY_BYTES};
 
@@ -56,6 +56,8 @@ struct Found {
     bad: Vec<ServerId>,
     /// Copies that pass their checksums and are not the blob. Their servers do not know that they are to give way.
     wrong: Vec<CopyId>,
+    /// Servers whose copies were read in full and matched the digest while a new copy was made.
+    read: Vec<ServerId>,
     /// A server that has just come back could not say yet what it holds.
     unsettled: bool,
 }
@@ -91,6 +93,10 @@ impl Worker {
             self.condemn(found.made).await?;
             return Ok(Repaired::Not);
         };
+        if !self.verify_kept(&scene, &mend, &change, &found.read).await? {
+            self.condemn(found.made).await?;
+            return Ok(Repaired::Not);
+        }
         let named: Vec<_> = change.slots.iter().filter_map(made_at).collect();
         match self.committer.commit(change).await {
             Committed::Done => {
@@ -139,6 +145,29 @@ impl Worker {
         }
     }
 
+    /// Whether every copy that `change` keeps in place of a dropped one is good. A bad one is reported.
+    async fn verify_kept(
+        &self,
+        scene: &ClusterView,
+        mend: &ExtentRepair,
+        change: &NewHome,
+        read: &[ServerId],
+    ) -> anyhow::Result<bool> {
+        for (server_id, copy_id) in mend.relied_on(change).into_iter().filter(|(id, _)| !read.contains(id)) {
+            let Some(at) = scene.servers.get(&server_id).map(address) else { return Ok(false) };
+            let place = self.limits.place(urgency(mend), &[server_id]).await;
+            let error = match self.verify_one(mend, &at, copy_id, &place).await {
+                Ok(copy) if (copy.size, copy.sha256) == (mend.size, mend.sha256) => continue,
+                Ok(_) => BlobError::Corrupt { server_id },
+                Err(error) => error,
+            };
+            self.note(mend, "verified", &error);
+            self.report(mend, server_id, &error).await?;
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
     /// Makes the copies that are still missing. Whether all were made.
     async fn copy(&self, scene: &ClusterView, mend: &ExtentRepair, found: &mut Found) -> anyhow::Result<bool> {
         let mut missing = mend.still_missing(scene, &found.receipts);
@@ -158,6 +187,7 @@ impl Worker {
                         found.receipts.push(self.receipt(&copy));
                         let (server_id, copy_id) = (copy.server_id, copy.copy_id);
                         found.made.push(CopyAt { server_id, blob_id: mend.blob_id, copy_id });
+                        found.read.push(source);
                         missing -= 1;
                         break;
                     }

@@ -97,7 +97,13 @@ impl Change<'_> {
         for (position, replica) in extent.replicas.iter().enumerate() {
             let (server, blob, copy) = (replica.server_id, extent.blob_id, replica.copy_id);
             tables::delete_placement(self.store, server, blob)?;
-            tables::put_garbage(self.store, server, blob, copy, &Garbage { since, deleted_at: None })?;
+            tables::put_garbage(
+                self.store,
+                server,
+                blob,
+                copy,
+                &Garbage { since, deleted_at: None, orphan_bytes: None },
+            )?;
             self.count(extent.blob_id, replica, position, extent.size, false)?;
         }
         match extent.owed {
@@ -107,7 +113,7 @@ impl Change<'_> {
     }
 
     pub(crate) fn list_garbage(&mut self, server: ServerId, blob: BlobId, copy: CopyId) -> Result<(), Fault> {
-        let row = Garbage { since: self.now, deleted_at: None };
+        let row = Garbage { since: self.now, deleted_at: None, orphan_bytes: None };
         tables::put_garbage(self.store, server, blob, copy, &row)
     }
 

@@ -2,7 +2,7 @@ use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::record;
 use crate::stop::Stop;
-use crate::{CopyAt, Outcome, rules, tables};
+use crate::{CopyAt, Outcome, rules, safe_mode, tables};
 
 record! {
     /// Lists copies that no record names as garbage. The log puts this and the commit that would name a copy in order, and
@@ -23,6 +23,10 @@ impl Act for Condemn {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         rules::check_copies(&self.copies)?;
+        if safe_mode::is_on(change.store)? {
+            // A later inventory finds these copies again.
+            return Ok(Outcome::Progress { rows: 0, more: false });
+        }
         let mut rows = 0;
         for copy in &self.copies {
             let known = tables::server(change.store, copy.server_id)?.is_some();

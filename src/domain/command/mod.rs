@@ -117,6 +117,7 @@ pub use end_credentials::MOST_ENDED;
 pub(crate) use expire::MAX_ENDINGS;
 #[cfg(feature = "next-schema")]
 pub(crate) use label::of as label_of;
+pub use quarantine::Orphan;
 pub use raise_schema::Raised;
 
 commands! {
@@ -213,6 +214,9 @@ commands! {
     end_credentials: EndCredentials = 193,
     check_state: CheckState = 200,
     set_safe_mode: SetSafeMode = 201,
+    leave_safe_mode: LeaveSafeMode = 202,
+    report_rewind: ReportRewind = 203,
+    quarantine: Quarantine = 204,
     #[cfg(feature = "next-schema")]
     label: Label = 1000,
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Planner, ScanPosition, Task};
 use crate::tables::{self, keys};
 use crate::terms::MAX_COPIES_LISTED;
-use crate::{ClusterTime, Command, CopyAt, Fault, ReadStore, ServerId, command};
+use crate::{ClusterTime, Command, CopyAt, Fault, ReadStore, ServerId, command, safe_mode};
 
 /// Rows that one call looks at, of all servers together.
 const ROWS: usize = 4_000;
@@ -66,16 +66,17 @@ impl GarbagePosition {
 }
 
 impl Planner<'_> {
-    /// Copies that have been listed for long enough. While a hold stands nothing is erased. An erasure that was planned
-    /// before hits what was garbage before, and so nothing that the holder's index names.
+    /// Plans the erasure of copies that have been listed for long enough, unless safe mode or a backup's hold forbids it.
+    /// An erasure planned before a hold covers only earlier garbage, which the backup's index cannot name.
     pub(super) fn garbage(&mut self) -> Result<(), Fault> {
         let mut position = std::mem::take(&mut self.plan.round.garbage);
-        if tables::holds(self.store, 1)? > 0 {
+        if tables::holds(self.store, 1)? > 0 || safe_mode::is_on(self.store)? {
             self.plan.round.garbage = GarbagePosition { listed: true, ..GarbagePosition::default() };
             return Ok(());
         }
         let (now, pressed) = (self.observed.now, &self.observed.pressed);
-        let linger_ms = tables::policy(self.store)?.garbage_linger_ms;
+        let policy = tables::policy(self.store)?;
+        let linger_ms = policy.garbage_linger_ms;
         if !std::mem::replace(&mut position.listed, true) {
             // The time for which all stay may be shorter by now.
             position
@@ -95,14 +96,21 @@ impl Planner<'_> {
         for (id, pass) in open {
             let from = pass.at.after().flatten().map(|key| keys::after(key)).unwrap_or_default();
             let rows = tables::garbage_at(self.store, *id, &from, limit)?;
+            let is_full = self.scene.servers.get(id).is_some_and(|server| server.full);
             let mut due: Vec<CopyAt> = Vec::new();
             for (_, copy, row) in rows.iter().filter(|(.., row)| row.deleted_at.is_none()) {
-                let due_at = row.since.plus_ms(linger_ms);
-                if due_at <= now || (row.since < self.observed.unread_before && pressed.contains(id)) {
+                let is_orphan = row.orphan_bytes.is_some();
+                let due_at =
+                    row.since.plus_ms(if is_orphan { linger_ms.max(policy.quarantine_ms()) } else { linger_ms });
+                // One refused upload presses every server, which is not reason enough to end a quarantine.
+                let needs_space = pressed.contains(id) && (is_full || !is_orphan);
+                if due_at <= now || (row.since < self.observed.unread_before && needs_space) {
                     // It may turn out not to be deleted.
                     pass.next_due = Some(now);
                     due.push(*copy);
                 } else {
+                    // Garbage that is listed later may be due long before an orphan.
+                    let due_at = due_at.min(now.plus_ms(linger_ms));
                     pass.next_due = Some(pass.next_due.map_or(due_at, |next| next.min(due_at)));
                 }
             }

@@ -215,6 +215,24 @@ impl ExtentRepair {
         (changes || moved).then_some(NewHome { at, blob_id, placement_rev, slots })
     }
 
+    /// The copies that must be read and verified before `change` is proposed: those that it keeps unchecked while it
+    /// drops a copy from a server that is still there.
+    #[doc(hidden)]
+    pub fn relied_on(&self, change: &NewHome) -> Vec<(ServerId, CopyId)> {
+        let server_of = |slot: &Slot| match slot {
+            Slot::Kept(id) => *id,
+            Slot::Made(receipt) => receipt.server_id,
+        };
+        let stays = |id: ServerId| change.slots.iter().any(|slot| server_of(slot) == id);
+        let drops =
+            |(replica, state): &(Replica, ReplicaState)| *state != ReplicaState::Gone && !stays(replica.server_id);
+        if !self.replicas.iter().any(drops) {
+            return Vec::new();
+        }
+        let kept = self.replicas.iter().filter(|(replica, _)| change.slots.contains(&Slot::Kept(replica.server_id)));
+        kept.map(|(replica, _)| (replica.server_id, replica.copy_id)).collect()
+    }
+
     /// Whether the extent lacks nothing where it is.
     pub const fn is_move(&self) -> bool {
         self.goal.is_some()

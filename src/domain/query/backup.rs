@@ -79,12 +79,7 @@ pub fn full_path(store: &dyn ReadStore, file: FileId) -> Result<String, Fault> {
 /// # Errors
 /// When the storage fails.
 pub fn is_named(store: &dyn ReadStore, blob: BlobId) -> Result<bool, Fault> {
-    for server in tables::servers(store)? {
-        if tables::placement(store, server.server_id, blob)?.is_some() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    Ok(super::extent_of_blob(store, &tables::servers(store)?, blob)?.is_some())
 }
 
 /// The servers that may have bytes of a blob: first those where a record names it, then those where it is garbage that

@@ -51,7 +51,7 @@ impl BlobRange {
 /// What the items of a report come to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Surplus {
-    /// No record names them, and none is about to: to be condemned.
+    /// No record names them on this server, and no commit is about to. A record may name their blob on other servers.
     pub orphans: Vec<CopyAt>,
     /// A record names them, and they are damaged beyond recognition: to be reported.
     pub damaged: Vec<CopyAt>,

@@ -31,6 +31,9 @@ pub struct Maintenance {
     pub to_replace: u64,
     /// Copies of older epochs on servers that returned: to be verified.
     pub to_verify: u64,
+    /// Files that lack a copy since `copies` was raised, and that are not on the list of repairs yet. An estimate from the
+    /// servers' counters, which is 0 only if there are none.
+    pub to_raise: u64,
     /// Copies on servers that drain: to be moved.
     pub to_move: u64,
     /// Bytes of what is to be replaced or moved, without copies of older epochs.
@@ -38,7 +41,7 @@ pub struct Maintenance {
     pub sweeps: Vec<(SweepKind, Sweep)>,
     /// Rows of garbage, deleted or not.
     pub garbage: u64,
-    /// Those of them whose bytes are still there.
+    /// Those whose bytes are still there, except orphans in quarantine.
     pub to_delete: BTreeMap<ServerId, ToDelete>,
     /// Until when the last hold keeps them from going, where there is one and it is not released before.
     pub held_until: Option<ClusterTime>,
@@ -60,7 +63,7 @@ pub struct ToDelete {
 impl Maintenance {
     /// Files that are owed a copy. One that two servers owe counts twice.
     pub fn pending(&self) -> u64 {
-        self.by_copies.iter().sum::<u64>().saturating_add(self.to_replace).saturating_add(self.to_verify)
+        [self.to_replace, self.to_verify, self.to_raise].into_iter().chain(self.by_copies).fold(0, u64::saturating_add)
     }
 
     /// For how long the oldest of what is owed has been; nothing where nothing is.
@@ -91,8 +94,11 @@ pub enum Viewer {
 /// When the storage fails.
 pub fn upkeep(store: &dyn ReadStore) -> Result<Maintenance, Fault> {
     let mut upkeep = Maintenance::default();
+    let (mut extents, mut copies) = (0_u64, 0_u64);
     for server in tables::servers(store)? {
         let named = server.named();
+        extents = extents.saturating_add(server.primaries);
+        copies = copies.saturating_add(named);
         let owed = match server.state {
             ServerState::Down => {
                 upkeep.servers_down += 1;
@@ -125,9 +131,17 @@ pub fn upkeep(store: &dyn ReadStore) -> Result<Maintenance, Fault> {
     for kind in SweepKind::ALL {
         upkeep.sweeps.extend(tables::sweep(store, kind)?.map(|sweep| (kind, sweep)));
     }
+    let policy = tables::policy(store)?;
+    if let Some(sweep) = tables::sweep(store, SweepKind::Copies)?.filter(|sweep| !sweep.resting) {
+        let lacking = extents.saturating_mul(policy.copies.into()).saturating_sub(copies).min(extents);
+        upkeep.to_raise = lacking.saturating_sub(upkeep.by_copies.iter().sum());
+        if upkeep.to_raise > 0 {
+            upkeep.is_owed_since(sweep.since);
+        }
+    }
     for (_, copy, row) in tables::garbage_from(store, &[], COUNTED_ROWS)? {
         upkeep.garbage += 1;
-        if row.deleted_at.is_none() {
+        if row.deleted_at.is_none() && row.orphan_bytes.is_none() {
             let (copies, first, last) = (0, row.since, row.since);
             let listed = upkeep.to_delete.entry(copy.server_id).or_insert(ToDelete { copies, first, last });
             listed.copies += 1;
@@ -136,7 +150,7 @@ pub fn upkeep(store: &dyn ReadStore) -> Result<Maintenance, Fault> {
         }
     }
     upkeep.held_until = tables::last_hold_ends(store)?;
-    upkeep.linger_ms = tables::policy(store)?.garbage_linger_ms;
+    upkeep.linger_ms = policy.garbage_linger_ms;
     Ok(upkeep)
 }
 

@@ -8,6 +8,7 @@ mod backup;
 mod budget;
 mod cluster;
 mod cursor;
+mod erasure;
 mod files;
 mod groups;
 mod inventory;
@@ -39,6 +40,7 @@ pub use cluster::{
     ServerSignal, Signal, cluster_info, cluster_time, due, member_key, policy, ring, server, servers, signal,
     trash_pending,
 };
+pub use erasure::{CopyState, PendingDeletions, copy_state, extent_of_blob, pending_deletions, record_of_blob};
 #[cfg(feature = "next-schema")]
 pub use files::label;
 pub use files::{access, extent, precheck_update, precheck_write, stat};

@@ -10,6 +10,8 @@ record! {
     pub struct Garbage as "garbage row" {
         pub since: ClusterTime = 1,
         pub deleted_at: Option<ClusterTime> = 2,
+        /// The size of an orphan in quarantine; `None` for a copy that a command has released.
+        pub orphan_bytes: Option<u64> = 3 since Schema::SECOND,
     }
 }
 

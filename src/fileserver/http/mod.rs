@@ -6,6 +6,7 @@ mod blobs;
 mod copy;
 mod error;
 mod parts;
+mod position;
 mod range;
 mod verify;
 
@@ -28,6 +29,7 @@ use tokio::sync::{Semaphore, watch};
 use self::authorize::Caller;
 use self::error::Failure;
 use super::joining::Joining;
+use super::log_position::PositionFile;
 use super::metrics::{Metrics, render};
 use super::scrub::Demand;
 use super::store::Store;
@@ -58,6 +60,7 @@ pub(super) struct Context {
     /// For copies from other file servers.
     pub(super) peers: HttpBlobs,
     pub(super) scrub: Demand,
+    pub(super) positions: Arc<PositionFile>,
     /// See [`MAX_CHECKS`].
     pub(super) checks: Semaphore,
     /// How long a member may pause in a transfer.
@@ -83,6 +86,7 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/blobs/{blob_id}", get(blobs::read).head(blobs::head).put(blobs::put).delete(blobs::delete))
         .route("/blobs/{blob_id}/copy", post(copy::copy))
         .route("/blobs/{blob_id}/verify", post(verify::verify))
+        .route("/log-position", post(position::exchange))
         .route("/scrub", post(verify::scrub))
         .route("/healthz", get(healthz))
         .fallback(unknown)

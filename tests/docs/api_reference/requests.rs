@@ -176,6 +176,9 @@ fn of_admins(shapes: &mut Shapes<'_>) {
     shapes.request("Restart", &admin::Restart { server_id: 1, within_ms: 600_000 });
     shapes.request("Remove", &admin::Remove { server_id: 1 });
     shapes.request("Rebalance", &admin::Rebalance { stop: true });
+    let mut change = ringmaster::protocol::safe_mode::SafeModeChange::on(Some("why".to_owned()));
+    change.accept = Some(vec!["operator".to_owned()]);
+    shapes.request("SafeModeChange", &change);
     shapes.request("Scrub", &admin::Scrub { server_id: Some(1) });
     let hold_id = "00".repeat(16);
     shapes.request("Hold", &admin::Hold { hold_id: hold_id.clone(), ttl_ms: 1000, renew: true });

@@ -5,7 +5,9 @@ mod backup;
 mod join_token;
 mod nodes;
 mod policy;
+mod safe_mode;
 mod secret;
 mod servers;
 
 pub(crate) use nodes::add_node;
+pub(crate) use safe_mode::SAFE_MODE_IS_ON;

@@ -19,15 +19,24 @@ impl Caller {
         let reading = self.read_many(move |store, who| {
             let viewer = if who.admin { Viewer::Admin } else { Viewer::User(who.user) };
             let (upkeep, at_risk) = (query::upkeep(store)?, query::at_risk(store, viewer)?);
-            Ok((upkeep, at_risk, plan::hindrance(store, &refusals)?, query::servers(store)?))
+            Ok((
+                upkeep,
+                at_risk,
+                plan::hindrance(store, &refusals)?,
+                query::servers(store)?,
+                ringmaster_domain::safe_mode::is_on(store)?,
+            ))
         });
-        let (upkeep, at_risk, hindrance, servers) = reading.await?;
+        let (upkeep, at_risk, hindrance, servers, is_safe_mode) = reading.await?;
         let job = job_status(node).await?;
         let owed = upkeep.pending() > 0 || upkeep.to_move > 0 || !upkeep.sweeps.is_empty();
         let told = describe(&upkeep, &at_risk, &job, node.handle().cluster_time());
         let to_delete = node.to_delete(&upkeep, &servers);
         let backup_until = node.backup_until(&upkeep);
-        Ok(Replication { to_delete, backup_until, held_up: hindrance.filter(|_| owed), ..told })
+        let safe_mode = is_safe_mode.then(|| crate::service::admin::SAFE_MODE_IS_ON.to_owned());
+        let held_up =
+            hindrance.filter(|_| owed).into_iter().chain(safe_mode).reduce(|one, other| format!("{one}; {other}"));
+        Ok(Replication { to_delete, backup_until, held_up, ..told })
     }
 }
 

@@ -11,6 +11,7 @@ use crate::error::ApiResult;
 use crate::health::monitor::address;
 use crate::node::{App, Node};
 use crate::placement::leases::Placed;
+use crate::repair::confirmation::Deletion;
 use crate::transfer::digest::HashState;
 use crate::transfer::replay::Replay;
 use crate::transfer::upload::{Upload, UploadError, discard, upload};
@@ -175,14 +176,20 @@ impl BlobWriter<'_> {
     /// The proposal may have been taken before, by an attempt whose answer was lost, and the upload may have gone on since: a
     /// repeat of a command without a name is refused then, though a record names the bytes. So the records are asked first.
     fn discard_if_final(&self, blob: &Blob, copies: &[StoredCopy], rejection: &Rejection) {
-        if !rejection.kind.is_final() {
-            return;
+        if rejection.kind.is_final() {
+            self.discard_if_unused(blob, copies);
         }
+    }
+
+    /// Deletes copies that a proposal has named, once a quorum has confirmed that no record does.
+    fn discard_if_unused(&self, blob: &Blob, copies: &[StoredCopy]) {
         let (node, blob_id, copies) = (self.node.clone(), blob.blob_id, copies.to_vec());
         tokio::spawn(async move {
-            let named = node.handle().read(move |store| query::is_named(store, blob_id)).await;
-            if matches!(named, Ok(false)) {
-                node.discard_copies(blob_id, copies);
+            match node.confirm_deletion(Deletion::Unused { blob_id: blob_id.0 }).await {
+                Ok(()) => node.discard_copies(blob_id, copies),
+                Err(error) => {
+                    tracing::debug!(%blob_id, %error, "the copies of an unused upload are left to the inventory")
+                }
             }
         });
     }
@@ -198,7 +205,7 @@ impl BlobWriter<'_> {
             _ => false,
         };
         if repeated {
-            self.node.discard_copies(blob.blob_id, copies.to_vec());
+            self.discard_if_unused(blob, copies);
         }
     }
 }

@@ -41,3 +41,5 @@ pub(crate) const DATA_KEY: &[u8] = b"data_key";
 pub(crate) const ROTATION: &[u8] = b"rotation";
 /// Present while safe mode is on.
 pub(crate) const SAFE_MODE: &[u8] = b"safe_mode";
+/// The evidence that can turn safe mode on, and how much of it an operator has accepted.
+pub(crate) const EVIDENCE: &[u8] = b"safe_mode.evidence";

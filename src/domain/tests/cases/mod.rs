@@ -21,6 +21,7 @@ mod properties;
 mod removals;
 mod retention;
 mod retries;
+mod safe_mode;
 mod shares;
 mod signups;
 mod store;

@@ -84,3 +84,26 @@ fn what_is_asked_for_during_a_walk_is_done_after_it() {
     assert!(window(&cluster).is_none(), "a walk that was stopped is not asked for");
     cluster.sound();
 }
+
+#[test]
+fn files_lack_copies_from_the_moment_the_policy_rises() {
+    let mut cluster = filled();
+    cluster.server(3);
+    let pending = |cluster: &Cluster| ringmaster_domain::query::upkeep(&cluster.store).unwrap().pending();
+    assert_eq!(pending(&cluster), 0);
+    cluster.must(command::SetPolicy(ringmaster_domain::terms::Policy { copies: 3, ..Default::default() }).into());
+    assert_eq!(pending(&cluster).to_string(), FILES.to_string());
+}
+
+#[test]
+fn a_sole_copy_is_not_moved_to_a_new_server() {
+    let mut cluster = Cluster::new();
+    cluster.must(command::SetPolicy(ringmaster_domain::terms::Policy { copies: 1, ..Default::default() }).into());
+    (0..FILES).for_each(|file| drop(cluster.write(&format!("/{file}"))));
+    cluster.server(3);
+    cluster.must(command::StartSweep { kind: SweepKind::Balance }.into());
+    while let Some(window) = window(&cluster) {
+        assert!(window.extents.is_empty(), "{window:?}");
+        cluster.must(advance(window));
+    }
+}

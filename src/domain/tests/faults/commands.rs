@@ -11,7 +11,7 @@ use ringmaster_domain::{
 use crate::faults::source::Source;
 
 /// How many commands there are. `place` knows each by its name.
-pub(crate) const COMMANDS: usize = 93;
+pub(crate) const COMMANDS: usize = 96;
 
 /// Does not compile until a new command is made below, too.
 pub(crate) fn place(command: &Command) -> usize {
@@ -109,6 +109,9 @@ pub(crate) fn place(command: &Command) -> usize {
         Command::AnswerShare(_) => 89,
         Command::CheckState(_) => 91,
         Command::SetSafeMode(_) => 92,
+        Command::LeaveSafeMode(_) => 93,
+        Command::ReportRewind(_) => 94,
+        Command::Quarantine(_) => 95,
     }
 }
 
@@ -423,6 +426,16 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         91 => command::CheckState {}.into(),
         92 => command::SetSafeMode { reason: SafeModeReason::Operator, detail: s.text(), admin: s.maybe(Source::user) }
             .into(),
+        93 => {
+            let all = [SafeModeReason::Operator, SafeModeReason::DirectoryBehind, SafeModeReason::TooManyOrphans];
+            command::LeaveSafeMode { admin: s.user(), accepted: all[s.pick(2) as usize..].to_vec() }.into()
+        }
+        94 => {
+            let (server_id, era) = (s.server(), s.pick(2));
+            command::ReportRewind { server_id, era, index: s.number(), seen_era: s.number(), seen_index: s.number() }
+                .into()
+        }
+        95 => command::Quarantine { server_id: s.server(), orphans: s.many(orphan) }.into(),
         72 => command::SetTags {
             user: s.user(),
             file: s.file_ref(),
@@ -434,6 +447,11 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         // The one after it would stop this program in the log, by its frame.
         _ => command::RaiseSchema { to: command::Raised(Schema(s.number() % (Schema::NEWEST.0 + 2))) }.into(),
     }
+}
+
+fn orphan(s: &mut Source<'_>) -> command::Orphan {
+    let copy = s.copy();
+    command::Orphan { blob_id: copy.blob_id, copy_id: copy.copy_id, size: s.number() }
 }
 
 /// One of two data keys, mostly.

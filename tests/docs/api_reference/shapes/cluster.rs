@@ -163,6 +163,11 @@ fn of_admins(shapes: &mut Shapes<'_>) {
         held_up: Some(text()),
     };
     shapes.answer("Policy", &policy, &admin::Policy { held_up: None, ..policy.clone() });
+    let cause = ringmaster::protocol::safe_mode::SafeModeCause::default();
+    shapes.answer("SafeModeCause", &cause, &cause);
+    let mut safe_mode = ringmaster::protocol::safe_mode::SafeMode::default();
+    safe_mode.causes.push(cause);
+    shapes.answer("SafeMode", &safe_mode, &safe_mode);
     let failure = admin::ScrubFailure { server_id: 1, reason: text() };
     shapes.answer("ScrubFailure", &failure, &failure);
     let scrubbing = admin::Scrubbing { started: vec![1], failed: vec![failure] };

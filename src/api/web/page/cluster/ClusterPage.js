@@ -12,6 +12,7 @@ import { Events } from './Events.js';
 import { Nodes } from './Nodes.js';
 import { Repairs } from './Repairs.js';
 import { RingView } from './RingView.js';
+import { SafeMode } from './SafeMode.js';
 import { Servers } from './Servers.js';
 import { verdict } from './verdict.js';
 import { look, seen } from './watch.js';
@@ -49,6 +50,7 @@ function State({ admin }) {
       <div class="cluster">
         <${RingView} ...${known} chosen=${chosen} choose=${choose} />
         <div class="beside">
+          <${SafeMode} state=${known.safeMode} admin=${admin} />
           <${Repairs} replication=${known.replication} servers=${known.ring.servers} admin=${admin} />
           <${Nodes} cluster=${known.cluster} admin=${admin} />
           <${Events} />

@@ -14,8 +14,9 @@ const answer = (level, key, values = {}, advice) => ({
 /** The interface says why something cannot go on, and what to do about it. */
 const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + '.';
 
-export function verdict({ cluster, ring, replication }) {
-  return ofDirectory(cluster) ?? (ring && replication ? ofServers(ring, replication) ?? ofNodes(cluster) ?? whole(cluster, ring) : unknown());
+export function verdict({ cluster, ring, replication, safeMode }) {
+  const found = ofDirectory(cluster) ?? (ring && replication ? ofServers(ring, replication) ?? ofNodes(cluster) ?? whole(cluster, ring) : unknown());
+  return safeMode?.on && found.level !== 'broken' ? answer('care', 'safeMode') : found;
 }
 
 const unknown = () => answer('care', 'unknown');

@@ -3,7 +3,7 @@ import { store } from '../base/store.js';
 import { get } from '../calls/call.js';
 import { learn } from '../calls/nodes.js';
 
-/** `{cluster, ring, replication, flows, at}`. Without a leader `ring` and `replication` are what they were, and `old` says so. */
+/** `{cluster, ring, replication, safeMode, flows, at}`. Without a leader `ring` and `replication` are what they were, and `old` says so. */
 export const seen = store(null);
 /** What has happened while this page was open, the newest first: `{at, kind, level, ...values}`. */
 export const events = store([]);
@@ -15,9 +15,9 @@ const FLOW_MS = 5_000;
 export async function look(signal) {
   const cluster = await get('/cluster', {}, { signal });
   learn(cluster);
-  // These two want a leader. Who shows the state waits for none.
+  // These calls need a leader, and the page does not wait for one.
   const once = { signal, patience: 0 };
-  const [ring, replication] = await Promise.allSettled([get('/ring', {}, once), get('/replication', {}, once)]);
+  const [ring, replication, safeMode] = await Promise.allSettled(['/ring', '/replication', '/safe-mode'].map((path) => get(path, {}, once)));
   if (signal?.aborted) return;
   const before = seen.get();
   const old = ring.status === 'rejected' || replication.status === 'rejected';
@@ -25,6 +25,7 @@ export async function look(signal) {
     cluster,
     ring: ring.value ?? before?.ring ?? null,
     replication: replication.value ?? before?.replication ?? null,
+    safeMode: safeMode.value ?? before?.safeMode ?? null,
     old,
     at: Date.now(),
   };

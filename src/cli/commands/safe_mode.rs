@@ -1,0 +1,71 @@
+use std::io::{IsTerminal, stdin};
+
+use super::trash::confirm;
+use crate::error::CliError;
+use crate::output::Output;
+use crate::session::Session;
+use crate::table::{human_seconds, human_size};
+use ringmaster_protocol::safe_mode::{SafeMode, SafeModeChange};
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Show whether safe mode is on, why, and what waits to be deleted
+    Status,
+    /// Stop deleting stored data; reads, writes and repairs continue
+    On {
+        /// A note that the status shows to every user
+        #[arg(long)]
+        note: Option<String>,
+    },
+    /// Show what would be deleted, then resume deleting
+    ///
+    /// This accepts the current index as correct. Only new evidence turns safe mode on again.
+    Off {
+        /// Do not ask for confirmation at a terminal
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+    let directory = session.directory()?;
+    match command {
+        Command::Status => session.out.answer(&directory.safe_mode().await?, describe),
+        Command::On { note } => session.out.done(&directory.set_safe_mode(&SafeModeChange::on(note)).await?, describe),
+        Command::Off { yes } => {
+            let before = directory.safe_mode().await?;
+            if before.on && !yes && stdin().is_terminal() {
+                Output::note(describe(&before).trim_end());
+                confirm("Turn safe mode off? [y/N]".to_owned()).await?;
+            } else if before.on && !session.out.json {
+                session.out.done(&before, details);
+            }
+            let after = directory.set_safe_mode(&SafeModeChange::off(&before)).await?;
+            session.out.done(&after, |after| headline(after).to_owned());
+        }
+    }
+    Ok(())
+}
+
+const fn headline(state: &SafeMode) -> &'static str {
+    if state.on { "safe mode is on: no stored data is deleted\n" } else { "safe mode is off\n" }
+}
+
+fn describe(state: &SafeMode) -> String {
+    headline(state).to_owned() + &details(state)
+}
+
+fn details(state: &SafeMode) -> String {
+    let causes = state.causes.iter().map(|cause| format!("cause ({}): {}\n", cause.reason, cause.detail));
+    let at_least = if state.truncated { "at least " } else { "" };
+    format!(
+        "{}{}:\n  {at_least}{} copies of deleted, replaced or moved data\n  \
+         {at_least}{} copies ({}) that belong to no file in the index, {} after they were found\n",
+        causes.collect::<Vec<_>>().concat(),
+        if state.on { "to be deleted once safe mode is off" } else { "to be deleted" },
+        state.released_copies,
+        state.orphans,
+        human_size(state.orphan_bytes),
+        human_seconds(state.quarantine_ms / 1000),
+    )
+}

@@ -1,0 +1,79 @@
+//! Stray copies: an inventory has found a copy of a blob that a record names only on other file servers.
+//!
+//! Usually a repair made it and lost its commit. But if the index is older than the disks, it may be the last copy. So it is
+//! condemned only after enough named copies have been read and verified; otherwise it is added to the record.
+
+use anyhow::anyhow;
+
+use crate::error::ApiError;
+use crate::health::monitor::address;
+use crate::node::{App, Node};
+use ringmaster_client::blobs::{BlobError, StoredCopy};
+use ringmaster_domain::rows::{Extent, Server};
+use ringmaster_domain::terms::{NewHome, Receipt, Slot};
+use ringmaster_domain::{CopyAt, ExtentAt, Outcome, Proposal, Replica, command, query};
+
+/// Stray copies that one node verifies at once. A file server verifies four copies at a time.
+pub(crate) const AT_ONCE: usize = 8;
+/// The most copies that a record names.
+const MAX_NAMED: usize = 5;
+
+/// The result of reading a copy.
+enum Verified {
+    Good(StoredCopy),
+    Bad,
+    Unknown,
+}
+
+/// Adopts or condemns a stray copy of the extent at `at`, or leaves it for the next inventory.
+pub(crate) async fn settle(node: &App, stray: CopyAt, at: ExtentAt) -> anyhow::Result<()> {
+    let failed = |error: ApiError| anyhow!(error.detail);
+    let read = move |store: &dyn ringmaster_domain::ReadStore| {
+        Ok((query::record_of_blob(store, at, stray.blob_id)?, query::servers(store)?, query::policy(store)?.copies))
+    };
+    let (Some(extent), servers, wanted) = node.handle().read(read).await? else { return Ok(()) };
+    let (mut good, mut bad) = (0, Vec::new());
+    for replica in &extent.replicas {
+        let copy = CopyAt { server_id: replica.server_id, blob_id: stray.blob_id, copy_id: replica.copy_id };
+        match node.verify_copy(&servers, &extent, copy).await {
+            Verified::Good(_) => good += 1,
+            Verified::Bad => bad.push(copy),
+            Verified::Unknown => {}
+        }
+    }
+    if good >= wanted {
+        return node.condemn_copies(&[stray]).await.map(drop).map_err(failed);
+    }
+    node.report_copies(&bad).await.map_err(failed)?;
+    let Verified::Good(copy) = node.verify_copy(&servers, &extent, stray).await else { return Ok(()) };
+    let received_at = node.handle().cluster_time();
+    let receipt = Receipt { server_id: copy.server_id, epoch: copy.epoch, copy_id: copy.copy_id, received_at };
+
+    // The report has changed the record's revision.
+    let (Some(extent), ..) = node.handle().read(read).await? else { return Ok(()) };
+    let (damaged, others): (Vec<Replica>, Vec<Replica>) = extent.replicas.iter().partition(|replica| replica.damaged);
+    let mut slots: Vec<Slot> = others.iter().map(|replica| Slot::Kept(replica.server_id)).collect();
+    slots.push(Slot::Made(receipt));
+    let spare = MAX_NAMED.saturating_sub(slots.len());
+    slots.extend(damaged.iter().take(spare).map(|replica| Slot::Kept(replica.server_id)));
+    let changes = vec![NewHome { at, blob_id: stray.blob_id, placement_rev: extent.placement_rev, slots }];
+    let proposal = Proposal { operation: None, key: None, session: None, command: command::Rehome { changes }.into() };
+    if matches!(node.propose(proposal).await.map_err(failed)?, Outcome::Rehomed { refused } if refused.is_empty()) {
+        node.counters.adopted.inc();
+        tracing::info!(server_id = %stray.server_id, blob_id = %stray.blob_id, "a copy that the index did not name was adopted");
+    }
+    Ok(())
+}
+
+impl Node {
+    async fn verify_copy(&self, servers: &[Server], extent: &Extent, copy: CopyAt) -> Verified {
+        let server = servers.iter().find(|server| server.server_id == copy.server_id && server.is_serving());
+        let Some(at) = server.map(address) else { return Verified::Unknown };
+        let pace = Some(self.settings.replication.server_bytes_per_second);
+        match self.repair_blobs.verify(&at, copy.blob_id, copy.copy_id, extent.size, pace).await {
+            Ok(found) if (found.size, found.sha256) == (extent.size, extent.sha256) => Verified::Good(found),
+            Ok(_) | Err(BlobError::Missing { .. } | BlobError::Corrupt { .. }) => Verified::Bad,
+            Err(_) => Verified::Unknown,
+        }
+    }
+}

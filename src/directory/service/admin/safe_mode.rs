@@ -1,0 +1,85 @@
+//! Showing safe mode, and turning it on and off.
+
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use ringmaster_domain::safe_mode::{self, MAX_DETAIL_BYTES, SafeModeReason};
+use ringmaster_domain::{command, query};
+use ringmaster_protocol::safe_mode::{SafeMode, SafeModeCause, SafeModeChange};
+
+/// For status lines and errors.
+pub(crate) const SAFE_MODE_IS_ON: &str =
+    "safe mode is on, so deleted data keeps its disk space: see `ringmaster safe-mode status`";
+
+const REASONS: [(SafeModeReason, &str); 6] = [
+    (SafeModeReason::Operator, "operator"),
+    (SafeModeReason::ReplicasDisagree, "replicas_disagree"),
+    (SafeModeReason::Recovered, "recovered"),
+    (SafeModeReason::IndexRestored, "index_restored"),
+    (SafeModeReason::DirectoryBehind, "directory_behind"),
+    (SafeModeReason::TooManyOrphans, "too_many_orphans"),
+];
+
+impl Caller {
+    /// Whether safe mode is on, and what waits to be deleted.
+    ///
+    /// # Errors
+    /// When the caller is not logged in.
+    pub async fn safe_mode(&self) -> ApiResult<SafeMode> {
+        let read = self.read_many(|store, _| {
+            Ok((safe_mode::causes(store)?, query::pending_deletions(store)?, query::policy(store)?))
+        });
+        let (causes, pending, policy) = read.await?;
+        let mut shown = SafeMode::default();
+        shown.on = !causes.is_empty();
+        for safe_mode::Cause { reason, detail } in causes {
+            let mut cause = SafeModeCause::default();
+            REASONS
+                .iter()
+                .find(|(known, _)| *known == reason)
+                .map_or("", |(_, name)| name)
+                .clone_into(&mut cause.reason);
+            cause.detail = detail;
+            shown.causes.push(cause);
+        }
+        shown.released_copies = pending.released;
+        shown.orphans = pending.orphans;
+        shown.orphan_bytes = pending.orphan_bytes;
+        shown.quarantine_ms = policy.quarantine_ms();
+        shown.truncated = pending.truncated;
+        Ok(shown)
+    }
+
+    /// Turns safe mode on or off.
+    ///
+    /// # Errors
+    /// When the caller is no admin, the request contradicts itself, or safe mode has a cause that it does not accept.
+    pub async fn set_safe_mode(&self, change: SafeModeChange) -> ApiResult<()> {
+        match change {
+            SafeModeChange { on: true, note, accept: None, .. } => {
+                let detail =
+                    note.filter(|note| !note.trim().is_empty()).unwrap_or_else(|| "an admin turned it on".to_owned());
+                if detail.len() > MAX_DETAIL_BYTES {
+                    return Err(ApiError::invalid(format!("the note has at most {MAX_DETAIL_BYTES} bytes")));
+                }
+                let reason = SafeModeReason::Operator;
+                self.change_as_admin(|admin| command::SetSafeMode { reason, detail, admin: Some(admin) }.into())
+                    .await?;
+                tracing::warn!("an admin has turned safe mode on");
+            }
+            SafeModeChange { on: false, note: None, accept, .. } => {
+                let is_known = |name: &String| REASONS.iter().any(|(_, known)| known == name);
+                if !accept.iter().flatten().all(is_known) {
+                    return Err(ApiError::invalid("`accept` has an unknown reason: use those of GET /safe-mode"));
+                }
+                let is_accepted =
+                    |name: &str| accept.as_ref().is_none_or(|names| names.iter().any(|seen| seen == name));
+                let accepted =
+                    REASONS.iter().filter(|(_, name)| is_accepted(name)).map(|(reason, _)| *reason).collect();
+                self.change_as_admin(|admin| command::LeaveSafeMode { admin, accepted }.into()).await?;
+                tracing::warn!("an admin has turned safe mode off");
+            }
+            _ => return Err(ApiError::invalid("`note` goes with `\"on\": true`, and `accept` with `\"on\": false`")),
+        }
+        Ok(())
+    }
+}

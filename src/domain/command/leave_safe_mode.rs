@@ -1,0 +1,44 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::safe_mode::{self, Evidence, SafeModeReason};
+use crate::stop::{Stop, reject};
+use crate::tables::keys;
+use crate::{Outcome, RejectionKind, Table, UserId, rules};
+
+record! {
+    /// Turns safe mode off and accepts the evidence so far, so that only new evidence turns it on again.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct LeaveSafeMode as "end of safe mode" {
+        pub admin: UserId = 1,
+        /// The reasons that the admin has seen. Any other reason refuses the command.
+        pub accepted: Vec<SafeModeReason> = 2,
+    }
+}
+
+impl Act for LeaveSafeMode {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = true;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = false;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        rules::admin(change.store, self.admin)?;
+        let causes = safe_mode::causes(change.store)?;
+        if let Some(new) = causes.iter().find(|cause| !self.accepted.contains(&cause.reason)) {
+            let detail = format!("safe mode stays on, because it has another cause: {}", new.detail);
+            return Err(reject(RejectionKind::VersionConflict, detail));
+        }
+        if causes.is_empty() {
+            return Ok(Outcome::Done);
+        }
+        let Evidence { mut era, highest_era_seen, .. } = safe_mode::evidence(change.store)?;
+        if causes.iter().any(|cause| cause.reason.is_rewind()) {
+            era = era.max(highest_era_seen).saturating_add(1);
+        }
+        safe_mode::put_evidence(change.store, &Evidence { era, ..Evidence::default() })?;
+        change.store.delete(Table::Meta, keys::meta::SAFE_MODE)?;
+        Ok(Outcome::Done)
+    }
+}

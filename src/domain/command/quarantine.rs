@@ -1,0 +1,94 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::{Garbage, Server};
+use crate::safe_mode::{self, OrphanCount, SafeModeReason};
+use crate::stop::{Stop, require};
+use crate::terms::MAX_COPIES_LISTED;
+use crate::{BlobId, CopyId, Fault, Outcome, RejectionKind, ServerId, query, tables};
+
+const WINDOW_MS: u64 = 24 * 60 * 60 * 1000;
+/// A server's orphans within [`WINDOW_MS`] may be one part in this many of its copies or bytes.
+const SHARE: u64 = 100;
+/// Tolerated on any server: a directory node that crashes leaves one orphan for each upload in flight.
+const FLOOR_COPIES: u64 = 64;
+/// Sixteen extents of the default size.
+const FLOOR_BYTES: u64 = 1 << 30;
+
+record! {
+    /// A copy that an inventory has found.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub struct Orphan as "orphan" {
+        pub blob_id: BlobId = 1,
+        pub copy_id: CopyId = 2,
+        pub size: u64 = 3,
+    }
+}
+
+record! {
+    /// Lists copies of blobs that no record names as garbage that is kept for the policy's quarantine. Too many of them
+    /// suggest that the index has lost records, and turn safe mode on.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Quarantine as "quarantine of orphans" {
+        pub server_id: ServerId = 1,
+        /// 1 to `MAX_COPIES_LISTED`.
+        pub orphans: Vec<Orphan> = 2,
+    }
+}
+
+impl Act for Quarantine {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = true;
+    const WHILE_RESTORING: bool = true;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = false;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let bounded = (1..=MAX_COPIES_LISTED).contains(&self.orphans.len());
+        require(bounded, RejectionKind::InvalidRequest, "the command lists no orphan, or too many")?;
+        let Some(server) = tables::server(change.store, self.server_id)? else {
+            return Ok(Outcome::Progress { rows: 0, more: false });
+        };
+        let servers = tables::servers(change.store)?;
+        let (mut rows, mut bytes) = (0, 0_u64);
+        for &Orphan { blob_id, copy_id, size } in &self.orphans {
+            let listed = tables::garbage(change.store, self.server_id, blob_id, copy_id)?.is_some();
+            if !listed && query::extent_of_blob(change.store, &servers, blob_id)?.is_none() {
+                let row = Garbage { since: change.now, deleted_at: None, orphan_bytes: Some(size) };
+                tables::put_garbage(change.store, self.server_id, blob_id, copy_id, &row)?;
+                rows += 1;
+                bytes = bytes.saturating_add(size);
+            }
+        }
+        if rows > 0 {
+            count(change, &server, rows.into(), bytes)?;
+        }
+        Ok(Outcome::Progress { rows, more: false })
+    }
+}
+
+/// Adds new orphans to the server's count, and turns safe mode on if they are too many.
+fn count(change: &mut Change<'_>, server: &Server, copies: u64, bytes: u64) -> Result<(), Fault> {
+    let (server_id, now) = (server.server_id, change.now);
+    let mut evidence = safe_mode::evidence(change.store)?;
+    evidence.orphans.retain(|count| count.since.plus_ms(WINDOW_MS) > now);
+    let earlier = evidence.orphans.iter().position(|count| count.server_id == server_id);
+    let mut count = match earlier {
+        Some(position) => evidence.orphans.remove(position),
+        None => OrphanCount { server_id, since: now, copies: 0, bytes: 0 },
+    };
+    count.copies = count.copies.saturating_add(copies);
+    count.bytes = count.bytes.saturating_add(bytes);
+    evidence.orphans.push(count);
+    safe_mode::put_evidence(change.store, &evidence)?;
+
+    let named = server.expected();
+    if count.copies > FLOOR_COPIES.max(named.named() / SHARE) || count.bytes > FLOOR_BYTES.max(named.bytes / SHARE) {
+        let detail = format!(
+            "file server {server_id} holds at least {} copies ({} bytes) that belong to no file in the index",
+            count.copies, count.bytes
+        );
+        safe_mode::enter(change.store, SafeModeReason::TooManyOrphans, &detail)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,46 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::safe_mode::{self, SafeModeReason};
+use crate::stop::Stop;
+use crate::{Outcome, ServerId};
+
+record! {
+    /// Turns safe mode on because a file server has seen a later log position than the directory has.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct ReportRewind as "report of a rewound log" {
+        pub server_id: ServerId = 1,
+        /// The directory's era at the comparison. The report is void once an operator has accepted a rewind since.
+        pub era: u64 = 2,
+        /// The directory's commit index at the comparison.
+        pub index: u64 = 3,
+        pub seen_era: u64 = 4,
+        pub seen_index: u64 = 5,
+    }
+}
+
+impl Act for ReportRewind {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = true;
+    const WHILE_RESTORING: bool = true;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = false;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let Self { server_id, era, index, seen_era, seen_index } = *self;
+        let mut evidence = safe_mode::evidence(change.store)?;
+        if evidence.era != era {
+            return Ok(Outcome::Done);
+        }
+        evidence.highest_era_seen = evidence.highest_era_seen.max(seen_era);
+        safe_mode::put_evidence(change.store, &evidence)?;
+        let seen = if seen_era == era {
+            format!("log entry {seen_index}, and the directory ends at entry {index}")
+        } else {
+            "a recovery that the directory does not know".to_owned()
+        };
+        let detail = format!("the directory is older than its file servers: file server {server_id} has seen {seen}");
+        safe_mode::enter(change.store, SafeModeReason::DirectoryBehind, &detail)?;
+        Ok(Outcome::Done)
+    }
+}

@@ -1,0 +1,83 @@
+//! What one node's state says about copies that are about to be deleted.
+
+use crate::rows::{Extent, Server};
+use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, tables};
+
+/// The most garbage rows that [`pending_deletions`] reads.
+const MAX_COUNTED: usize = 100_000;
+
+/// What a state says about one copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyState {
+    /// It is listed for deletion, and no record names it.
+    Garbage,
+    /// A record names it.
+    Named,
+    /// The state has no row about it.
+    Unknown,
+}
+
+/// What the state says about a copy.
+///
+/// # Errors
+/// When the storage fails.
+pub fn copy_state(store: &dyn ReadStore, copy: CopyAt) -> Result<CopyState, Fault> {
+    let CopyAt { server_id, blob_id, copy_id } = copy;
+    if tables::placement(store, server_id, blob_id)?.is_some_and(|placement| placement.copy_id == copy_id) {
+        return Ok(CopyState::Named);
+    }
+    let listed = tables::garbage(store, server_id, blob_id, copy_id)?.is_some();
+    Ok(if listed { CopyState::Garbage } else { CopyState::Unknown })
+}
+
+/// The extent that has a copy of the blob on any of `servers`.
+///
+/// # Errors
+/// When the storage fails.
+pub fn extent_of_blob(store: &dyn ReadStore, servers: &[Server], blob: BlobId) -> Result<Option<ExtentAt>, Fault> {
+    for server in servers {
+        if let Some(placement) = tables::placement(store, server.server_id, blob)? {
+            return Ok(Some(placement.at));
+        }
+    }
+    Ok(None)
+}
+
+/// The record at `at`, if it is still that of the blob.
+///
+/// # Errors
+/// When the storage fails.
+pub fn record_of_blob(store: &dyn ReadStore, at: ExtentAt, blob: BlobId) -> Result<Option<Extent>, Fault> {
+    Ok(tables::extent(store, at)?.filter(|extent| extent.blob_id == blob))
+}
+
+/// The copies that are listed for deletion and still on their disks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PendingDeletions {
+    /// Copies that a delete, an update or a move has released.
+    pub released: u64,
+    /// Copies in quarantine.
+    pub orphans: u64,
+    pub orphan_bytes: u64,
+    /// There are more rows than were counted.
+    pub truncated: bool,
+}
+
+/// Counts the copies that are listed for deletion.
+///
+/// # Errors
+/// When the storage fails.
+pub fn pending_deletions(store: &dyn ReadStore) -> Result<PendingDeletions, Fault> {
+    let rows = tables::garbage_from(store, &[], MAX_COUNTED)?;
+    let mut pending = PendingDeletions { truncated: rows.len() == MAX_COUNTED, ..PendingDeletions::default() };
+    for (.., row) in rows.iter().filter(|(.., row)| row.deleted_at.is_none()) {
+        match row.orphan_bytes {
+            Some(bytes) => {
+                pending.orphans += 1;
+                pending.orphan_bytes = pending.orphan_bytes.saturating_add(bytes);
+            }
+            None => pending.released += 1,
+        }
+    }
+    Ok(pending)
+}

@@ -1,0 +1,20 @@
+//! Safe mode and the quarantine of orphans.
+
+use super::*;
+use crate::safe_mode::{Cause, Evidence, OrphanCount, SafeModeReason};
+
+pub(super) fn records(golden: &mut Golden) {
+    let (server_id, reason, since) = (ServerId(1), SafeModeReason::TooManyOrphans, ClusterTime(2));
+    golden.add("row.garbage.orphan", &Garbage { since, deleted_at: None, orphan_bytes: Some(0) });
+    golden.add("row.safe_mode.cause", &Cause { reason, detail: "why".to_owned() });
+    let orphans = vec![OrphanCount { server_id, since, copies: 3, bytes: 4 }];
+    golden.add("row.safe_mode.evidence", &Evidence { era: 5, highest_era_seen: 6, orphans });
+    golden.command("check_state", command::CheckState {}.into());
+    let enter = command::SetSafeMode { admin: Some(UserId(1)), ..command::SetSafeMode::on(reason, "why") };
+    golden.command("set_safe_mode", enter.into());
+    golden.command("leave_safe_mode", command::LeaveSafeMode { admin: UserId(1), accepted: vec![reason] }.into());
+    let rewind = command::ReportRewind { server_id, era: 1, index: 2, seen_era: 3, seen_index: 4 };
+    golden.command("report_rewind", rewind.into());
+    let orphans = vec![command::Orphan { blob_id: BlobId(2), copy_id: CopyId(3), size: 4 }];
+    golden.command("quarantine", command::Quarantine { server_id, orphans }.into());
+}

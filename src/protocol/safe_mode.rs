@@ -1,0 +1,73 @@
+//! Safe mode, in which no stored copy is deleted, and the log position by which file servers reveal a rewound directory.
+
+use serde::{Deserialize, Serialize};
+
+/// The response of `GET /safe-mode` and `POST /admin/safe-mode`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SafeMode {
+    pub on: bool,
+    /// Why it is on, oldest first.
+    pub causes: Vec<SafeModeCause>,
+    /// Copies of deleted, replaced or moved data that are still on their disks.
+    pub released_copies: u64,
+    /// Copies in quarantine: they belong to no file in the index.
+    pub orphans: u64,
+    pub orphan_bytes: u64,
+    /// How long an orphan is kept after it was found, in milliseconds.
+    pub quarantine_ms: u64,
+    /// The counts cover only the first 100,000 copies.
+    pub truncated: bool,
+}
+
+/// One reason why safe mode is on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SafeModeCause {
+    /// `operator`, `replicas_disagree`, `recovered`, `index_restored`, `directory_behind` or `too_many_orphans`. Later
+    /// releases may add reasons.
+    pub reason: String,
+    pub detail: String,
+}
+
+/// The body of `POST /admin/safe-mode`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SafeModeChange {
+    pub on: bool,
+    /// With `on`: a note of at most 1,000 bytes, which every user can read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// Without `on`: the reasons that the caller has seen. The request is refused if there is another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accept: Option<Vec<String>>,
+}
+
+impl SafeModeChange {
+    /// Turns safe mode on.
+    pub const fn on(note: Option<String>) -> Self {
+        Self { on: true, note, accept: None }
+    }
+
+    /// Turns safe mode off, unless it has a cause that `seen` does not have.
+    pub fn off(seen: &SafeMode) -> Self {
+        Self { on: false, note: None, accept: Some(seen.causes.iter().map(|cause| cause.reason.clone()).collect()) }
+    }
+}
+
+/// How far the directory's log has come: the body and the response of a file server's `POST /log-position`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LogPosition {
+    /// Rises whenever an operator accepts that the log was rewound. It is compared first.
+    pub era: u64,
+    /// A committed log index.
+    pub index: u64,
+}
+
+impl LogPosition {
+    pub const fn new(era: u64, index: u64) -> Self {
+        Self { era, index }
+    }
+}

@@ -1,0 +1,92 @@
+//! The disks of all directory nodes are restored from a snapshot, while the file servers stay as they are.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::json;
+
+use super::{admin, cli, has_cause, let_garbage_collection_run, quick, state, store, wait_readable};
+use ringmaster_harness::{Cluster, until};
+
+/// Kills the directory nodes, copies their folders to `*.SAVE`, and replaces them by `*.RESTORE`.
+async fn swap_disks(cluster: &mut Cluster, save: &str, restore: Option<&str>) {
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    for node in &mut cluster.nodes {
+        let copy = Command::new("cp").arg("-a").arg(&node.data).arg(node.data.with_extension(save)).status();
+        assert!(copy.unwrap().success());
+        if let Some(restore) = restore {
+            fs::remove_dir_all(&node.data).unwrap();
+            fs::rename(node.data.with_extension(restore), &node.data).unwrap();
+        }
+        node.start();
+    }
+    cluster.wait_ready().await;
+}
+
+async fn drain(cluster: &Cluster, positions: [usize; 2], cancel: bool) {
+    for position in positions {
+        let server_id = cluster.ring_row(position).await["server_id"].clone();
+        admin(cluster, "/admin/drain", json!({"server_id": server_id, "cancel": cancel})).await;
+    }
+}
+
+/// Files 0 to 4 are on servers 0 and 1 in the snapshot `old`. Then they move to servers 2 and 3, and files 5 to 9 follow.
+async fn cluster_with_an_old_snapshot() -> Cluster {
+    let mut cluster = Cluster::set_up(quick(3, 4)).await;
+    admin(&cluster, "/admin/policy", json!({"rebalance_percent": 0})).await;
+    drain(&cluster, [2, 3], false).await;
+    store(&cluster, 0..5).await;
+    drain(&cluster, [2, 3], true).await;
+    swap_disks(&mut cluster, "old", None).await;
+    drain(&cluster, [0, 1], false).await;
+    store(&cluster, 5..10).await;
+    until("the files have moved", async || cluster.blobs_on_disks().iter().all(|(server, ..)| *server >= 2)).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_index_deletes_nothing_and_the_newer_one_can_come_back() {
+    let mut cluster = cluster_with_an_old_snapshot().await;
+    swap_disks(&mut cluster, "new", Some("old")).await;
+    until("the rewind is noticed", async || has_cause(&cluster, "directory_behind").await).await;
+    admin(&cluster, "/admin/policy", json!({"garbage_quarantine_ms": 1})).await;
+    until("the newer files are found", async || state(&cluster).await["orphans"] == 10).await;
+    let_garbage_collection_run(&cluster).await;
+    assert_eq!(cluster.blobs_on_disks().iter().filter(|(server, ..)| *server >= 2).count(), 20);
+
+    swap_disks(&mut cluster, "rewound", Some("new")).await;
+    wait_readable(&cluster, 0..10).await;
+    assert_eq!(state(&cluster).await["on"], false);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_accepted_old_index_adopts_moved_copies_and_quarantines_newer_ones() {
+    let mut cluster = cluster_with_an_old_snapshot().await;
+    swap_disks(&mut cluster, "new", Some("old")).await;
+    until("the rewind is noticed", async || has_cause(&cluster, "directory_behind").await).await;
+    cli(&cluster, &["safe-mode", "off", "--yes"]);
+    wait_readable(&cluster, 0..5).await;
+    until("the newer files are found", async || state(&cluster).await["orphans"] == 10).await;
+    let_garbage_collection_run(&cluster).await;
+    let now = state(&cluster).await;
+    assert_eq!((&now["on"], &now["orphans"]), (&json!(false), &json!(10)), "{now}");
+
+    admin(&cluster, "/admin/policy", json!({"garbage_quarantine_ms": 1})).await;
+    until("only the copies of the old files are left", async || cluster.blobs_on_disks().len() == 10).await;
+    wait_readable(&cluster, 0..5).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_orphans_reveal_an_old_index_that_the_log_position_does_not() {
+    let mut cluster = Cluster::set_up(quick(1, 1).with("RINGMASTER__GARBAGE__QUARANTINE", "1s")).await;
+    swap_disks(&mut cluster, "old", None).await;
+    store(&cluster, 0..70).await;
+    let_garbage_collection_run(&cluster).await;
+    cluster.servers[0].kill();
+    fs::remove_file(cluster.servers[0].data.join("log-position.json")).unwrap();
+    swap_disks(&mut cluster, "new", Some("old")).await;
+    cluster.servers[0].start();
+    until("the orphans are noticed", async || has_cause(&cluster, "too_many_orphans").await).await;
+    let_garbage_collection_run(&cluster).await;
+    assert_eq!(cluster.blobs_on_disks().len(), 70);
+}
