@@ -79,6 +79,7 @@ services:
     <<: *fileserver
     environment:
       RINGMASTER__SERVER__ADVERTISE: https://fileserver-1:7403
+      RINGMASTER__SERVER__MACHINE: fileserver-1
       RINGMASTER__CLUSTER__JOIN_TOKEN_FILE: /run/tokens/fileserver-1
     volumes: ["./fileserver.toml:/etc/ringmaster/fileserver.toml:ro", "tokens:/run/tokens:ro", "fileserver-1:/var/lib/ringmaster"]
 
@@ -86,6 +87,7 @@ services:
     <<: *fileserver
     environment:
       RINGMASTER__SERVER__ADVERTISE: https://fileserver-2:7403
+      RINGMASTER__SERVER__MACHINE: fileserver-2
       RINGMASTER__CLUSTER__JOIN_TOKEN_FILE: /run/tokens/fileserver-2
     volumes: ["./fileserver.toml:/etc/ringmaster/fileserver.toml:ro", "tokens:/run/tokens:ro", "fileserver-2:/var/lib/ringmaster"]
 
@@ -93,6 +95,7 @@ services:
     <<: *fileserver
     environment:
       RINGMASTER__SERVER__ADVERTISE: https://fileserver-3:7403
+      RINGMASTER__SERVER__MACHINE: fileserver-3
       RINGMASTER__CLUSTER__JOIN_TOKEN_FILE: /run/tokens/fileserver-3
     volumes: ["./fileserver.toml:/etc/ringmaster/fileserver.toml:ro", "tokens:/run/tokens:ro", "fileserver-3:/var/lib/ringmaster"]
 

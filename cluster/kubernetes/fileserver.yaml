@@ -37,7 +37,8 @@ spec:
     spec:
       affinity:
         podAntiAffinity:
-          # The two copies of a file are on two machines. On a cluster of one machine, for trying, take `affinity` out.
+          # The two copies of a file are on two machines. On a cluster of one machine, for trying, take `affinity` out
+          # and set `min_copies = 1` in directory.toml.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
@@ -81,6 +82,8 @@ spec:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: RINGMASTER__SERVER__ZONE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - name: RINGMASTER__SERVER__MACHINE
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             - {name: RINGMASTER__SERVER__ADVERTISE, value: "https://$(POD).fileserver:7403"}
           ports:

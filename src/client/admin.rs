@@ -24,6 +24,30 @@ impl Directory {
         self.call_json(&Request::change("/admin/policy", self.next_key(), change)?).await
     }
 
+    /// As [`Self::policy`], with `min_copies` and `garbage_quarantine_ms`.
+    ///
+    /// # Errors
+    /// Refused with `forbidden` if the caller is not an admin.
+    pub async fn full_policy(&self) -> Result<admin::FullPolicy, ClientError> {
+        self.call_json(&Request::get("/admin/policy")).await
+    }
+
+    /// As [`Self::set_policy`], with `min_copies` and `garbage_quarantine_ms`.
+    ///
+    /// # Errors
+    /// Refused with `invalid_request` if a value is out of range, or needs an upgrade of all directory nodes.
+    pub async fn set_full_policy(&self, change: &admin::FullPolicyChange) -> Result<admin::FullPolicy, ClientError> {
+        self.call_json(&Request::change("/admin/policy", self.next_key(), change)?).await
+    }
+
+    /// As [`Self::ring`], with the machines and the warnings about them. Any user may call it.
+    ///
+    /// # Errors
+    /// As every call.
+    pub async fn ring_status(&self) -> Result<admin::RingStatus, ClientError> {
+        self.call_json(&Request::get("/ring")).await
+    }
+
     /// Has a file server emptied, or takes it back.
     ///
     /// # Errors

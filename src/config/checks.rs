@@ -128,6 +128,9 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
     problems.require((1..=5).contains(&config.replication.copies), || {
         format!("`replication.copies` is {}: use 1 to 5", config.replication.copies)
     });
+    problems.require((1..=5).contains(&config.replication.min_copies), || {
+        format!("`replication.min_copies` is {}: use 1 to 5", config.replication.min_copies)
+    });
     problems.require((10..=98).contains(&config.placement.high_water), || {
         format!("`placement.high_water` is {}: use 10 to 98, in percent", config.placement.high_water)
     });
@@ -145,6 +148,7 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
     }
     problems.at_least("garbage.linger", config.garbage.linger, ms(0));
     problems.at_least("garbage.grace", config.garbage.grace, ms(0));
+    problems.at_least("garbage.quarantine", config.garbage.quarantine, ms(0));
     problems.at_least("detection.heartbeat", config.detection.heartbeat, ms(10));
     problems.at_least("detection.lone_after", config.detection.lone_after, ms(0));
     problems.at_least("detection.out_after", config.detection.out_after, ms(0));
@@ -272,6 +276,9 @@ pub(super) fn file_server(config: &FileServerConfig) -> Result<(), ConfigError> 
     edge::metrics(config.metrics_listen(), config.metrics_token_file(), &taken, &mut problems);
     problems.advertise("server.advertise", server.advertise().as_str(), server.advertise().is_unspecified());
     problems.name("server.zone", &server.zone);
+    problems.require(ringmaster_domain::placement::is_machine_name(&server.machine), || {
+        format!("`server.machine` is \"{}\": {}", server.machine, ringmaster_domain::placement::MACHINE_NAME_RULE)
+    });
     if let Some(capacity) = server.capacity {
         problems.require(capacity >= MIN_CAPACITY, || {
             format!("`server.capacity` is {capacity} bytes: use at least \"1MiB\", or leave it out for the whole disk")

@@ -235,6 +235,7 @@ const DIRECTORY: &[Key] = &[
     key("cluster.join", Boolean, Value("false"), "wait to be added to a running cluster instead of forming one"),
     maintenance::REPLICATION_INTERVAL,
     maintenance::REPLICATION_COPIES,
+    maintenance::REPLICATION_MIN_COPIES,
     maintenance::REPLICATION_STREAMS,
     maintenance::REPLICATION_SERVER_BANDWIDTH,
     maintenance::REPLICATION_BANDWIDTH,
@@ -252,6 +253,7 @@ const DIRECTORY: &[Key] = &[
         Value("1h"),
         "how old bytes that no file names must be before they count as left over; read once, when the cluster is formed",
     ),
+    maintenance::GARBAGE_QUARANTINE,
     key(
         "garbage.inventory",
         Duration,
@@ -393,6 +395,7 @@ const FILE_SERVER: &[Key] = &[
         "url at which directory nodes and other file servers reach this one",
     ),
     key("server.zone", Text, Value(""), "rack, room or data centre, for people and for placement"),
+    maintenance::SERVER_MACHINE,
     key("server.capacity", Size, Absent("the size of the disk"), "the most that it stores"),
     key(
         "store.pack_below",

@@ -141,6 +141,8 @@ pub struct Replication {
     pub interval: Duration,
     /// Only the value at bootstrap; what holds is the replicated policy.
     pub copies: u32,
+    /// Likewise only the value at bootstrap.
+    pub min_copies: u32,
     /// Copyings of more than 4 MiB that one file server takes part in at once.
     pub streams: u32,
     /// Bytes per second that the job reads and writes at one file server. Without it, that depends on whether users use the server.
@@ -169,6 +171,8 @@ pub struct Garbage {
     pub linger: Duration,
     #[serde(with = "humantime_serde")]
     pub grace: Duration,
+    #[serde(with = "humantime_serde")]
+    pub quarantine: Duration,
     /// Between two complete inventories of a file server.
     #[serde(with = "humantime_serde")]
     pub inventory: Duration,
@@ -365,8 +369,11 @@ impl DirectoryConfig {
             copies: self.replication.copies,
             garbage_linger_ms: ms(self.garbage.linger),
             garbage_grace_ms: ms(self.garbage.grace),
+            garbage_quarantine_ms: Some(ms(self.garbage.quarantine)),
+            min_copies: Some(self.replication.min_copies),
             ..Policy::default()
         }
+        .without_explicit_defaults()
     }
 }
 
@@ -394,6 +401,8 @@ pub struct Server {
     #[serde(default)]
     advertise: Option<MemberUrl>,
     pub zone: String,
+    /// Empty for the host of the advertised URL.
+    pub machine: String,
     /// The most bytes that it stores; as much as the disk holds where it is `None`.
     #[serde(default, deserialize_with = "values::optional_size")]
     pub capacity: Option<u64>,

@@ -21,8 +21,8 @@ use super::stop::{Stop, reject, require, settle};
 use super::tables::{self, Ending};
 use super::terms::Operation;
 use super::{
-    ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection, RejectionKind, Scoped, Store, audit,
-    idempotency, restored, rules,
+    ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection, RejectionKind, Schema, Scoped, Store,
+    audit, idempotency, restored, rules,
 };
 
 /// The furthest end of a node's name from now: 60 days. Eyeballed. A node counts on while nothing is written, but a new
@@ -172,7 +172,32 @@ fn run(
         require(!restoring()?, RejectionKind::Restoring, restored::RESTORING)?;
         rules::check_by_key(command, scope)?;
     }
+    if let Some(operation) = operation
+        && is_for_admins(command)
+        && tables::schema(change.store)? >= Some(Schema::SECOND)
+    {
+        rules::admin(change.store, operation.user)?;
+    }
     let outcome = command.act(&mut change)?;
     audit::note(&mut change, operation, command, &outcome)?;
     Ok(outcome)
+}
+
+/// The commands that only an admin may request and that have no field for that admin: the operation names the user. Nodes
+/// propose some of them on their own behalf, without an operation.
+const fn is_for_admins(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::SetPolicy(_)
+            | Command::SetQuota(_)
+            | Command::Drain(_)
+            | Command::Undrain(_)
+            | Command::AwaitReturn(_)
+            | Command::RemoveServer(_)
+            | Command::StartSweep(_)
+            | Command::StopSweep(_)
+            | Command::Hold(_)
+            | Command::Release(_)
+            | Command::CheckState(_)
+    )
 }

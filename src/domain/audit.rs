@@ -182,7 +182,7 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
             }
             _ => None,
         },
-        Command::SetPolicy(_) => of(by, "policy.set", none(), none()),
+        Command::SetPolicy(_) | Command::ChangePolicy(_) => of(by, "policy.set", none(), none()),
         Command::RotateSecret(_) => of(by, "secret.rotate", none(), none()),
         Command::Drain(drain) => of(by, "server.drain", drain.server_id.to_string(), none()),
         Command::Undrain(drain) => of(by, "server.undrain", drain.server_id.to_string(), none()),

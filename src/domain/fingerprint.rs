@@ -7,8 +7,8 @@
 
 use super::record::Record;
 use super::record::declare::{choice, record};
-use super::terms::{FileRef, NewContent, SignupMode};
-use super::{BlobId, Command, Permission, Proposal, Sha256, WallTime};
+use super::terms::{FileRef, NewContent, Policy, SignupMode};
+use super::{BlobId, Command, ContentId, Permission, Proposal, Schema, Sha256, WallTime};
 
 choice! {
     /// No `Debug`: a signup has a password.
@@ -44,7 +44,7 @@ choice! {
 }
 
 record! {
-    /// The command has all of the policy, as it was before the request.
+    /// The values of the policy that a request changes.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub struct PolicyAsked as "request for a policy" {
         pub copies: Option<u32> = 1,
@@ -65,6 +65,36 @@ record! {
         pub audit_ms: Option<u64> = 31,
         pub audit_bytes: Option<u64> = 32,
         pub audit_files: Option<bool> = 33,
+        pub garbage_quarantine_ms: Option<u64> = 40 since Schema::SECOND,
+        pub min_copies: Option<u32> = 41 since Schema::SECOND,
+    }
+}
+
+impl PolicyAsked {
+    /// `old` with these values in place of its own.
+    pub fn applied_to(&self, old: &Policy) -> Policy {
+        Policy {
+            copies: self.copies.unwrap_or(old.copies),
+            garbage_linger_ms: self.garbage_linger_ms.unwrap_or(old.garbage_linger_ms),
+            garbage_grace_ms: self.garbage_grace_ms.unwrap_or(old.garbage_grace_ms),
+            operation_ttl_ms: self.operation_ttl_ms.unwrap_or(old.operation_ttl_ms),
+            session_ttl_ms: self.session_ttl_ms.unwrap_or(old.session_ttl_ms),
+            receipt_ttl_ms: self.receipt_ttl_ms.unwrap_or(old.receipt_ttl_ms),
+            rebalance_percent: self.rebalance_percent.unwrap_or(old.rebalance_percent),
+            versions_keep: self.versions_keep.unwrap_or(old.versions_keep),
+            versions_ms: self.versions_ms.unwrap_or(old.versions_ms),
+            trash_ms: self.trash_ms.unwrap_or(old.trash_ms),
+            quota_bytes: self.quota_bytes.unwrap_or(old.quota_bytes),
+            quota_files: self.quota_files.unwrap_or(old.quota_files),
+            extent_bytes: self.extent_bytes.unwrap_or(old.extent_bytes),
+            part_min_bytes: self.part_min_bytes.unwrap_or(old.part_min_bytes),
+            signup_mode: self.signup_mode.or(old.signup_mode),
+            audit_ms: self.audit_ms.or(old.audit_ms),
+            audit_bytes: self.audit_bytes.or(old.audit_bytes),
+            audit_files: self.audit_files.unwrap_or(old.audit_files),
+            garbage_quarantine_ms: self.garbage_quarantine_ms.or(old.garbage_quarantine_ms),
+            min_copies: self.min_copies.or(old.min_copies),
+        }
     }
 }
 
@@ -99,6 +129,9 @@ fn stripped(mut command: Command, strip: impl FnOnce(&mut NewContent)) -> Propos
     match &mut command {
         Command::Write(write) => strip(&mut write.content),
         Command::Update(update) => strip(&mut update.content),
+        // The node chooses these for each attempt.
+        Command::BeginUpload(begin) => (begin.upload_id, begin.idle_ms, begin.hash) = (ContentId(0), 0, Vec::new()),
+        Command::BeginParts(begin) => (begin.upload_id, begin.idle_ms) = (ContentId(0), 0),
         _ => {}
     }
     Proposal { operation: None, key: None, session: None, command }

@@ -84,7 +84,7 @@ fn proves(replace: Option<&Replace>) -> bool {
     replace.is_some_and(|replace| replace.lock.is_some())
 }
 
-/// Under which name the completion of an upload in parts is remembered. No client's name and none of a node's begins so.
+/// Under which name the completion of an upload is remembered. No client's name and none of a node's begins so.
 pub(super) fn completion(upload: ContentId) -> String {
     format!("p:{upload}")
 }

@@ -3,13 +3,51 @@
 //! Pure, and run by the node that takes a write, on the state as it reads it and on what it has in flight itself:
 //! the choice is a matter of balance, and `apply` checks what must hold when the write commits.
 //!
-//! A file shall outlive a zone: a rack, a room, a power line. So its copies are in as many zones as there are, if the operators
-//! have said which server is in which.
+//! A file must survive the loss of a zone (a rack, a room, a power line) or of a machine. Its copies are therefore spread by
+//! zone, then by machine, then by disk: see [`spread`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ServerId;
 use super::rows::{Server, ServerState, Tally};
+use super::terms::Policy;
+use super::{Fault, ReadStore, ServerId, tables};
+
+/// The longest name of a machine in bytes: that of a DNS name.
+const MAX_MACHINE_BYTES: usize = 253;
+/// What [`is_machine_name`] accepts, for error messages.
+pub const MACHINE_NAME_RULE: &str =
+    "a machine's name has up to 253 letters, digits, dashes, underscores, dots and colons";
+
+/// Whether `name` is a valid `server.machine`. The empty name stands for the host of the server's URL.
+pub fn is_machine_name(name: &str) -> bool {
+    name.len() <= MAX_MACHINE_BYTES && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte))
+}
+
+/// The distinct machines of some file servers.
+pub fn machines<'a>(servers: impl IntoIterator<Item = &'a Server>) -> BTreeSet<&'a str> {
+    servers.into_iter().map(Server::machine).collect()
+}
+
+/// The number of machines that must hold a new extent. A restore needs only one: the backup keeps the data, and the policy
+/// that it brings may be that of a larger cluster and cannot be changed until the restore ends.
+pub(crate) fn required_machines(store: &dyn ReadStore, policy: &Policy) -> Result<usize, Fault> {
+    let required = usize::try_from(policy.required_machines()).unwrap_or(usize::MAX);
+    let is_waived = required > 1 && tables::restore(store)?.is_some_and(|restore| !restore.done);
+    Ok(if is_waived { 1 } else { required })
+}
+
+/// The failure domains of a file server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Location<'a> {
+    pub zone: &'a str,
+    pub machine: &'a str,
+}
+
+impl<'a> Location<'a> {
+    pub fn of(server: &'a Server) -> Self {
+        Self { zone: &server.zone, machine: server.machine() }
+    }
+}
 
 /// What file servers are to have equal parts of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,6 +92,7 @@ pub struct Candidate {
     /// How large its part of the files is to be beside those of others, at least 1.
     pub weight: u64,
     pub zone: String,
+    pub machine: String,
 }
 
 impl Candidate {
@@ -69,6 +108,7 @@ impl Candidate {
             bytes,
             capacity: server.capacity,
             zone: server.zone.clone(),
+            machine: server.machine().to_owned(),
         }
     }
 }
@@ -91,7 +131,7 @@ pub struct InFlight {
 /// Eligible is who is up, not draining, not full, not in `excluded`, and has room for `size_hint` bytes where its
 /// capacity is known. Among these the one that is primary of the fewest files for its weight becomes the primary (ties:
 /// fewest copies, fewest bytes, lowest id; what is in flight counts), and the backups are its next eligible successors in
-/// the ring, those in other zones first.
+/// the ring, those in other zones and on other machines first.
 ///
 /// `near` is the primary of the small file that was placed before this small one. It is this one's as well while it leads by next to
 /// nothing: what goes to the same servers goes there together, and shares a call and a sync.
@@ -126,47 +166,88 @@ pub fn choose(
         })?;
     let wanted = usize::try_from(copies.max(1)).unwrap_or(usize::MAX);
     let ring = members[start..].iter().chain(&members[..start]).filter(is_eligible);
-    let mut chosen = apart(ring.map(|server| (server.server_id, server.zone.as_str())), []);
-    chosen.truncate(wanted);
-    Some(chosen)
+    let located = ring.map(|server| (server.server_id, Location { zone: &server.zone, machine: &server.machine }));
+    Some(spread(located, [], wanted))
 }
 
-/// Some servers in their own order, but first one of each zone that none before it is in, nor any of `taken`.
+/// The first `limit` of `servers` in the order in which they should get copies, given that `taken` have one. Servers keep
+/// their own order within each of these groups:
+///
+/// 1. in a new zone and on a new machine;
+/// 2. on a new machine;
+/// 3. in a new zone (only if one machine was configured with several zones);
+/// 4. the rest.
+///
+/// So the result starts with exactly one server of each machine that is not taken.
+pub fn spread<'a>(
+    servers: impl IntoIterator<Item = (ServerId, Location<'a>)>,
+    taken: impl IntoIterator<Item = Location<'a>>,
+    limit: usize,
+) -> Vec<ServerId> {
+    let (mut zones, mut machines): (BTreeSet<&str>, BTreeSet<&str>) =
+        taken.into_iter().map(|at| (at.zone, at.machine)).unzip();
+    let mut left: Vec<_> = servers.into_iter().collect();
+    let mut order = Vec::new();
+    for (new_zone, new_machine) in [(true, true), (false, true), (true, false), (false, false)] {
+        left.retain(|(id, at)| {
+            let waits = order.len() >= limit
+                || (new_zone && zones.contains(at.zone))
+                || (new_machine && machines.contains(at.machine));
+            if !waits {
+                zones.insert(at.zone);
+                machines.insert(at.machine);
+                order.push(*id);
+            }
+            waits
+        });
+    }
+    order
+}
+
+/// [`spread`] by zone alone.
 pub fn apart<'a>(
     servers: impl IntoIterator<Item = (ServerId, &'a str)>,
     taken: impl IntoIterator<Item = &'a str>,
 ) -> Vec<ServerId> {
-    let mut zones: BTreeSet<&str> = taken.into_iter().collect();
-    let (mut apart, mut beside) = (Vec::new(), Vec::new());
-    for (id, zone) in servers {
-        if zones.insert(zone) { apart.push(id) } else { beside.push(id) }
-    }
-    apart.append(&mut beside);
-    apart
+    let located = |zone| Location { zone, machine: "" };
+    spread(servers.into_iter().map(|(id, zone)| (id, located(zone))), taken.into_iter().map(located), usize::MAX)
 }
 
-/// The ring as copies go round it: the members of each zone lie as evenly between those of the others as can be, in their own
-/// order. So whoever backs up the servers of another zone does it for as few as possible. With one zone it is the ring as it is.
+/// The ring in the order in which copies follow it: the servers of each zone, and of each machine, lie as evenly as possible
+/// between the others, so that every server backs up as few others as possible. With one zone and one server per machine, or
+/// only one machine, the order is unchanged.
 pub(crate) fn alternating(ring: Vec<ServerId>, servers: &[Server]) -> Vec<ServerId> {
-    if servers.windows(2).all(|pair| pair[0].zone == pair[1].zone) {
+    let locations: BTreeMap<ServerId, Location<'_>> =
+        servers.iter().map(|server| (server.server_id, Location::of(server))).collect();
+    let location = |id: ServerId| locations.get(&id).copied().unwrap_or_default();
+    // Machines are ranked by their first server, so that their names do not affect the order.
+    let mut first: BTreeMap<&str, ServerId> = BTreeMap::new();
+    for id in &ring {
+        first.entry(location(*id).machine).or_insert(*id);
+    }
+    let ring = interleave(ring, |id| first.get(location(id).machine).copied());
+    interleave(ring, |id| location(id).zone)
+}
+
+/// Spaces the members of each group evenly around the ring, and keeps their order within the group.
+fn interleave<G: Copy + Ord>(ring: Vec<ServerId>, group: impl Fn(ServerId) -> G) -> Vec<ServerId> {
+    let mut sizes: BTreeMap<G, u64> = BTreeMap::new();
+    for id in &ring {
+        *sizes.entry(group(*id)).or_default() += 1;
+    }
+    if sizes.len() <= 1 {
         return ring;
     }
-    let zones: BTreeMap<ServerId, &str> =
-        servers.iter().map(|server| (server.server_id, server.zone.as_str())).collect();
-    let zone = |id: &ServerId| zones.get(id).copied().unwrap_or_default();
-    let mut members: BTreeMap<&str, u64> = BTreeMap::new();
-    for id in &ring {
-        *members.entry(zone(id)).or_default() += 1;
-    }
-    let mut seen: BTreeMap<&str, u64> = BTreeMap::new();
-    let mut placed: Vec<(u64, ServerId)> = Vec::new();
+    let mut seen: BTreeMap<G, u64> = BTreeMap::new();
+    let mut placed: Vec<(u64, G, ServerId)> = Vec::new();
     for id in ring {
-        let (number, of) = (seen.entry(zone(&id)).or_default(), members.get(zone(&id)).copied().unwrap_or(1));
-        // The middle of its part of the way round, in parts of 2^32.
-        placed.push((((2 * *number + 1) << 32) / (2 * of), id));
+        let group = group(id);
+        let (number, size) = (seen.entry(group).or_default(), sizes.get(&group).copied().unwrap_or(1));
+        // The middle of its share of the ring, in units of 2^-32.
+        placed.push((((2 * *number + 1) << 32) / (2 * size), group, id));
         *number += 1;
     }
-    // Zones that are equally large are at the same places: then each time in the same order.
-    placed.sort_by_key(|(place, id)| (*place, zone(id)));
-    placed.into_iter().map(|(_, id)| id).collect()
+    // Groups of equal size get the same positions, and then follow each other in a fixed order.
+    placed.sort_unstable();
+    placed.into_iter().map(|(_, _, id)| id).collect()
 }

@@ -47,8 +47,8 @@ record! {
         /// By which a program acts for its user: everything that the command reaches is judged within its bounds. Nothing
         /// where the user acts in person, or a node.
         pub key: Option<AccessKey> = 2,
-        /// SHA-256 of the login token under which the user asks, where a state that may be old said that it holds: the command
-        /// is refused where that login has ended.
+        /// SHA-256 of the user's login token. The command is refused if that session has ended. `None` for a program or a
+        /// node.
         pub session: Option<Sha256> = 3,
         pub command: Command = choice,
     }

@@ -4,6 +4,7 @@
 mod accounts;
 mod groups;
 mod locks;
+mod machines;
 mod member_keys;
 mod operations;
 mod parts;
@@ -462,6 +463,7 @@ fn answers(golden: &mut Golden) {
 fn records_keep_their_bytes() {
     let mut golden = Golden { lines: String::new() };
     rows(&mut golden);
+    machines::records(&mut golden);
     commands(&mut golden);
     answers(&mut golden);
     safe_mode::records(&mut golden);

@@ -291,6 +291,9 @@ record! {
         pub audit_files: bool = 33,
         /// How long an orphan is kept after an inventory has found it; `None` for 7 days.
         pub garbage_quarantine_ms: Option<u64> = 40 since super::Schema::SECOND,
+        /// The number of machines that must hold a copy before a write commits, 1 to 5; `None` for 1. See
+        /// [`Policy::required_machines`].
+        pub min_copies: Option<u32> = 41 since super::Schema::SECOND,
     }
 }
 
@@ -316,6 +319,7 @@ impl Default for Policy {
             audit_bytes: None,
             audit_files: false,
             garbage_quarantine_ms: None,
+            min_copies: None,
         }
     }
 }
@@ -324,6 +328,21 @@ impl Policy {
     /// How long an orphan is kept after an inventory has found it, in milliseconds.
     pub fn quarantine_ms(&self) -> u64 {
         self.garbage_quarantine_ms.unwrap_or(7 * DAY_MS)
+    }
+
+    /// The effective value of `min_copies`, which is never above `copies`.
+    pub fn required_machines(&self) -> u32 {
+        self.min_copies.unwrap_or(1).min(self.copies)
+    }
+
+    /// The same policy without the values of schema 2 that equal their defaults, so that a cluster at schema 1 accepts it.
+    #[must_use]
+    pub fn without_explicit_defaults(self) -> Self {
+        Self {
+            garbage_quarantine_ms: self.garbage_quarantine_ms.filter(|ms| *ms != Self::default().quarantine_ms()),
+            min_copies: self.min_copies.filter(|copies| *copies != 1),
+            ..self
+        }
     }
 
     /// For how long the audit keeps its rows, in milliseconds.

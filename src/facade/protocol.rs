@@ -12,9 +12,9 @@ pub mod accounts {
 
 pub mod admin {
     pub use ringmaster_protocol::admin::{
-        AddMember, BlobOfBackup, Drain, Hold, JoinTokenAsked, JoinTokenMade, MemberProgress, MemberStage, Members,
-        Policy, PolicyChange, Rebalance, Release, Remove, RemoveMember, Restart, RingPlan, RingPlanQuery, Scrub,
-        ScrubFailure, Scrubbing, SetAddress, Transfer,
+        AddMember, BlobOfBackup, Drain, FullPolicy, FullPolicyChange, Hold, JoinTokenAsked, JoinTokenMade, Machine,
+        MemberProgress, MemberStage, Members, Policy, PolicyChange, Rebalance, Release, Remove, RemoveMember, Restart,
+        RingPlan, RingPlanQuery, RingStatus, Scrub, ScrubFailure, Scrubbing, SetAddress, Transfer,
     };
 }
 

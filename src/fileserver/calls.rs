@@ -9,7 +9,9 @@ use serde::de::DeserializeOwned;
 use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
 use ringmaster_protocol::join::{JoinAnswer, JoinRequest};
 use ringmaster_protocol::problem::Problem;
-use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
+use ringmaster_protocol::registration::{
+    HeartbeatAnswer, HeartbeatRequest, MACHINE_HEADER, RegisterAnswer, RegisterRequest,
+};
 use ringmaster_trust::{Credentials, Expected, Members};
 use ringmaster_types::PublicKey;
 
@@ -38,12 +40,18 @@ pub(super) enum CallError {
 pub(super) struct Calls {
     credentials: Credentials,
     members: Members,
+    /// Sent with every call; see [`MACHINE_HEADER`].
+    machine: String,
 }
 
 impl Calls {
     pub(super) fn new(credentials: Credentials) -> Self {
         let build = |client: reqwest::ClientBuilder| client.tcp_nodelay(true).connect_timeout(CONNECT_TIMEOUT);
-        Self { members: Members::new(credentials.clone(), build), credentials }
+        Self { members: Members::new(credentials.clone(), build), credentials, machine: String::new() }
+    }
+
+    pub(super) fn on_machine(self, machine: String) -> Self {
+        Self { machine, ..self }
     }
 
     /// Whom this server believes.
@@ -80,7 +88,7 @@ impl Calls {
     ) -> Result<T, CallError> {
         let client = self.members.of(Expected::AnyDirectory);
         let client = client.map_err(|error| CallError::Unreachable(format!("{error:#}")))?;
-        let request = client.post(url).json(body).timeout(timeout);
+        let request = client.post(url).header(MACHINE_HEADER, &self.machine).json(body).timeout(timeout);
         let response = request.send().await.map_err(|error| CallError::Unreachable(chain(&error)))?;
         let status = response.status();
         let body = read(response).await?;

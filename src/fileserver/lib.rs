@@ -68,6 +68,8 @@ pub struct Options {
     /// Its URL as directory nodes and other file servers reach it.
     pub advertise: String,
     pub zone: String,
+    /// The machine that it runs on; empty for the host of `advertise`.
+    pub machine: String,
     /// The URLs of directory nodes; it learns of further ones from them.
     pub directory: Vec<String>,
     /// For a server whose key the cluster does not know yet.
@@ -103,6 +105,7 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
         data_dir,
         advertise,
         zone,
+        machine,
         directory,
         join_token,
         clock,
@@ -135,7 +138,7 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
     let (identity, joining, store, scrubber) = tokio::task::spawn_blocking(opening).await??;
     let uuid = identity.uuid();
     let joining = Arc::new(joining);
-    let calls = Calls::new(joining.credentials.clone());
+    let calls = Calls::new(joining.credentials.clone()).on_machine(machine);
     let known = (calls.clone(), clock.clone());
     let member = (advertise.clone(), zone);
     let (membership, view) =

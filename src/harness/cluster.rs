@@ -403,8 +403,9 @@ fn configure(dir: &Path, setup: &Setup, secret: &ClusterSecret) -> (Vec<Process>
         let (port, metrics) = (Port::take(), Port::take());
         let id = at + 1;
         write_secret(&dir.join(format!("fileserver-{id}.token")), join_token(secret, None).as_str());
+        let machine = if setup.machines { format!("machine = \"machine-{id}\"\n") } else { String::new() };
         let text = format!(
-            "[server]\ndata_dir = \"fileserver-{id}\"\nlisten = \"{}\"\nadvertise = \"{}\"\nzone = \"a\"\n\
+            "[server]\ndata_dir = \"fileserver-{id}\"\nlisten = \"{}\"\nadvertise = \"{}\"\nzone = \"a\"\n{machine}\
              [metrics]\nlisten = \"{}\"\n[cluster]\ndirectory = [{}]\njoin_token_file = \"fileserver-{id}.token\"\n",
             port.address(),
             port.member_url(),

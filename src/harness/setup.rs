@@ -12,6 +12,8 @@ pub struct Setup {
     pub environment: Vec<(&'static str, String)>,
     /// Whether small copies are packed.
     pub packs: bool,
+    /// Whether each file server names a machine of its own.
+    pub machines: bool,
 }
 
 impl Setup {
@@ -20,7 +22,7 @@ impl Setup {
 
     /// A cluster of `nodes` directory nodes and `servers` file servers with the shipped defaults.
     pub fn new(nodes: usize, servers: usize) -> Self {
-        Self { nodes, servers, environment: Vec::new(), packs: true }
+        Self { nodes, servers, environment: Vec::new(), packs: true, machines: true }
     }
 
     /// Sets an environment variable for every directory node, replacing an earlier value.
@@ -35,6 +37,14 @@ impl Setup {
     #[must_use]
     pub fn without_packs(self) -> Self {
         Self { packs: false, ..self }
+    }
+
+    /// Leaves `server.machine` unset, so that all file servers are on the machine `127.0.0.1`.
+    ///
+    /// For tests of that default, and for releases that do not know the key.
+    #[must_use]
+    pub fn on_one_machine(self) -> Self {
+        Self { machines: false, ..self }
     }
 
     /// Starts repair within seconds of a file server being declared down, instead of after one or ten minutes.

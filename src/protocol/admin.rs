@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::accounts::SignupMode;
-use super::api::FileAtRisk;
+use super::api::{FileAtRisk, Ring};
 use super::join::SignedToken;
 use ringmaster_types::ServerUuid;
 
@@ -104,6 +104,81 @@ pub struct PolicyChange {
     pub audit_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub audit_files: Option<bool>,
+}
+
+/// The whole response of `/admin/policy`: [`Policy`] and the values that were added after it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FullPolicy {
+    #[serde(flatten)]
+    pub base: Policy,
+    /// The number of machines that must hold a copy before a write is acknowledged, 1 to 5. A value above `copies` has the
+    /// effect of `copies`.
+    #[serde(default = "one")]
+    pub min_copies: u32,
+    /// How long a copy that no file names is kept after it was found.
+    #[serde(default)]
+    pub garbage_quarantine_ms: u64,
+}
+
+impl FullPolicy {
+    pub const fn new(base: Policy, min_copies: u32, garbage_quarantine_ms: u64) -> Self {
+        Self { base, min_copies, garbage_quarantine_ms }
+    }
+}
+
+const fn one() -> u32 {
+    1
+}
+
+/// The whole body of `POST /admin/policy`: [`PolicyChange`] and the values that were added after it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct FullPolicyChange {
+    #[serde(flatten)]
+    pub base: PolicyChange,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_copies: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub garbage_quarantine_ms: Option<u64>,
+}
+
+/// The whole response of `GET /ring`: [`Ring`] and the machines of its file servers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RingStatus {
+    #[serde(flatten)]
+    pub ring: Ring,
+    /// The effective value, which is never above `copies`.
+    #[serde(default = "one")]
+    pub min_copies: u32,
+    /// In the order of their names.
+    #[serde(default)]
+    pub machines: Vec<Machine>,
+    /// Sentences for the operator: writes are refused for lack of machines, or copies have to share one.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+}
+
+impl RingStatus {
+    pub const fn new(ring: Ring, min_copies: u32, machines: Vec<Machine>, warnings: Vec<String>) -> Self {
+        Self { ring, min_copies, machines, warnings }
+    }
+}
+
+/// A machine and the file servers that run on it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Machine {
+    pub name: String,
+    pub servers: Vec<u64>,
+}
+
+impl Machine {
+    pub const fn new(name: String, servers: Vec<u64>) -> Self {
+        Self { name, servers }
+    }
 }
 
 /// `POST /admin/drain`: takes a server out of the ring to be emptied, or back into it. Answered by the server as

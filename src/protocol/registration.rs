@@ -9,6 +9,10 @@ use serde::{Deserialize, Serialize};
 use super::api::ServerState;
 use ringmaster_types::{ClusterId, Epoch, Incarnation, PublicKey, ServerId, ServerUuid};
 
+/// The header in which a file server sends its `server.machine` with `POST /register` and `POST /heartbeat`. Without it, or
+/// if it is empty, the machine is the host of the server's URL.
+pub const MACHINE_HEADER: &str = "ringmaster-machine";
+
 /// Body of `POST /register`. Its sender shows the certificate of that server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterRequest {

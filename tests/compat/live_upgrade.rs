@@ -136,7 +136,7 @@ async fn transfer_leadership(cluster: &Cluster, index: usize) {
 async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
     for release in Release::all() {
         let built = output(Command::new(repository().join("scripts/lib/build-release")).arg(&release.commit));
-        let mut cluster = Cluster::prepare(&Setup::new(3, 3));
+        let mut cluster = Cluster::prepare(&Setup::new(3, 3).on_one_machine());
         for process in cluster.nodes.iter_mut().chain(&mut cluster.servers) {
             process.binary = PathBuf::from(built.trim_end());
         }

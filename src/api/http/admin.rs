@@ -16,7 +16,7 @@ use ringmaster_domain::{PolicyAsked, ServerId};
 use ringmaster_protocol::api::{SecretChange, ServerInfo};
 use ringmaster_protocol::{accounts, admin};
 
-pub(crate) async fn policy(caller: Caller) -> HttpResult<Body<admin::Policy>> {
+pub(crate) async fn policy(caller: Caller) -> HttpResult<Body<admin::FullPolicy>> {
     let (policy, held_up) = caller.policy().await?;
     Ok(Body(shown(&policy, held_up)))
 }
@@ -24,14 +24,14 @@ pub(crate) async fn policy(caller: Caller) -> HttpResult<Body<admin::Policy>> {
 /// Answered with what holds now: a request that was sent again may have changed nothing this time.
 pub(crate) async fn set_policy(
     Keyed(caller): Keyed,
-    Json(change): Json<admin::PolicyChange>,
-) -> HttpResult<Body<admin::Policy>> {
+    Json(change): Json<admin::FullPolicyChange>,
+) -> HttpResult<Body<admin::FullPolicy>> {
     caller.set_policy(asked(&change)).await?;
     policy(caller).await
 }
 
-fn shown(policy: &Policy, held_up: Option<String>) -> admin::Policy {
-    admin::Policy {
+fn shown(policy: &Policy, held_up: Option<String>) -> admin::FullPolicy {
+    let base = admin::Policy {
         copies: policy.copies,
         garbage_linger_ms: policy.garbage_linger_ms,
         garbage_grace_ms: policy.garbage_grace_ms,
@@ -51,10 +51,12 @@ fn shown(policy: &Policy, held_up: Option<String>) -> admin::Policy {
         audit_bytes: policy.kept_audit_bytes(),
         audit_files: policy.audit_files,
         held_up,
-    }
+    };
+    admin::FullPolicy::new(base, policy.min_copies.unwrap_or(1), policy.quarantine_ms())
 }
 
-fn asked(change: &admin::PolicyChange) -> PolicyAsked {
+fn asked(full: &admin::FullPolicyChange) -> PolicyAsked {
+    let change = &full.base;
     PolicyAsked {
         copies: change.copies,
         garbage_linger_ms: change.garbage_linger_ms,
@@ -74,6 +76,8 @@ fn asked(change: &admin::PolicyChange) -> PolicyAsked {
         audit_ms: change.audit_ms,
         audit_bytes: change.audit_bytes,
         audit_files: change.audit_files,
+        garbage_quarantine_ms: full.garbage_quarantine_ms,
+        min_copies: full.min_copies,
     }
 }
 

@@ -6,13 +6,14 @@ use axum::extract::State;
 use super::App;
 use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_protocol::api::{Cluster, Replication, Ring};
+use ringmaster_protocol::admin::RingStatus;
+use ringmaster_protocol::api::{Cluster, Replication};
 
 pub(crate) async fn cluster(caller: Caller) -> HttpResult<Body<Cluster>> {
     Ok(Body(caller.cluster().await?))
 }
 
-pub(crate) async fn ring(caller: Caller) -> HttpResult<Body<Ring>> {
+pub(crate) async fn ring(caller: Caller) -> HttpResult<Body<RingStatus>> {
     Ok(Body(caller.ring().await?))
 }
 

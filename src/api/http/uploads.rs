@@ -19,11 +19,11 @@ use crate::headers::condition::ETag;
 use crate::headers::dates::read_seconds;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_directory::service::files::{Described, NewUpload, Received, Target, Upload, digest_so_far};
-use ringmaster_domain::ContentId;
+use ringmaster_directory::service::files::{Begun, Described, NewUpload, Received, Target, Upload, digest_so_far};
 use ringmaster_domain::query::UploadStat;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::Purpose;
+use ringmaster_domain::{ContentId, WallTime};
 use ringmaster_protocol::api;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::{
@@ -63,22 +63,36 @@ pub(crate) async fn create(caller: Caller, request: Request) -> HttpResult<Respo
     };
     let mut response = StatusCode::CREATED.into_response();
     let brings = parts.headers.get(header::CONTENT_TYPE).is_some_and(|value| value == OFFSET_OCTETS);
-    // One that was begun before under the same key may have these bytes already: its client goes on from where it is.
-    let takes = (brings || begun.upload.length == Some(0)) && begun.offset() == 0;
-    if takes {
-        let received = take(&caller, (&begun, 0, 0), None, (body, &parts.headers)).await?;
-        describe_received(&mut response, &received)?;
-        expires(&mut response, &caller, begun.upload_id).await?;
-    } else {
-        linger(body, &parts.headers);
-        response.headers_mut().insert(OFFSET, HeaderValue::from(begun.offset()));
-        response.headers_mut().insert(EXPIRES, http_date(&begun)?);
+    let is_empty = number(&parts.headers, LENGTH)? == Some(0);
+    // A retry may find that the upload has these bytes already. If it lacks others, the client continues from its offset.
+    let is_whole = |open: &UploadStat| open.upload.length == Some(open.size);
+    match &begun.open {
+        Some(open) if open.offset() == 0 && (brings || is_whole(open)) => {
+            let received = take(&caller, (open, 0, 0), None, (body, &parts.headers)).await?;
+            describe_received(&mut response, &received)?;
+            expires(&mut response, &caller, begun.upload_id).await?;
+        }
+        open if (brings || is_empty) && open.as_ref().is_none_or(is_whole) => {
+            let mut stream = told(body.into_data_stream());
+            let received = caller.receive_again(begun.upload_id, &mut stream).await;
+            if received.is_err() {
+                linger(Body::from_stream(stream), &parts.headers);
+            }
+            describe_received(&mut response, &received?)?;
+        }
+        open => {
+            linger(body, &parts.headers);
+            let (offset, expires_at) =
+                open.as_ref().map_or((0, begun.expires_at), |open| (open.offset(), open.upload.wall_expires_at));
+            response.headers_mut().insert(OFFSET, HeaderValue::from(offset));
+            response.headers_mut().insert(EXPIRES, http_date(expires_at)?);
+        }
     }
     response.headers_mut().insert(header::LOCATION, text(format!("/uploads/{}", begun.upload_id))?);
     Ok(tus(response))
 }
 
-async fn begin(caller: Caller, parts: &Parts) -> ApiResult<(Caller, UploadStat)> {
+async fn begin(caller: Caller, parts: &Parts) -> ApiResult<(Caller, Begun)> {
     // Before anything is said of the request.
     caller.user().await?;
     let headers = &parts.headers;
@@ -110,7 +124,7 @@ pub(crate) async fn head(caller: Caller, Path(id): Path<String>) -> HttpResult<R
                 Some(length) => headers.insert(LENGTH, HeaderValue::from(length)),
                 None => headers.insert(DEFER_LENGTH, HeaderValue::from_static("1")),
             };
-            headers.insert(EXPIRES, http_date(&found)?);
+            headers.insert(EXPIRES, http_date(found.upload.wall_expires_at)?);
         }
         Upload::File(stat, size) => {
             let headers = response.headers_mut();
@@ -252,7 +266,7 @@ fn describe_file(response: &mut Response, stat: &Stat) -> ApiResult<()> {
 /// Says when an upload ends, where it has not become a file.
 async fn expires(response: &mut Response, caller: &Caller, id: ContentId) -> ApiResult<()> {
     if let Ok(found) = caller.open_upload(id).await {
-        response.headers_mut().insert(EXPIRES, http_date(&found)?);
+        response.headers_mut().insert(EXPIRES, http_date(found.upload.wall_expires_at)?);
     }
     Ok(())
 }
@@ -291,8 +305,8 @@ fn text(value: String) -> ApiResult<HeaderValue> {
     HeaderValue::from_str(&value).map_err(ApiError::internal)
 }
 
-fn http_date(found: &UploadStat) -> ApiResult<HeaderValue> {
-    let millis = i64::try_from(found.upload.wall_expires_at.0).unwrap_or(i64::MAX);
+fn http_date(time: WallTime) -> ApiResult<HeaderValue> {
+    let millis = i64::try_from(time.0).unwrap_or(i64::MAX);
     let at = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
     let printer = jiff::fmt::rfc2822::DateTimePrinter::new();
     text(printer.timestamp_to_rfc9110_string(&at).map_err(ApiError::internal)?)

@@ -7,7 +7,9 @@ use crate::error::HttpError;
 use crate::http::state::ApiState;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::membership::FileServer;
+use ringmaster_domain::placement::{MACHINE_NAME_RULE, is_machine_name};
 use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::registration::MACHINE_HEADER;
 use ringmaster_trust::{Identity, Proven};
 
 /// The lock service.
@@ -22,7 +24,7 @@ impl FromRequestParts<ApiState> for FileServer {
     async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
         match parts.extensions.get::<Proven>() {
             Some(Proven { identity: Identity::FileServer(uuid), key, .. }) => {
-                Ok(Self::new(node.0.clone(), *uuid, *key))
+                Ok(Self::new(node.0.clone(), *uuid, *key).on_machine(machine(parts)?))
             }
             proven => Err(refused(proven, "file servers: give this one a join token").into()),
         }
@@ -51,6 +53,13 @@ impl FromRequestParts<ApiState> for Operator {
             proven => Err(refused(proven, "operators, who have the cluster secret: use the command line").into()),
         }
     }
+}
+
+/// The `server.machine` that a file server sends; empty if it sends none.
+fn machine(parts: &Parts) -> Result<String, ApiError> {
+    let Some(value) = parts.headers.get(MACHINE_HEADER) else { return Ok(String::new()) };
+    let name = value.to_str().ok().filter(|name| is_machine_name(name));
+    name.map(str::to_owned).ok_or_else(|| ApiError::invalid(format!("{MACHINE_NAME_RULE}: correct server.machine")))
 }
 
 fn refused(proven: Option<&Proven>, whose: &str) -> ApiError {

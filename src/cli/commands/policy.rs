@@ -7,7 +7,7 @@ use crate::error::CliError;
 use crate::session::Session;
 use crate::table::Table;
 use ringmaster_protocol::accounts::SignupMode;
-use ringmaster_protocol::admin::{Policy, PolicyChange};
+use ringmaster_protocol::admin::{FullPolicy, FullPolicyChange};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -15,10 +15,10 @@ pub(crate) enum Command {
     Show,
     /// Change it, for all nodes at once
     ///
-    /// Names are those that `policy show` prints: copies, garbage_linger, garbage_grace, operation_ttl, session_ttl,
-    /// receipt_ttl, rebalance_percent, versions_keep, versions, trash, quota_bytes, quota_files, extent_bytes,
-    /// part_min_bytes, signup_mode (open, invite, closed), audit, audit_bytes, audit_files (true, false). Times are written
-    /// 15m, 1h or 7days, or in milliseconds with _ms behind the name.
+    /// Names are those that `policy show` prints: copies, min_copies, garbage_linger, garbage_grace, garbage_quarantine,
+    /// operation_ttl, session_ttl, receipt_ttl, rebalance_percent, versions_keep, versions, trash, quota_bytes, quota_files,
+    /// extent_bytes, part_min_bytes, signup_mode (open, invite, closed), audit, audit_bytes, audit_files (true, false).
+    /// Times are written 15m, 1h or 7days, or in milliseconds with _ms behind the name.
     Set {
         #[arg(required = true, value_name = "NAME=VALUE")]
         values: Vec<Setting>,
@@ -28,11 +28,11 @@ pub(crate) enum Command {
 pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
     let policy = match command {
-        Command::Show => directory.policy().await?,
+        Command::Show => directory.full_policy().await?,
         Command::Set { values } => {
-            let mut change = PolicyChange::default();
+            let mut change = FullPolicyChange::default();
             values.iter().for_each(|setting| setting.put(&mut change));
-            directory.set_policy(&change).await?
+            directory.set_full_policy(&change).await?
         }
     };
     session.out.answer(&policy, describe);
@@ -43,8 +43,10 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Setting {
     Copies(u32),
+    MinCopies(u32),
     GarbageLinger(u64),
     GarbageGrace(u64),
+    GarbageQuarantine(u64),
     OperationTtl(u64),
     SessionTtl(u64),
     ReceiptTtl(u64),
@@ -75,6 +77,7 @@ impl FromStr for Setting {
         };
         match name {
             "copies" => return number().map(Self::Copies),
+            "min_copies" => return number().map(Self::MinCopies),
             "rebalance_percent" => return number().map(Self::RebalancePercent),
             "versions_keep" => return number().map(Self::VersionsKeep),
             "quota_bytes" => return large().map(Self::QuotaBytes),
@@ -95,6 +98,7 @@ impl FromStr for Setting {
         match name.strip_suffix("_ms").unwrap_or(name) {
             "garbage_linger" => time.map(Self::GarbageLinger),
             "garbage_grace" => time.map(Self::GarbageGrace),
+            "garbage_quarantine" => time.map(Self::GarbageQuarantine),
             "operation_ttl" => time.map(Self::OperationTtl),
             "session_ttl" => time.map(Self::SessionTtl),
             "receipt_ttl" => time.map(Self::ReceiptTtl),
@@ -113,8 +117,11 @@ pub(super) fn parse_time(text: &str) -> Result<u64, String> {
 }
 
 impl Setting {
-    fn put(self, change: &mut PolicyChange) {
+    fn put(self, full: &mut FullPolicyChange) {
+        let change = &mut full.base;
         match self {
+            Self::MinCopies(value) => full.min_copies = Some(value),
+            Self::GarbageQuarantine(ms) => full.garbage_quarantine_ms = Some(ms),
             Self::Copies(value) => change.copies = Some(value),
             Self::GarbageLinger(ms) => change.garbage_linger_ms = Some(ms),
             Self::GarbageGrace(ms) => change.garbage_grace_ms = Some(ms),
@@ -147,13 +154,15 @@ pub(super) fn shown_time(ms: u64) -> String {
 }
 
 /// In the form that `set` takes.
-fn describe(policy: &Policy) -> String {
-    let time = shown_time;
+fn describe(full: &FullPolicy) -> String {
+    let (policy, time) = (&full.base, shown_time);
     let mut table = Table::new(&[]);
     let mut line = |name: &str, value: String, is: &str| table.row(vec![format!("{name}={value}"), is.to_owned()]);
     line("copies", policy.copies.to_string(), "copies of each file");
+    line("min_copies", full.min_copies.to_string(), "machines must hold a copy before a write is acknowledged");
     line("garbage_linger", time(policy.garbage_linger_ms), "a dropped copy stays on its disk");
     line("garbage_grace", time(policy.garbage_grace_ms), "bytes of no file are left alone");
+    line("garbage_quarantine", time(full.garbage_quarantine_ms), "bytes of no file are kept after they were found");
     line("operation_ttl", time(policy.operation_ttl_ms), "a change is known under its Idempotency-Key");
     line("session_ttl", time(policy.session_ttl_ms), "a login holds");
     line("receipt_ttl", time(policy.receipt_ttl_ms), "a file server's receipt holds");
@@ -182,6 +191,7 @@ fn describe(policy: &Policy) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ringmaster_protocol::admin::{Policy, PolicyChange};
 
     #[test]
     fn what_is_shown_can_be_set() {
@@ -206,8 +216,8 @@ mod tests {
             audit_bytes: 1,
             audit_files: true,
         };
-        let mut change = PolicyChange::default();
-        for line in describe(&policy).lines() {
+        let mut change = FullPolicyChange::default();
+        for line in describe(&FullPolicy::new(policy, 2, 3_600_000)).lines() {
             let setting = line.split_whitespace().next().expect("a value");
             setting.parse::<Setting>().unwrap_or_else(|error| panic!("{setting}: {error}")).put(&mut change);
         }
@@ -231,7 +241,7 @@ mod tests {
             audit_bytes: Some(1),
             audit_files: Some(true),
         };
-        assert_eq!(change, again);
+        assert_eq!((change.base, change.min_copies, change.garbage_quarantine_ms), (again, Some(2), Some(3_600_000)));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use crate::error::CliError;
 use crate::output::Output;
 use crate::session::{Session, parse_duration};
 use crate::table::{Table, human_size, or_dash};
-use ringmaster_protocol::admin::{Drain, Restart, RingPlan, Scrubbing};
+use ringmaster_protocol::admin::{Drain, Restart, RingPlan, RingStatus, Scrubbing};
 use ringmaster_protocol::api::{Replication, Ring, ServerInfo, ServerState};
 
 #[derive(Debug, clap::Subcommand)]
@@ -57,12 +57,12 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
     let directory = session.directory()?;
     match command {
         Command::Status => {
-            let ring = directory.ring().await?;
+            let ring = directory.ring_status().await?;
             if session.out.json {
                 session.out.answer(&ring, |_| String::new());
             } else {
                 let replication = directory.replication().await?;
-                session.out.answer(&ring, |ring| picture(ring, &replication));
+                session.out.answer(&ring, |status| picture(&status.ring, &replication) + &machines(status));
             }
         }
         Command::Drain { server, cancel } => {
@@ -135,6 +135,22 @@ fn standing(server: &ServerInfo) -> String {
 /// The file servers, and what lacks copies.
 pub(super) fn picture(ring: &Ring, replication: &Replication) -> String {
     describe(ring) + "\n" + &summary(replication) + &at_risk(&replication.at_risk)
+}
+
+/// The machines with their file servers, and the warnings about them. A node of an earlier release reports none.
+fn machines(status: &RingStatus) -> String {
+    let mut text = String::new();
+    if !status.machines.is_empty() {
+        let listed = status.machines.iter().map(|machine| {
+            let servers: Vec<String> = machine.servers.iter().map(ToString::to_string).collect();
+            format!("{} ({})", machine.name, servers.join(", "))
+        });
+        text = format!("machines: {}; min_copies is {}\n", listed.collect::<Vec<_>>().join(", "), status.min_copies);
+    }
+    for warning in &status.warnings {
+        text += &format!("warning: {warning}\n");
+    }
+    text
 }
 
 pub(super) fn state(server: &ServerInfo) -> &'static str {

@@ -1,7 +1,7 @@
-//! The keys for how file servers are watched, and how copies are made that are missing.
+//! The keys for the monitoring of file servers, and for the placement, repair and deletion of copies.
 
 use super::DefaultValue::{Absent, Value};
-use super::Takes::{Choice, Duration, Integer, Size};
+use super::Takes::{Choice, Duration, Integer, Size, Text};
 use super::{Key, key};
 
 pub(super) const REPLICATION_INTERVAL: Key =
@@ -11,6 +11,24 @@ pub(super) const REPLICATION_COPIES: Key = key(
     Integer,
     Value("2"),
     "copies of each file, 1 to 5; read once, when the cluster is formed",
+);
+pub(super) const REPLICATION_MIN_COPIES: Key = key(
+    "replication.min_copies",
+    Integer,
+    Value("1"),
+    "machines that must hold a copy before a write is acknowledged, 1 to 5, in effect at most `copies`; read once, when the cluster is formed",
+);
+pub(super) const GARBAGE_QUARANTINE: Key = key(
+    "garbage.quarantine",
+    Duration,
+    Value("7days"),
+    "how long a copy that no file names is kept after it was found; read once, when the cluster is formed",
+);
+pub(super) const SERVER_MACHINE: Key = key(
+    "server.machine",
+    Text,
+    Value(""),
+    "the machine that it runs on, shared by the file servers of all its disks; if empty, the host of `server.advertise`",
 );
 pub(super) const REPLICATION_STREAMS: Key = key(
     "replication.streams",

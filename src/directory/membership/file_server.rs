@@ -10,11 +10,18 @@ pub struct FileServer {
     pub(super) node: App,
     uuid: ServerUuid,
     key: PublicKey,
+    /// Its `server.machine`; empty if it sent none.
+    pub(super) machine: String,
 }
 
 impl FileServer {
     pub const fn new(node: App, uuid: ServerUuid, key: PublicKey) -> Self {
-        Self { node, uuid, key }
+        Self { node, uuid, key, machine: String::new() }
+    }
+
+    #[must_use]
+    pub fn on_machine(self, machine: String) -> Self {
+        Self { machine, ..self }
     }
 
     /// Whether it is the server that it speaks for, and the cluster knows it by its key. Removal and a new key end that at

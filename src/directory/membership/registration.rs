@@ -50,6 +50,7 @@ impl FileServer {
             next: asked.next,
             doubts: asked.doubts,
         });
+        let command = node.with_machine(command, &self.machine);
         let outcome = node.propose(Proposal { operation: None, key: None, session: None, command }).await?;
         let Outcome::Server { server_id, epoch } = outcome else { return Err(ApiError::unexpected(&outcome)) };
         tracing::info!(%server_id, %epoch, url = asked.url, zone = asked.zone, "file server registered");
@@ -103,6 +104,7 @@ impl FileServer {
             }
             let vouches = !heartbeat.doubts;
             node.servers.heard(heartbeat);
+            node.record_machine(&server, &self.machine).await;
             if vouches && server.doubt.is_some() && node.handle().leader() == Some(node.node_id) {
                 self.confirm(&server).await;
             }

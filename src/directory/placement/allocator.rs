@@ -39,12 +39,15 @@ struct Fleet {
     survey: Survey,
     members: Vec<Member>,
     copies: usize,
+    /// The effective `min_copies`.
+    required_machines: usize,
     /// By the monotonic clock.
     read_at: Duration,
 }
 
 struct Member {
     at: ServerAddress,
+    machine: String,
     is_up: bool,
     is_eligible: bool,
     /// Suspect, dying again and again, or with a disk that refuses.
@@ -84,6 +87,9 @@ impl Allocator {
             }
         };
         fleet.exclude_doubtful(&mut wish.excluded);
+        if !fleet.has_enough_machines(|member| member.is_up && !wish.excluded.contains(&member.at.server_id)) {
+            return PlacementAnswer::NoFileServer;
+        }
         match fleet.too_small(&wish) {
             Some(small) => wish.excluded.extend(small),
             None => {
@@ -92,6 +98,12 @@ impl Allocator {
             }
         }
         match fleet.survey.lease(&wish) {
+            Ok(chosen) if !fleet.has_enough_machines(|member| chosen.contains(&member.at.server_id)) => {
+                // Enough machines are up, so the missing ones lack space.
+                self.placer.release(wish.blob_id);
+                self.servers.room_is_wanted();
+                PlacementAnswer::Full
+            }
             Ok(chosen) => {
                 let find = |id: &ServerId| fleet.members.iter().find(|member| member.at.server_id == *id);
                 let targets: Vec<ServerAddress> =
@@ -118,6 +130,7 @@ impl Allocator {
         let at = handle.cluster_time();
         let member = |server: &Server| Member {
             at: address(server),
+            machine: server.machine().to_owned(),
             is_up: server.state == ServerState::Up,
             is_eligible: server.is_eligible(),
             is_doubtful: self.servers.is_unfit(server.server_id) || server.is_unsteady(at),
@@ -126,6 +139,7 @@ impl Allocator {
         let fleet = Arc::new(Fleet {
             members: ring.members().into_iter().map(member).collect(),
             copies: usize::try_from(ring.copies).unwrap_or(usize::MAX),
+            required_machines: ring.required_machines,
             survey: reading.saw(&ring, self.level_by),
             read_at: now,
         });
@@ -135,19 +149,39 @@ impl Allocator {
 }
 
 impl Fleet {
+    /// Whether the members that `counts` selects can satisfy a `min_copies` above 1.
+    fn has_enough_machines(&self, counts: impl Fn(&Member) -> bool) -> bool {
+        let mut machines = BTreeSet::new();
+        self.required_machines <= 1
+            || self.members.iter().filter(|member| counts(member)).any(|member| {
+                machines.insert(member.machine.as_str());
+                machines.len() >= self.required_machines
+            })
+    }
+
     /// The servers that could take a file, but have too little room for this one; nothing where too few have. What is in
     /// flight is not subtracted: a server counts it as taken as it comes, and would be found too small for a file that fits.
     fn too_small(&self, wish: &Wish) -> Option<BTreeSet<ServerId>> {
         let fit = self.members.iter().filter(|member| member.is_eligible);
         let fit = fit.filter(|member| !wish.excluded.contains(&member.at.server_id));
         let space = fit.map(|member| (member.at.server_id, member.room)).collect();
-        space::too_small(&space, wish.size_hint, self.copies)
+        let small = space::too_small(&space, wish.size_hint, self.copies)?;
+        // For a file of unknown size this is only a preference, which must not cost a machine that `min_copies` needs.
+        let is_left = |member: &Member| {
+            let id = member.at.server_id;
+            member.is_eligible && !wish.excluded.contains(&id) && !small.contains(&id)
+        };
+        Some(if wish.size_hint == 0 && !self.has_enough_machines(is_left) { BTreeSet::new() } else { small })
     }
 
     /// Doubtful servers are taken only where there are too few others: they may do after all.
     fn exclude_doubtful(&self, excluded: &mut BTreeSet<ServerId>) {
         let up = || self.members.iter().filter(|member| member.is_up && !excluded.contains(&member.at.server_id));
-        if up().filter(|member| !member.is_doubtful).take(self.copies).count() == self.copies {
+        let is_sure =
+            |member: &Member| member.is_eligible && !member.is_doubtful && !excluded.contains(&member.at.server_id);
+        if up().filter(|member| !member.is_doubtful).take(self.copies).count() == self.copies
+            && self.has_enough_machines(is_sure)
+        {
             let doubtful: Vec<_> = up().filter(|member| member.is_doubtful).map(|member| member.at.server_id).collect();
             excluded.extend(doubtful);
         }

@@ -14,7 +14,7 @@ use crate::membership::peers::{self, PeerCall, PeerReply};
 use crate::node::Node;
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_consensus::Handle;
-use ringmaster_domain::placement::apart;
+use ringmaster_domain::placement::{Location, machines, spread};
 use ringmaster_domain::{BlobId, ClusterTime, ServerId, query};
 use ringmaster_protocol::batch::MAX_COPY_BYTES;
 use ringmaster_protocol::problem::Code;
@@ -111,15 +111,16 @@ impl Node {
                     cluster_time: ClusterTime(placed_at),
                     _in_flight: InFlight::new(self, blob_id, size_hint),
                 }),
-                PlacementAnswer::Full => Err(self.no_room().await),
-                refused => Err(nowhere(&refused)),
+                PlacementAnswer::Full => Err(self.explain_min_copies(self.no_room().await).await),
+                refused => Err(self.explain_min_copies(nowhere(&refused)).await),
             };
         }
         Err(ApiError::no_leader())
     }
 
     /// Where copies may go that a write lost on its way: the servers behind the first of `holders` in the ring, in its
-    /// order, that can take one and hold none; those in other zones first.
+    /// order, that can take one and hold none; those in other zones and on other machines first. While `holders` are on
+    /// fewer machines than `min_copies` requires, only servers on other machines qualify.
     pub(crate) async fn substitutes(&self, holders: &[ServerId], lost: &[ServerId]) -> ApiResult<Vec<ServerAddress>> {
         let ring = self.handle().read(|store| query::ring(store)).await?;
         let start = ring.order.iter().position(|id| Some(id) == holders.first()).unwrap_or(0);
@@ -127,8 +128,10 @@ impl Node {
         let fit = order.filter(|id| !holders.contains(id) && !lost.contains(id) && !self.servers.is_unfit(**id));
         let find = |id: &ServerId| ring.servers.iter().find(|server| server.server_id == *id);
         let fit = fit.filter_map(find).filter(|server| server.is_eligible());
-        let taken = holders.iter().filter_map(find).map(|server| server.zone.as_str());
-        let order = apart(fit.map(|server| (server.server_id, server.zone.as_str())), taken);
+        let used = machines(holders.iter().filter_map(find));
+        let fit = fit.filter(|server| used.len() >= ring.required_machines || !used.contains(server.machine()));
+        let taken = holders.iter().filter_map(find).map(Location::of);
+        let order = spread(fit.map(|server| (server.server_id, Location::of(server))), taken, usize::MAX);
         Ok(order.iter().filter_map(find).map(address).collect())
     }
 }

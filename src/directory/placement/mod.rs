@@ -6,4 +6,5 @@
 pub(crate) mod allocator;
 pub(crate) mod free_space;
 pub(crate) mod leases;
+pub(crate) mod machines;
 pub mod placer;

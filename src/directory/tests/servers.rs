@@ -152,6 +152,7 @@ impl Servers {
                 data_dir,
                 advertise: advertise.clone(),
                 zone: "a".to_owned(),
+                machine: String::new(),
                 directory: vec![gate],
                 join_token: Some(tls::join_token(&secret())),
                 clock,

@@ -36,8 +36,8 @@ mod resumed;
 
 pub(crate) use blob::{BlobWriter, Order};
 pub(crate) use errors::{over_quota, too_large, upload_error};
-pub(crate) use extents::{Begin, Sending, begin_upload};
-pub(crate) use parts::{NewPart, StoredPart, begin_parts, complete_parts, put_part};
+pub(crate) use extents::{Begin, Sending};
+pub(crate) use parts::{NewPart, StoredPart, complete_parts, put_part};
 pub(crate) use resumed::{finish_empty, receive};
 
 /// How long an upload that this node receives as one body waits for its next extent: no client that is still there is slower
@@ -190,8 +190,8 @@ impl StoreFile<'_> {
             idle_ms: if restores { RESTORE_IDLE_MS } else { IDLE_MS },
             purpose: self.purpose.clone(),
         };
-        let begun = begin_upload(self.node, self.actor, begin).await?;
-        let mut sending = Sending::of(self.node, self.actor.proven(), &begun);
+        let begun = extents::begin_upload(self.node, self.actor, begin).await?;
+        let mut sending = Sending::of(self.node, self.actor, &begun);
         if !restores {
             sending.give_up_when_dropped();
         }

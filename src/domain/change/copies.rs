@@ -1,7 +1,8 @@
 //! Which copies an extent names, and what follows from it in `Placements`, `Garbage`, `Repairs` and the servers' counters.
 
 use super::Change;
-use crate::rows::{Extent, Garbage, Placement, Recount, Repair, RepairReason, Tally};
+use crate::placement::{machines, required_machines};
+use crate::rows::{Extent, Garbage, Placement, Recount, Repair, RepairReason, Server, Tally};
 use crate::stop::{Stop, reject};
 use crate::tables::{self, MAX_COPIES};
 use crate::terms::{NewContent, Receipt};
@@ -25,8 +26,11 @@ impl Change<'_> {
     ) -> Result<Extent, Stop> {
         let stale = RejectionKind::StaleReceipt;
         let mut replicas = Vec::with_capacity(receipts.len());
+        let mut holders = Vec::with_capacity(receipts.len());
         for receipt in receipts {
-            replicas.push(self.judge(blob_id, receipt)?);
+            let (replica, holder) = self.judge_at(blob_id, receipt)?;
+            replicas.push(replica);
+            holders.push(holder);
             let id = receipt.server_id;
             if tables::placement(self.store, id, blob_id)?.is_some() {
                 return Err(reject(stale, format!("a record names the blob on file server {id}: use a fresh blob id")));
@@ -39,12 +43,20 @@ impl Change<'_> {
         for surplus in replicas.split_off(replicas.len().min(self.wanted_copies())) {
             self.list_garbage(surplus.server_id, blob_id, surplus.copy_id)?;
         }
-        let too_few = replicas.len() < self.wanted_copies();
+        holders.truncate(replicas.len());
+        let required = required_machines(self.store, &self.policy)?;
+        if required > 1 && machines(&holders).len() < required {
+            return Err(reject(
+                stale,
+                format!("min_copies needs copies on {required} machines: copy the blob to another one"),
+            ));
+        }
+        let is_pending = replicas.len() < self.wanted_copies() || self.could_spread(&holders)?;
         Ok(Extent {
             blob_id,
             size,
             sha256,
-            owed: too_few.then(|| u32::try_from(replicas.len()).unwrap_or(u32::MAX)),
+            owed: is_pending.then(|| u32::try_from(replicas.len()).unwrap_or(u32::MAX)),
             replicas,
             placement_rev: 1,
         })
@@ -52,12 +64,16 @@ impl Change<'_> {
 
     /// The replica that a receipt stands for, if it still stands.
     pub(crate) fn judge(&self, blob: BlobId, receipt: &Receipt) -> Result<Replica, Stop> {
+        Ok(self.judge_at(blob, receipt)?.0)
+    }
+
+    /// The same, with the file server that holds it.
+    fn judge_at(&self, blob: BlobId, receipt: &Receipt) -> Result<(Replica, Server), Stop> {
         let stale = RejectionKind::StaleReceipt;
         let id = receipt.server_id;
-        let serves = tables::server(self.store, id)?.is_some_and(|server| server.serves(receipt.epoch));
-        if !serves {
+        let Some(server) = tables::server(self.store, id)?.filter(|server| server.serves(receipt.epoch)) else {
             return Err(reject(stale, format!("file server {id} is down or has another epoch: copy the blob anew")));
-        }
+        };
         // A receipt may be stamped a little ahead of the log, by a leader that fell before its time was applied.
         let age_ms = self.now.0.saturating_sub(receipt.received_at.0);
         if age_ms > self.policy.receipt_ttl_ms {
@@ -66,7 +82,7 @@ impl Change<'_> {
         if tables::garbage(self.store, id, blob, receipt.copy_id)?.is_some() {
             return Err(reject(stale, format!("the copy on file server {id} is condemned: copy the blob anew")));
         }
-        Ok(Replica { server_id: id, epoch: receipt.epoch, copy_id: receipt.copy_id, damaged: false })
+        Ok((Replica { server_id: id, epoch: receipt.epoch, copy_id: receipt.copy_id, damaged: false }, server))
     }
 
     pub(crate) fn wanted_copies(&self) -> usize {

@@ -7,6 +7,7 @@ mod delete;
 mod entries;
 mod groups;
 mod locks;
+mod machines;
 mod parts;
 mod properties;
 mod removals;

@@ -6,7 +6,7 @@ use crate::{ExtentAt, Fault, tables};
 
 impl Change<'_> {
     /// An extent is owed a repair while its copies are not right for a reason that no server's counters tell: too few or too
-    /// many are named, or one of them is damaged. Writes the extent's row, which says where on the list it stands.
+    /// many are named, one is damaged, or two share a machine needlessly. Writes the extent's row, which says where on the list it stands.
     pub(crate) fn settle_repair(&mut self, at: ExtentAt, mut extent: Extent) -> Result<(), Fault> {
         let mut since = self.now;
         if let Some(copies) = extent.owed {
@@ -15,7 +15,8 @@ impl Change<'_> {
         }
         let damaged = extent.replicas.iter().any(|replica| replica.damaged);
         extent.owed = None;
-        if damaged || extent.replicas.len() != self.wanted_copies() {
+        let miscounted = extent.replicas.len() != self.wanted_copies();
+        if damaged || miscounted || self.could_spread(&self.holders(&extent.replicas)?)? {
             let reason = if damaged { RepairReason::BadCopy } else { RepairReason::ShortWrite };
             let copies = u32::try_from(self.counted(&extent.replicas)?).unwrap_or(u32::MAX);
             tables::put_repair(self.store, copies, at, &Repair { reason, since })?;

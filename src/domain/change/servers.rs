@@ -14,7 +14,12 @@ impl Change<'_> {
             let step = if was_eligible { eligible.saturating_sub(1) } else { eligible.saturating_add(1) };
             tables::put_eligible(self.store, step)?;
         }
-        tables::put_server(self.store, server)
+        if !self.knows_machines()? {
+            return tables::put_server(self.store, server);
+        }
+        let before = tables::servers(self.store)?;
+        tables::put_server(self.store, server)?;
+        self.review_machines(&before, server)
     }
 
     /// The ring is in the order of the ids. A newcomer has the highest and comes last; one that returns comes back to

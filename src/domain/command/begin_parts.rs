@@ -2,11 +2,12 @@ use super::begin_upload::{allow, count_begun};
 use super::{Act, Schema};
 use crate::attributes::{Attributes, joined};
 use crate::change::{Change, parts_outcome};
+use crate::query::PartsStat;
 use crate::record::declare::record;
 use crate::rows::{Parts, Pieces, Upload};
 use crate::stop::{Stop, require};
 use crate::terms::Purpose;
-use crate::{ContentId, Outcome, RejectionKind, UserId, rules, tables};
+use crate::{ClusterTime, ContentId, Outcome, RejectionKind, UserId, WallTime, rules, tables};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -56,6 +57,17 @@ impl Act for BeginParts {
         require(!taken, RejectionKind::AlreadyExists, "this upload has come to its end: begin a new one")?;
         allow(change, user, &self.purpose, 0)?;
         count_begun(change, user)?;
+        let started = self.started(change.now, change.wall_in(self.idle_ms));
+        let upload = Upload { within: change.store.scope().and_then(|scope| scope.bound_to), ..started.upload };
+        change.put_pieces(id, Pieces::default())?;
+        tables::put_upload(change.store, user, id, &upload)?;
+        Ok(parts_outcome(id, &upload, &started.parts))
+    }
+}
+
+impl BeginParts {
+    /// The upload as this command creates it at `now`, before any part has arrived.
+    pub fn started(&self, now: ClusterTime, wall_expires_at: WallTime) -> PartsStat {
         let parts = Parts::default();
         let upload = Upload {
             content_type: self.content_type.clone(),
@@ -63,16 +75,14 @@ impl Act for BeginParts {
             hash: Vec::new(),
             tail: Vec::new(),
             idle_ms: self.idle_ms,
-            since: change.now,
-            expires_at: change.now.plus_ms(self.idle_ms),
-            wall_expires_at: change.wall_in(self.idle_ms),
+            since: now,
+            expires_at: now.plus_ms(self.idle_ms),
+            wall_expires_at,
             attributes: joined(self.attributes.as_deref(), None),
             purpose: self.purpose.clone(),
             parts: Some(parts),
-            within: change.store.scope().and_then(|scope| scope.bound_to),
+            within: None,
         };
-        change.put_pieces(id, Pieces::default())?;
-        tables::put_upload(change.store, user, id, &upload)?;
-        Ok(parts_outcome(id, &upload, &parts))
+        PartsStat { upload_id: self.upload_id, upload, parts }
     }
 }

@@ -127,14 +127,21 @@ impl FinishUpload {
         })
     }
 
-    /// Whoever completes an upload in parts again hears the same for as long as any outcome is remembered.
+    /// Records which file the upload became, for `operation_ttl_ms`: a retry gets the same response even after the file was
+    /// replaced or deleted.
     fn remember(&self, change: &mut Change<'_>, upload: &Upload, outcome: Outcome) -> Result<Outcome, Stop> {
-        if let Some(completing) = upload.parts.and_then(|parts| parts.completing) {
+        let is_file = matches!(outcome, Outcome::Stat(_));
+        let digest = match upload.parts {
+            Some(parts) => parts.completing.map(|completing| completing.digest),
+            None if is_file && tables::schema(change.store)? >= Some(Schema::SECOND) => self.sha256,
+            None => None,
+        };
+        if let Some(fingerprint) = digest {
             let (user, id) = (self.user, idempotency::completion(self.upload_id));
             let answer = Ok(outcome.clone());
             let kept = idempotency::keep(&answer, user, &Command::FinishUpload(self.clone()));
             let expires_at = change.now.plus_ms(change.policy.operation_ttl_ms);
-            let done = Done { fingerprint: completing.digest, expires_at, kept };
+            let done = Done { fingerprint, expires_at, kept };
             tables::put_operation(change.store, user, &id, &done)?;
             tables::put_expiry(change.store, expires_at, &Ending::Operation(user, id))?;
         }

@@ -123,6 +123,7 @@ pub use raise_schema::Raised;
 commands! {
     bootstrap: Bootstrap = 10,
     set_policy: SetPolicy = 11,
+    change_policy: ChangePolicy = 210,
     signup: Signup = 12,
     open_session: OpenSession = 13,
     close_session: CloseSession = 14,
@@ -139,6 +140,8 @@ commands! {
     expire: Expire = 25,
     reap: Reap = 26,
     register_server: RegisterServer = 27,
+    register_on_machine: RegisterOnMachine = 211,
+    set_machine: SetMachine = 212,
     server_down: ServerDown = 28,
     server_full: ServerFull = 29,
     rehome: Rehome = 30,

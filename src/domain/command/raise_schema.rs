@@ -47,6 +47,9 @@ impl Act for RaiseSchema {
         }
         require(to == now.next(), RejectionKind::StaleState, "a schema rises by one at a time")?;
         tables::put_schema(change.store, to)?;
+        if to == Schema::SECOND {
+            change.begin_tracking_machines()?;
+        }
         Ok(Outcome::Done)
     }
 }

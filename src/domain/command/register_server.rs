@@ -39,6 +39,13 @@ impl Act for RegisterServer {
     const BY_KEY: bool = false;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        self.register(change, "")
+    }
+}
+
+impl RegisterServer {
+    /// `machine` is the server's `server.machine`, or empty.
+    pub(super) fn register(&self, change: &mut Change<'_>, machine: &str) -> Result<Outcome, Stop> {
         let invalid = RejectionKind::InvalidRequest;
         let plain = |text: &str, max: usize| text.len() <= max && !text.chars().any(char::is_control);
         let url = &self.url;
@@ -73,6 +80,7 @@ impl Act for RegisterServer {
         };
         server.url.clone_from(url);
         server.zone.clone_from(&self.zone);
+        machine.clone_into(&mut server.named_machine);
         server.capacity = self.capacity;
         server.awaited_until = None;
         if self.next.is_some() && self.next != server.incarnation {
@@ -85,9 +93,7 @@ impl Act for RegisterServer {
         }
         Ok(Outcome::Server { server_id: server.server_id, epoch: server.epoch })
     }
-}
 
-impl RegisterServer {
     /// Whether it is the data directory of the last registration, gone on from there. A repeated registration shows the
     /// same `next`; a disk from a backup, or a copied one, shows a `last` that others have followed.
     fn continues(&self, server: &Server) -> bool {

@@ -6,7 +6,8 @@ use crate::stop::Stop;
 use crate::terms::Policy;
 use crate::{Outcome, rules, tables};
 
-/// Changes the policy as a whole. On the wire it is the policy itself.
+/// Replaces the whole policy. On the wire it is the policy itself. Nodes propose it only while the cluster is at schema 1;
+/// see `ChangePolicy`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetPolicy(pub Policy);
 
@@ -20,12 +21,20 @@ impl Act for SetPolicy {
     const BY_KEY: bool = false;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let Self(policy) = self;
-        rules::check_policy(policy)?;
-        tables::put_policy(change.store, policy)?;
-        if policy.copies != change.policy.copies {
-            change.begin_sweep(SweepKind::Copies)?;
-        }
-        Ok(Outcome::Done)
+        replace_policy(change, &self.0)
     }
+}
+
+/// Validates and stores a policy, and starts the work that follows from it.
+pub(super) fn replace_policy(change: &mut Change<'_>, policy: &Policy) -> Result<Outcome, Stop> {
+    rules::check_policy(policy)?;
+    tables::put_policy(change.store, policy)?;
+    if policy.copies != change.policy.copies {
+        change.begin_sweep(SweepKind::Copies)?;
+    }
+    if policy.required_machines() > change.policy.required_machines() {
+        // Uploads that were checked against the lower value must be checked again before they finish.
+        tables::note_loss(change.store)?;
+    }
+    Ok(Outcome::Done)
 }

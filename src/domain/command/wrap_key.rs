@@ -33,6 +33,13 @@ impl Act for WrapKey {
             return Ok(Outcome::Done);
         }
         require(stands == self.before, RejectionKind::StaleState, "another data key stands there by now")?;
+        if tables::schema(change.store)? >= Some(Schema::SECOND) {
+            let reverts = tables::rotation(change.store)?
+                .zip(stands)
+                .is_some_and(|(rotation, stands)| rotation.forbids_wrapping(&stands, self.next.by));
+            let detail = "the data key is already wrapped by the secret that the rotation leads to";
+            require(!reverts, RejectionKind::StaleState, detail)?;
+        }
         tables::put_data_key(change.store, &self.next)?;
         Ok(Outcome::Done)
     }

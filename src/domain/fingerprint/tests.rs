@@ -83,6 +83,9 @@ fn all() -> Vec<(&'static str, Asked)> {
     all.push(("update.refused", Asked::refused(update(1))));
     all.push(("policy", Asked::Policy(PolicyAsked { copies: Some(3), ..PolicyAsked::default() })));
     all.push(("policy.nothing", Asked::Policy(PolicyAsked::default())));
+    all.push(("policy.min_copies", Asked::Policy(PolicyAsked { min_copies: Some(2), ..PolicyAsked::default() })));
+    all.push(("upload", Asked::change(begin_upload(1))));
+    all.push(("upload.parts", Asked::change(begin_parts(1))));
     let (username, password) = ("ada".to_owned(), "correct horse".to_owned());
     let code = |text: &str| Some(text.to_owned());
     let signup = |setup_code, invite| {
@@ -109,6 +112,34 @@ fn all() -> Vec<(&'static str, Asked)> {
     all
 }
 
+fn new_version() -> crate::terms::Purpose {
+    crate::terms::Purpose::Update { file: FileRef::Id(FileId(12)), precondition: None, lock: None }
+}
+
+fn begin_upload(attempt: u8) -> Command {
+    Command::BeginUpload(command::BeginUpload {
+        user: UserId(1),
+        upload_id: ContentId(attempt.into()),
+        content_type: "text/plain".to_owned(),
+        length: Some(5),
+        idle_ms: attempt.into(),
+        hash: vec![attempt],
+        attributes: None,
+        purpose: new_version(),
+    })
+}
+
+fn begin_parts(attempt: u8) -> Command {
+    Command::BeginParts(command::BeginParts {
+        user: UserId(1),
+        upload_id: ContentId(attempt.into()),
+        content_type: "text/plain".to_owned(),
+        idle_ms: attempt.into(),
+        attributes: None,
+        purpose: new_version(),
+    })
+}
+
 #[test]
 fn the_bytes_of_a_request_never_change() {
     let mut lines = String::new();
@@ -126,6 +157,8 @@ fn the_bytes_of_a_request_never_change() {
 #[test]
 fn two_attempts_are_one_request_and_two_requests_are_not() {
     assert!(Asked::change(write(1)) == Asked::change(write(2)));
+    assert!(Asked::change(begin_upload(1)) == Asked::change(begin_upload(2)));
+    assert!(Asked::change(begin_parts(1)) == Asked::change(begin_parts(2)));
     assert!(Asked::refused(update(1)) == Asked::refused(update(2)));
     let mut bytes: Vec<_> = all().iter().map(|(_, asked)| asked.bytes()).collect();
     bytes.sort();

@@ -59,6 +59,8 @@ pub(super) fn is_uneven(scene: &ClusterView, percent: u32) -> bool {
 /// How many primaries each member has, as far as this window has planned it.
 pub(super) struct Loads {
     members: BTreeMap<ServerId, Load>,
+    /// The ring has several machines, and one of them has several servers.
+    has_shared_machines: bool,
 }
 
 struct Load {
@@ -84,7 +86,8 @@ impl Loads {
         let (all, weights) = (sum(|one| one.1), sum(|one| one.2).max(1));
         let share = |weight: u64| u64::try_from((all * u128::from(weight)).div_ceil(weights)).unwrap_or(u64::MAX);
         let load = |(id, primaries, weight)| (id, Load { primaries, weight, share: share(weight) });
-        Self { members: weighed.into_iter().map(load).collect() }
+        let has_shared_machines = (2..scene.ring.len()).contains(&scene.machines(&scene.ring));
+        Self { members: weighed.into_iter().map(load).collect(), has_shared_machines }
     }
 
     pub(super) fn are_uneven(&self, percent: u32) -> bool {
@@ -116,9 +119,12 @@ impl Loads {
         if goal == current || goal.len() < scene.copies {
             return None;
         }
-        // Where there are zones the order changes with each server that comes: a backup moves only to be in another zone.
-        let zones = scene.zones(&goal);
-        if target == primary && zones > 1 && current.len() == goal.len() && scene.zones(&current) >= zones {
+        // With several zones, or several servers per machine, the order changes with each server that joins. A backup then moves
+        // only to be in another zone or on another machine.
+        let (zones, machines) = (scene.zones(&goal), scene.machines(&goal));
+        let is_interleaved = zones > 1 || self.has_shared_machines;
+        let is_as_spread = scene.zones(&current) >= zones && scene.machines(&current) >= machines;
+        if target == primary && is_interleaved && current.len() == goal.len() && is_as_spread {
             return None;
         }
         if target != primary {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::placement::{LevelBy, alternating, apart};
+use crate::placement::{LevelBy, Location, alternating, machines, required_machines, spread};
 use crate::rows::{Extent, Server, ServerState};
 use crate::tables::{self, MAX_COPIES};
 use crate::{ClusterTime, Fault, ReadStore, Replica, ServerId};
@@ -67,6 +67,8 @@ pub struct ClusterView {
     pub ring: Vec<ServerId>,
     /// How many copies a file should have.
     pub copies: usize,
+    /// The number of machines that must hold a new extent: the effective `min_copies`.
+    pub required_machines: usize,
     /// Servers that do not answer.
     pub suspect: BTreeSet<ServerId>,
     /// What they are to have equal parts of.
@@ -100,8 +102,18 @@ impl ClusterView {
         let suspect = suspect(&servers);
         let ring = alternating(tables::ring(store)?, &servers);
         let servers = servers.into_iter().map(|server| (server.server_id, server)).collect();
-        let copies = usize::try_from(tables::policy(store)?.copies).unwrap_or(usize::from(MAX_COPIES));
-        Ok(Self { servers, ring, copies, suspect, level_by: LevelBy::default(), awaited: BTreeMap::new() })
+        let policy = tables::policy(store)?;
+        let copies = usize::try_from(policy.copies).unwrap_or(usize::from(MAX_COPIES));
+        let required_machines = required_machines(store, &policy)?;
+        Ok(Self {
+            servers,
+            ring,
+            copies,
+            required_machines,
+            suspect,
+            level_by: LevelBy::default(),
+            awaited: BTreeMap::new(),
+        })
     }
 
     /// The same where servers are waited for that are down, or that do not vouch yet for what they hold.
@@ -196,18 +208,60 @@ impl ClusterView {
         self.ring.iter().any(|id| !holds(*id) && takes(id))
     }
 
-    fn zone(&self, id: ServerId) -> &str {
-        self.servers.get(&id).map_or("", |server| &server.zone)
+    fn location(&self, id: ServerId) -> Location<'_> {
+        self.servers.get(&id).map(Location::of).unwrap_or_default()
     }
 
     /// In how many zones some servers are.
     pub(super) fn zones(&self, servers: &[ServerId]) -> usize {
-        servers.iter().map(|id| self.zone(*id)).collect::<BTreeSet<_>>().len()
+        servers.iter().map(|id| self.location(*id).zone).collect::<BTreeSet<_>>().len()
     }
 
-    /// Some servers, first those in zones that none of `holders` is in. See [`apart`].
+    /// On how many machines some servers are.
+    pub fn machines(&self, servers: &[ServerId]) -> usize {
+        machines(servers.iter().filter_map(|id| self.servers.get(id))).len()
+    }
+
+    /// Some servers, first those in zones and on machines that none of `holders` is in. See [`spread`].
     pub(super) fn apart(&self, servers: &[ServerId], holders: &[ServerId]) -> Vec<ServerId> {
-        apart(servers.iter().map(|id| (*id, self.zone(*id))), holders.iter().map(|id| self.zone(*id)))
+        let located = servers.iter().map(|id| (*id, self.location(*id)));
+        spread(located, holders.iter().map(|id| self.location(*id)), usize::MAX)
+    }
+
+    /// Whether two copies of the extent are on the same machine.
+    pub(super) fn shares_a_machine(&self, extent: &Extent) -> bool {
+        let holders: Vec<ServerId> = extent.replicas.iter().map(|replica| replica.server_id).collect();
+        self.machines(&holders) < holders.len()
+    }
+
+    /// Whether that is so although another machine accepts files.
+    pub(super) fn could_spread(&self, extent: &Extent) -> bool {
+        let is_used =
+            |machine: &str| extent.replicas.iter().any(|replica| self.location(replica.server_id).machine == machine);
+        self.shares_a_machine(extent)
+            && self.servers.values().any(|server| server.is_eligible() && !is_used(server.machine()))
+    }
+
+    /// The servers for an extent that has enough copies but could have them on more machines. As many copies as possible stay
+    /// where they are.
+    pub(super) fn on_more_machines(&self, extent: &Extent) -> Option<Vec<ServerId>> {
+        if !self.shares_a_machine(extent) {
+            return None;
+        }
+        let counted = self.counted(extent);
+        let fit = extent.replicas.iter().filter(|replica| self.state_of(replica, counted) == ReplicaState::Fit);
+        let fit: Vec<ServerId> = fit.map(|replica| replica.server_id).collect();
+        let present = self.machines(fit.get(..self.copies)?);
+        let ordered = self.apart(&fit, &[]);
+        let (distinct, duplicates) = ordered.split_at(self.machines(&fit));
+        let is_named = |id: ServerId| extent.replicas.iter().any(|replica| replica.server_id == id);
+        let free =
+            self.after(*fit.first()?).filter(|id| !is_named(*id) && self.answers(*id) && self.takes(*id, extent.size));
+        let mut goal = [distinct, &self.apart(&free.collect::<Vec<_>>(), distinct)].concat();
+        goal.truncate(self.machines(&goal));
+        goal.extend(duplicates);
+        goal.truncate(self.copies);
+        (self.machines(&goal) > present).then_some(goal)
     }
 
     /// The ring's members that come after `id`, which need not be one itself, in the ring's order, itself last.

@@ -385,7 +385,7 @@ impl Planner<'_> {
                 // Where some server could take a copy, what hinders it will pass; and no server's coming would tell of it.
                 let passing = lacks && self.scene.has_place(extent);
                 window.short |= lacks;
-                if passing || extent.owed.is_some() {
+                if passing || extent.owed.is_some() || self.scene.could_spread(extent) {
                     window.owed.push(at);
                 }
             }

@@ -67,6 +67,8 @@ pub(super) fn needs(
     extent: &Extent,
     goal: Option<&[ServerId]>,
 ) -> Option<ExtentRepair> {
+    let spread = if goal.is_none() { scene.on_more_machines(extent) } else { None };
+    let goal = goal.or(spread.as_deref());
     let counted = scene.counted(extent);
     let replicas: Vec<_> = extent.replicas.iter().map(|replica| (*replica, scene.state_of(replica, counted))).collect();
     let with = |wanted: ReplicaState| replicas.iter().filter(move |(_, standing)| *standing == wanted);

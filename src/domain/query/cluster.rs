@@ -1,7 +1,7 @@
 //! The cluster, its servers and its jobs.
 
 use super::Ring;
-use crate::placement::alternating;
+use crate::placement::{alternating, required_machines};
 use crate::rows::{ClusterInfo, DOOMED, Server, ServerState, SweepKind};
 use crate::tables::Class;
 use crate::terms::Policy;
@@ -10,8 +10,9 @@ use crate::{ClusterTime, Epoch, Fault, PublicKey, ReadStore, ServerId, ServerUui
 /// # Errors
 /// When the storage fails.
 pub fn ring(store: &dyn ReadStore) -> Result<Ring, Fault> {
-    let servers = tables::servers(store)?;
-    Ok(Ring { copies: tables::policy(store)?.copies, order: alternating(tables::ring(store)?, &servers), servers })
+    let (servers, policy) = (tables::servers(store)?, tables::policy(store)?);
+    let required_machines = required_machines(store, &policy)?;
+    Ok(Ring { copies: policy.copies, required_machines, order: alternating(tables::ring(store)?, &servers), servers })
 }
 
 /// All file servers that ever registered, by id.

@@ -141,11 +141,18 @@ pub struct AccessDecision {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ring {
     pub copies: u32,
+    /// The number of machines that must hold a new extent: the effective `min_copies`.
+    pub required_machines: usize,
     pub order: Vec<ServerId>,
     pub servers: Vec<Server>,
 }
 
 impl Ring {
+    /// The number of distinct machines of the servers that `counts` selects.
+    pub fn machines(&self, counts: impl Fn(&Server) -> bool) -> usize {
+        crate::placement::machines(self.servers.iter().filter(|server| counts(server))).len()
+    }
+
     /// The servers that are in the ring, in its order.
     pub fn members(&self) -> Vec<&Server> {
         let known: BTreeMap<ServerId, &Server> = self.servers.iter().map(|server| (server.server_id, server)).collect();

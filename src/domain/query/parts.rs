@@ -6,7 +6,7 @@ use super::cursor::{Cursor, Paged};
 use super::{Asked, ExtentStat, MAX_PAGE};
 use crate::attributes::Checksum;
 use crate::response::{Outcome, Stat};
-use crate::rows::{Layout, Part, PartDigest, Parts, Upload};
+use crate::rows::{Done, Layout, Part, PartDigest, Parts, Upload};
 use crate::rules;
 use crate::stop::{Stop, reject, settle};
 use crate::tables;
@@ -183,6 +183,16 @@ fn find_completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sh
         let detail = "this upload was completed with another list of parts: begin a new one for another file";
         return Err(reject(RejectionKind::AlreadyExists, detail));
     }
+    Ok(completed_file(store, user, id, &done)?)
+}
+
+/// The file in the completion record of an upload, as it was then.
+pub(super) fn completed_file(
+    store: &dyn ReadStore,
+    user: UserId,
+    id: ContentId,
+    done: &Done,
+) -> Result<Option<Stat>, Fault> {
     let finish = command::FinishUpload {
         user,
         upload_id: id,
@@ -192,7 +202,7 @@ fn find_completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sh
         purpose: None,
         attributes: None,
     };
-    match idempotency::answer(store, user, &done, &Command::FinishUpload(finish))? {
+    match idempotency::answer(store, user, done, &Command::FinishUpload(finish))? {
         // A program hears of it for as long as it may see the file.
         Ok(Outcome::Stat(stat)) if store.scope().is_some() => {
             Ok(settle(rules::reach_id(store, user, stat.file_id))?.ok().map(|_| *stat))

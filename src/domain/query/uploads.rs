@@ -8,7 +8,7 @@ use crate::rules::{self, Describer};
 use crate::stop::{Stop, reject, settle};
 use crate::tables;
 use crate::terms::FileRef;
-use crate::{ContentId, ExtentAt, Fault, ReadStore, RejectionKind, ServerId, UserId};
+use crate::{ContentId, ExtentAt, Fault, ReadStore, RejectionKind, ServerId, UserId, idempotency};
 
 /// An upload as whoever sends it sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,11 +52,17 @@ fn find_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<Upl
     Ok(described(store, id, upload)?)
 }
 
-/// The file that an upload has become, as long as it is there and the user may see it.
+/// The file that an upload has become, and the upload's size. While the completion is recorded, this is the file as the
+/// upload left it. Afterwards it is the file as it is now, as long as the upload's bytes exist and the user may see it.
 ///
 /// # Errors
 /// When the storage fails.
 pub fn finished(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<Option<(Stat, u64)>, Fault> {
+    if let Some(done) = tables::operation(store, user, &idempotency::completion(id))? {
+        let stat = super::parts::completed_file(store, user, id, &done)?;
+        let size = stat.as_ref().and_then(|stat| stat.content.as_ref()).map(|content| content.size);
+        return Ok(stat.zip(size));
+    }
     let content = tables::content(store, id)?.filter(|content| content.state == ContentState::Sealed);
     let Some(content) = content else { return Ok(None) };
     let reached = match settle(rules::reach_id(store, user, content.made_for))? {

@@ -20,7 +20,8 @@ numbered! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum RepairReason as "repair reason" {
         /// It names another number of copies than the policy asks for: it was committed with fewer, because there were too few
-        /// servers, or could not be given what a new policy asks for when the walk for that passed it.
+        /// servers, or could not be given what a new policy asks for when the walk for that passed it. Or its copies
+        /// share a machine although another machine could take one.
         ShortWrite = 1,
         /// A copy of it failed its checksums.
         BadCopy = 2,

@@ -13,3 +13,11 @@ record! {
         pub to: Option<SecretId> = 1,
     }
 }
+
+impl Rotation {
+    /// Whether wrapping the `stored` data key by the secret `by` would undo this rotation. Once the new secret wraps the data
+    /// key, the leader may drop the old secret from every file at any moment, so nothing else may wrap it again.
+    pub fn forbids_wrapping(&self, stored: &WrappedKey, by: SecretId) -> bool {
+        self.to == Some(stored.by) && by != stored.by
+    }
+}

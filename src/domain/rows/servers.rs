@@ -64,6 +64,8 @@ record! {
         pub counted_from: Option<Epoch> = 21 since Schema::FIRST,
         /// What it held when its machine went down without a word, and does not vouch for yet.
         pub doubt: Option<Doubt> = 22 since Schema::FIRST,
+        /// Its `server.machine`; empty if that is not set. Use [`Server::machine`].
+        pub named_machine: String = 30 since Schema::SECOND,
     }
 }
 
@@ -158,7 +160,13 @@ impl Server {
             awaited_until: None,
             counted_from: None,
             doubt: None,
+            named_machine: String::new(),
         }
+    }
+
+    /// The machine that it runs on: its `server.machine`, or else the host of its URL.
+    pub fn machine(&self) -> &str {
+        if self.named_machine.is_empty() { host_of(&self.url) } else { &self.named_machine }
     }
 
     /// Whether copies on it can count.
@@ -264,9 +272,30 @@ impl Server {
     }
 }
 
+/// The host of a URL, without the brackets of an IPv6 address.
+fn host_of(url: &str) -> &str {
+    let address = url.split_once("://").map_or(url, |(_, address)| address);
+    match address.strip_prefix('[') {
+        Some(address) => address.split(']').next(),
+        None => address.split([':', '/']).next(),
+    }
+    .unwrap_or(address)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_machine_defaults_to_the_host_of_the_url() {
+        let mut server = Server::new(ServerId(1), ServerUuid(1), ClusterTime(0));
+        for (url, host) in [("https://node-1:7403", "node-1"), ("https://[::1]:7403", "::1"), ("https://a/", "a")] {
+            server.url = url.to_owned();
+            assert_eq!(server.machine(), host);
+        }
+        server.named_machine = "rack-1".to_owned();
+        assert_eq!(server.machine(), "rack-1");
+    }
 
     #[test]
     fn a_server_that_dies_again_and_again_is_spared_for_longer_each_time() {

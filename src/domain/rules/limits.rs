@@ -120,6 +120,8 @@ pub(crate) fn check_origin(from: &str, agent: &str) -> Result<(), Stop> {
 pub(crate) fn check_policy(policy: &Policy) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
     require((1..=u32::from(MAX_COPIES)).contains(&policy.copies), invalid, "copies is 1 to 5")?;
+    let in_range = policy.min_copies.is_none_or(|copies| (1..=u32::from(MAX_COPIES)).contains(&copies));
+    require(in_range, invalid, "min_copies is 1 to 5")?;
     let garbage = [policy.garbage_linger_ms, policy.garbage_grace_ms, policy.quarantine_ms()];
     let bounded = garbage.iter().all(|ms| *ms <= MAX_POLICY_MS);
     require(bounded, invalid, "garbage linger, grace and quarantine are at most ten years")?;

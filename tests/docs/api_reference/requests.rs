@@ -149,29 +149,29 @@ fn of_versions(shapes: &mut Shapes<'_>) {
 }
 
 fn of_admins(shapes: &mut Shapes<'_>) {
-    shapes.request(
-        "PolicyChange",
-        &admin::PolicyChange {
-            copies: Some(2),
-            garbage_linger_ms: Some(1),
-            garbage_grace_ms: Some(1),
-            operation_ttl_ms: Some(1),
-            session_ttl_ms: Some(1),
-            receipt_ttl_ms: Some(1),
-            rebalance_percent: Some(1),
-            versions_keep: Some(1),
-            versions_ms: Some(1),
-            trash_ms: Some(1),
-            quota_bytes: Some(1),
-            quota_files: Some(1),
-            extent_bytes: Some(4_194_304),
-            part_min_bytes: Some(1),
-            signup_mode: Some(accounts::SignupMode::Open),
-            audit_ms: Some(1),
-            audit_bytes: Some(1),
-            audit_files: Some(true),
-        },
-    );
+    let mut change = admin::FullPolicyChange::default();
+    (change.min_copies, change.garbage_quarantine_ms) = (Some(2), Some(1));
+    change.base = admin::PolicyChange {
+        copies: Some(2),
+        garbage_linger_ms: Some(1),
+        garbage_grace_ms: Some(1),
+        operation_ttl_ms: Some(1),
+        session_ttl_ms: Some(1),
+        receipt_ttl_ms: Some(1),
+        rebalance_percent: Some(1),
+        versions_keep: Some(1),
+        versions_ms: Some(1),
+        trash_ms: Some(1),
+        quota_bytes: Some(1),
+        quota_files: Some(1),
+        extent_bytes: Some(4_194_304),
+        part_min_bytes: Some(1),
+        signup_mode: Some(accounts::SignupMode::Open),
+        audit_ms: Some(1),
+        audit_bytes: Some(1),
+        audit_files: Some(true),
+    };
+    shapes.request("PolicyChange", &change);
     shapes.request("Drain", &admin::Drain { server_id: 1, cancel: true });
     shapes.request("Restart", &admin::Restart { server_id: 1, within_ms: 600_000 });
     shapes.request("Remove", &admin::Remove { server_id: 1 });

@@ -113,6 +113,7 @@ async fn start_file_server(config: FileServerConfig, join_token: Option<SignedTo
         data_dir: config.server.data_dir.clone(),
         advertise: config.server.advertise().as_str().to_owned(),
         zone: config.server.zone.clone(),
+        machine: config.server.machine.clone(),
         directory: config.cluster.directory.iter().map(|url| url.as_str().to_owned()).collect(),
         join_token,
         clock: SharedClock::system(),

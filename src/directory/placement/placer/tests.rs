@@ -35,7 +35,12 @@ impl Clock for Hand {
 
 fn ring(servers: u64) -> Ring {
     let server = |id| Server::new(ServerId(id), ServerUuid(u128::from(id)), ClusterTime(0));
-    Ring { copies: 2, order: (1..=servers).map(ServerId).collect(), servers: (1..=servers).map(server).collect() }
+    Ring {
+        copies: 2,
+        required_machines: 1,
+        order: (1..=servers).map(ServerId).collect(),
+        servers: (1..=servers).map(server).collect(),
+    }
 }
 
 /// What `apply` does to the rows.

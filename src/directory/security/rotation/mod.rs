@@ -69,7 +69,13 @@ async fn round(node: &App) -> anyhow::Result<bool> {
     let is_busy = rotation.is_some() || node.secrets.kept().ring.keys().len() > 1;
     let status = node.handle().status();
     let waits_for = if status.leader == Some(status.node_id) {
-        wrap_anew(node, wrapped.as_ref()).await?;
+        // A new leader's file may be one step behind the rotation; `step` brings it forward again.
+        let in_use = node.secrets.kept().ring.first().id();
+        let is_behind =
+            rotation.zip(wrapped.as_ref()).is_some_and(|(rotation, key)| rotation.forbids_wrapping(key, in_use));
+        if !is_behind {
+            wrap_anew(node, wrapped.as_ref()).await?;
+        }
         steps::step(node, status.term, rotation, wrapped.map(|wrapped| wrapped.by)).await?
     } else if is_busy {
         match ask_leader(node.handle(), &PeerCall::Secrets(SecretsCall::Progress)).await {

@@ -4,7 +4,7 @@ use super::hash_of;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use ringmaster_domain::rows::Invite;
-use ringmaster_domain::{Asked, Command, Outcome, Proposal, Sha256, WallTime, command, query};
+use ringmaster_domain::{Asked, Command, Outcome, Sha256, WallTime, command, query};
 
 const DEFAULT_TTL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
@@ -27,8 +27,7 @@ impl Caller {
         let hash = hash_of(&invite);
         let ttl_ms = ttl_ms.unwrap_or(DEFAULT_TTL_MS);
         let command = Command::MakeInvite(command::MakeInvite { user, hash, ttl_ms });
-        let operation = Some(name.operation(node, user, &Asked::change(command.clone())));
-        match node.propose(Proposal { operation, key: None, session: None, command }).await? {
+        match self.propose(name.operation(node, user, &Asked::change(command.clone())), command).await? {
             Outcome::Session { expires_at } => {
                 tracing::info!(%user, "an admin has made an invitation");
                 Ok(MadeInvite { invite, hash, expires_at })

@@ -8,7 +8,7 @@ use crate::service::caller::Caller;
 use crate::service::logins::{Standing, check_password};
 use ringmaster_domain::rows::NO_PASSWORD;
 use ringmaster_domain::terms::PasswordProof;
-use ringmaster_domain::{Asked, Proposal, ReadStore, command, query};
+use ringmaster_domain::{Asked, ReadStore, command, query};
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
@@ -42,10 +42,10 @@ impl Caller {
             }
         }
         let password_hash = node.passwords.hash(new, node.clock.random(), Standing::Known).await?;
-        let operation = Some(name.operation(node, user.user_id, &asked));
+        let operation = name.operation(node, user.user_id, &asked);
         let (proof, keep) = (PasswordProof::Known(user.password_hash), Some(token_hash));
         let command = command::SetPassword { user: user.user_id, password_hash, proof, keep }.into();
-        node.propose(Proposal { operation, key: None, session: None, command }).await?;
+        self.propose(operation, command).await?;
         tracing::info!(user_id = %user.user_id, "a user has changed the password");
         Ok(())
     }

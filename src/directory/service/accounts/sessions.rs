@@ -49,7 +49,7 @@ impl Caller {
                 Command::EndSessions(command::EndSessions { user: session.user, keep })
             }
         };
-        node.command(command).await
+        self.change(|_| command).await.map(drop)
     }
 
     /// For what would let somebody in for good: whoever has stolen a session has mostly done so later.
@@ -80,7 +80,7 @@ impl Caller {
     /// When the proof does not hold.
     pub async fn log_out(&self) -> ApiResult<()> {
         let token_hash = self.session().await?.token_hash;
-        self.node().command(command::CloseSession { token_hash }.into()).await
+        self.change(|_| command::CloseSession { token_hash }.into()).await.map(drop)
     }
 }
 

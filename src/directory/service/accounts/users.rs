@@ -5,7 +5,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use crate::service::files::{Paging, known_length};
 use ringmaster_domain::query::{self, UserPage, UserStat};
-use ringmaster_domain::{Asked, Command, Proposal, Sha256, UserId, WallTime, command};
+use ringmaster_domain::{Asked, Command, Sha256, UserId, WallTime, command};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::setup::SetupCode;
 
@@ -69,8 +69,7 @@ impl Caller {
             node.data_key().mac("one-time code", &[&admin.0.to_be_bytes(), name.id.as_bytes(), username.as_bytes()]);
         let code = SetupCode::from_mac(&mac).to_string();
         let command = make(admin, username.clone(), hash_of(&code));
-        let operation = Some(name.operation(node, admin, &Asked::change(command.clone())));
-        node.propose(Proposal { operation, key: None, session: None, command }).await?;
+        self.propose(name.operation(node, admin, &Asked::change(command.clone())), command).await?;
         tracing::info!(%admin, "an admin has given a user a one-time code");
         let expires_at = WallTime(node.clock.agreed_ms().saturating_add(CODE_TTL_MS));
         Ok(OneTimeCode { username, code, expires_at })

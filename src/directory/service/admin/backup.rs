@@ -32,8 +32,7 @@ impl Caller {
     /// # Errors
     /// When the caller is no admin, or it does not stand.
     pub async fn hold(&self, hold_id: HoldId, ttl_ms: u64, renew: bool) -> ApiResult<()> {
-        self.admin().await?;
-        self.node().command(command::Hold { hold_id, ttl_ms, renew }.into()).await?;
+        self.change_as_admin(|_| command::Hold { hold_id, ttl_ms, renew }.into()).await?;
         if !renew {
             tracing::info!(%hold_id, ttl_ms, "a backup keeps garbage from going");
         }
@@ -43,8 +42,7 @@ impl Caller {
     /// # Errors
     /// When the caller is no admin.
     pub async fn release(&self, hold_id: HoldId) -> ApiResult<()> {
-        self.admin().await?;
-        self.node().command(command::Release { hold_id }.into()).await?;
+        self.change_as_admin(|_| command::Release { hold_id }.into()).await?;
         tracing::info!(%hold_id, "a backup has ended");
         Ok(())
     }

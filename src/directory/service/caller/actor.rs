@@ -9,18 +9,13 @@ pub(crate) struct Actor {
     pub(crate) user: UserId,
     /// By which a program acts: the cluster judges each change within its bounds.
     pub(super) key: Option<AccessKey>,
-    /// The login, where it was looked at in a state that may be old: the cluster looks at it again with each change.
+    /// The user's session, which the cluster judges again in the commit of each change. `None` for a program.
     pub(super) session: Option<Sha256>,
 }
 
 impl Actor {
     /// The cluster itself.
     pub(crate) const NODE: Self = Self { user: UserId(0), key: None, session: None };
-
-    /// The same, once the cluster has taken a change of this login: what belongs to that one goes on when the login ends.
-    pub(crate) const fn proven(self) -> Self {
-        Self { session: None, ..self }
-    }
 
     /// A change that takes effect once: by its operation, or by itself where it has none.
     pub(crate) fn proposal(self, operation: Option<Operation>, command: impl Into<Command>) -> Proposal {

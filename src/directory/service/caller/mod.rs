@@ -48,7 +48,7 @@ pub struct Caller {
     /// Tokens of locks that come with the request. They open what they are of, and are no condition.
     shown: Vec<LockProof>,
     /// Who it is, once the proof was checked: a request of several steps is checked in its first.
-    known: Arc<OnceLock<UserId>>,
+    known: Arc<OnceLock<Actor>>,
 }
 
 /// What the listener knows of the connection that a request came by.
@@ -144,7 +144,7 @@ impl Caller {
     ) -> ApiResult<T> {
         let now = self.now();
         let (answer, who) = self.node.handle().read_as(kind, self.proving(now, ask)).await??;
-        let _ = self.known.set(who.user);
+        let _ = self.known.set(who.actor());
         self.touch(&who, now);
         Ok(answer)
     }
@@ -160,10 +160,9 @@ impl Caller {
         let here = self.node.handle().read_hint(self.proving(now, ask.clone())).await;
         if let Ok(Ok((Ok(answer), who))) = here {
             self.touch(&who, now);
-            return Ok((Actor { session: who.session(), ..self.as_actor(who.user) }, Ok(answer)));
+            return Ok((who.actor(), Ok(answer)));
         }
-        let (user, answer) = self.read(move |store, who| Ok((who.user, ask(store, who)?))).await?;
-        Ok((self.as_actor(user), answer))
+        self.read(move |store, who| Ok((who.actor(), ask(store, who)?))).await
     }
 
     /// Asks the state that this node has applied, at once, for what may be begun while [`Self::read_since`] finds out whether
@@ -188,7 +187,7 @@ impl Caller {
         let read = self.node.handle().read_since(seen, self.proving(self.now(), ask)).await?;
         let Some(read) = read else { return Ok(None) };
         let (answer, who) = read?;
-        let _ = self.known.set(who.user);
+        let _ = self.known.set(who.actor());
         Ok(Some(answer))
     }
 
@@ -246,15 +245,7 @@ impl Caller {
     /// # Errors
     /// When the proof does not hold.
     pub async fn user(&self) -> ApiResult<UserId> {
-        match self.known.get() {
-            Some(user) => Ok(*user),
-            None => self.read(|_, who| Ok(who.user)).await,
-        }
-    }
-
-    /// The same, where a read of this request has found out.
-    pub(crate) fn known_user(&self) -> Option<UserId> {
-        self.known.get().copied()
+        Ok(self.actor().await?.user)
     }
 
     /// On whose behalf a change is made.
@@ -262,12 +253,10 @@ impl Caller {
     /// # Errors
     /// When the proof does not hold.
     pub(crate) async fn actor(&self) -> ApiResult<Actor> {
-        Ok(self.as_actor(self.user().await?))
-    }
-
-    /// The same for a user who was asked for already.
-    pub(crate) const fn as_actor(&self, user: UserId) -> Actor {
-        Actor { user, key: self.proof.key(), session: None }
+        match self.known.get() {
+            Some(actor) => Ok(*actor),
+            None => self.read(|_, who| Ok(who.actor())).await,
+        }
     }
 
     /// Whether a program asks, by an access key.

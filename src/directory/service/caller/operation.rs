@@ -1,6 +1,6 @@
 //! The names under which changes take effect once.
 
-use super::{Actor, Caller, Connection};
+use super::{Caller, Connection};
 use crate::error::{ApiError, ApiResult};
 use crate::node::Node;
 use ringmaster_domain::response::Stat;
@@ -40,27 +40,35 @@ impl Caller {
             Some(key) => {
                 OperationName { id: format!("c:{key}"), is_own: false, from: self.by.from(), shown: self.shown.clone() }
             }
-            None => OperationName { shown: self.shown.clone(), ..OperationName::fresh(&self.node, &self.by) },
+            None => self.fresh_name(),
         }
+    }
+
+    /// A name of the node's own, for a further change of a request whose idempotency key names an earlier one.
+    pub(crate) fn fresh_name(&self) -> OperationName {
+        OperationName { shown: self.shown.clone(), ..OperationName::fresh(&self.node, &self.by) }
     }
 
     /// Makes the change that `make` gives for the caller, once.
     pub(crate) async fn change(&self, make: impl FnOnce(UserId) -> Command) -> ApiResult<Outcome> {
-        let actor = match self.known_user() {
-            Some(user) => self.as_actor(user),
+        let actor = match self.known.get() {
+            Some(actor) => *actor,
             None => self.look(|_, _| Ok(Ok(()))).await?.0,
         };
-        self.change_by(actor, make(actor.user)).await
+        let command = make(actor.user);
+        let operation = self.name().operation(&self.node, actor.user, &Asked::change(command.clone()));
+        self.node.propose(actor.proposal(Some(operation), command)).await
     }
 
     /// The same for a user who was asked for already.
     pub(crate) async fn change_of(&self, user: UserId, command: Command) -> ApiResult<Outcome> {
-        self.change_by(self.as_actor(user), command).await
+        let operation = self.name().operation(&self.node, user, &Asked::change(command.clone()));
+        self.propose(operation, command).await
     }
 
-    async fn change_by(&self, actor: Actor, command: Command) -> ApiResult<Outcome> {
-        let operation = self.name().operation(&self.node, actor.user, &Asked::change(command.clone()));
-        self.node.propose(actor.proposal(Some(operation), command)).await
+    /// Proposes a command for the caller under a given operation.
+    pub(crate) async fn propose(&self, operation: Operation, command: Command) -> ApiResult<Outcome> {
+        self.node.propose(self.actor().await?.proposal(Some(operation), command)).await
     }
 
     /// As [`Self::change`], for what answers with an entry.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use subtle::ConstantTimeEq as _;
 
+use super::Actor;
 use ringmaster_domain::query::{self, Session, StandingKey};
 use ringmaster_domain::{AccessKey, ClusterTime, Fault, ReadStore, Scope, Sha256, UserId, WallTime};
 use ringmaster_platform::hashing::sha256;
@@ -50,11 +51,11 @@ pub(super) enum By {
 }
 
 impl Known {
-    /// The login; nothing where a program asks.
-    pub(super) const fn session(&self) -> Option<Sha256> {
+    /// The user, with the session or the key that every proposal for the user names.
+    pub(crate) const fn actor(&self) -> Actor {
         match &self.by {
-            By::Login(session) => Some(session.token_hash),
-            By::Program(_) => None,
+            By::Login(session) => Actor { user: self.user, key: None, session: Some(session.token_hash) },
+            By::Program(key) => Actor { user: self.user, key: Some(key.scope.key), session: None },
         }
     }
 

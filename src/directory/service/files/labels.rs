@@ -15,8 +15,7 @@ impl Caller {
     /// # Errors
     /// When the caller may not change it.
     pub async fn set_label(&self, file: FileRef, text: String) -> ApiResult<()> {
-        let user = self.user().await?;
-        self.node().command(command::Label { user, file, text }.into()).await
+        self.change(|user| command::Label { user, file, text }.into()).await.map(drop)
     }
 
     /// Makes a directory with a label: the example of a field that came later.
@@ -24,7 +23,6 @@ impl Caller {
     /// # Errors
     /// As for [`Self::mkdir`].
     pub async fn mkdir_with_label(&self, at: PathRef, label: String) -> ApiResult<()> {
-        let user = self.user().await?;
-        self.node().command(command::Mkdir { user, at, label: Some(label), keeps_nothing: false }.into()).await
+        self.change(|user| command::Mkdir { user, at, label: Some(label), keeps_nothing: false }.into()).await.map(drop)
     }
 }

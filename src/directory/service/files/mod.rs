@@ -46,4 +46,4 @@ pub use retention::Retention;
 pub use store::{Length, Storing};
 pub use target::Target;
 pub use tree::{Copy, Deletion, Move, Over};
-pub use uploads::{NewUpload, Received, Upload, digest_so_far};
+pub use uploads::{Begun, NewUpload, Received, Upload, digest_so_far};

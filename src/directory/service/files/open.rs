@@ -134,22 +134,27 @@ impl Caller {
         file: FileRef,
         version: Option<Version>,
     ) -> ApiResult<(Arc<Found>, Option<(Range<u64>, Opened)>)> {
-        let content_id = early.found.content.content_id;
+        let opened = Arc::clone(&early.found);
         let now = pin!(self.read_since(early.seen, move |store, who| find(store, who.user, &file, version)));
         let (now, opening) = match select(now, early.opening).await {
             Either::Left((now, opening)) => (now?, opening),
-            Either::Right((opened, now)) => (now.await?, ready(opened).boxed()),
+            Either::Right((bytes, now)) => (now.await?, ready(bytes).boxed()),
         };
         let found = match now {
             Some(now) => file_of(now?)?,
             None => early.found,
         };
-        // What is new is another content: the bytes of one never change.
-        if found.content.content_id != content_id || early.range.is_empty() {
+        if !has_same_bytes(&found.content, &opened.content) || early.range.is_empty() {
             return Ok((found, None));
         }
         Ok((found, Some((early.range, opening.await?))))
     }
+}
+
+/// The bytes of a blob never change, and its id is never reused. The content id alone is not enough: a cluster at schema 1
+/// derives it from the idempotency key, so it can come back with other bytes.
+fn has_same_bytes(one: &ContentStat, other: &ContentStat) -> bool {
+    (one.content_id, one.blob_id) == (other.content_id, other.blob_id)
 }
 
 fn file_of(found: Option<Found>) -> ApiResult<Arc<Found>> {
@@ -182,5 +187,28 @@ fn unavailable(error: DownloadError) -> ApiError {
             Code::DataCorrupt,
             "every copy of the file that can be reached is damaged, the record is kept: restore the file from a backup, or bring back its other file servers",
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ringmaster_domain::{BlobId, ContentId};
+
+    #[test]
+    fn bytes_opened_early_are_dropped_when_the_content_id_came_back_with_another_blob() {
+        let content = |blob| ContentStat {
+            version: Version(1),
+            size: 5,
+            sha256: None,
+            content_type: String::new(),
+            content_id: ContentId(7),
+            extents: 1,
+            blob_id: BlobId(blob),
+            replicas: Vec::new(),
+            attributes: None,
+        };
+        assert!(has_same_bytes(&content(1), &content(1)));
+        assert!(!has_same_bytes(&content(1), &content(2)));
     }
 }

@@ -9,15 +9,16 @@ use futures_util::Stream;
 use super::described::{Described, Said};
 use super::look::Paging;
 use super::target::Target;
+use super::uploads::{IDLE_MS, begun};
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use crate::transfer::store_file::{self, StoredPart, begin_parts, complete_parts, put_part};
+use crate::transfer::store_file::{self, StoredPart, complete_parts, put_part};
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{self, PartPage, PartsStat, PieceStat};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::{Part, PartDigest};
 use ringmaster_domain::terms::FileRef;
-use ringmaster_domain::{ContentId, Sha256};
+use ringmaster_domain::{ContentId, Sha256, command};
 
 /// A part, and what is known of it before its bytes come.
 #[derive(Clone, Copy, Debug)]
@@ -37,11 +38,19 @@ impl Caller {
     /// When it could not become that file now.
     pub async fn begin_parts(&self, target: &Target, described: impl Into<Described> + Send) -> ApiResult<PartsStat> {
         let described = described.into();
-        let attributes = described.attributes();
-        let actor = self.actor().await?;
-        let upload_id = self.upload_id("upload in parts", actor.user);
-        begin_parts(self.node(), actor, upload_id, described.media_type, attributes, target.purpose(self.shown_locks()))
-            .await
+        let command = command::BeginParts {
+            user: self.user().await?,
+            upload_id: self.new_upload_id("upload in parts").await?,
+            attributes: described.attributes(),
+            content_type: described.media_type,
+            idle_ms: IDLE_MS,
+            purpose: target.purpose(self.shown_locks()),
+        };
+        let (upload_id, expires_at) = begun(self.change(|_| command.clone().into()).await?)?;
+        let open = self.read(move |store, who| query::upload_in_parts(store, who.user, upload_id)).await?;
+        // A retry after the end of the upload gets the response of the first attempt.
+        let now = self.node().handle().cluster_time();
+        Ok(open.unwrap_or_else(|_| command::BeginParts { upload_id, ..command }.started(now, expires_at)))
     }
 
     /// Stores a part, in place of one of that number, with the digests that are said of it. What became of it is learnt by

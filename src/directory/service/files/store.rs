@@ -139,10 +139,7 @@ impl Caller {
             let is_short = |seen: &Result<Seen, _>| matches!(seen, Ok(Seen::New { room }) if *room < most);
             let (actor, seen) = match looked.filter(|(_, seen)| !is_short(seen)) {
                 Some(looked) => looked,
-                None => {
-                    let (user, seen) = self.read(move |store, who| Ok((who.user, look(store, who)?))).await?;
-                    (self.as_actor(user), seen)
-                }
+                None => self.read(move |store, who| Ok((who.actor(), look(store, who)?))).await?,
             };
             match seen {
                 // What was done before is answered. Anything else would be refused when its bytes are stored.

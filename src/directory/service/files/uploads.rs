@@ -1,7 +1,8 @@
 //! Files that come in several requests, one behind the other. What came before one broke off is kept, and any node goes on.
 //!
-//! An upload ends with its last byte, which makes a file of it. One that is gone because it has become a file is told by that
-//! file, so that a client which lost the last answer learns of its success.
+//! An upload ends with its last byte, which makes a file of it. Its id is random. The idempotency record of its beginning maps
+//! the client's key to that id, and the record of its completion maps the id to the file. So a retry of any request finds out
+//! what happened, whatever has become of the file since, and has no second effect.
 
 use std::fmt::Display;
 
@@ -12,16 +13,18 @@ use super::described::Described;
 use super::look::Paging;
 use super::target::Target;
 use crate::error::{ApiError, ApiResult};
-use crate::service::caller::{Caller, entry};
+use crate::service::caller::{Caller, OperationName, entry};
 use crate::transfer::digest::HashState;
-use crate::transfer::store_file::{Begin, Last, Sending, begin_upload, finish_empty, receive, too_large};
+use crate::transfer::retry::hash_only;
+use crate::transfer::store_file::{Begin, Last, Sending, finish_empty, receive, too_large, upload_error};
 use ringmaster_domain::query::{self, UploadPage, UploadStat};
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::{Asked, Command, ContentId, Outcome, Rejection, Sha256, UserId, command};
+use ringmaster_domain::terms::Purpose;
+use ringmaster_domain::{Asked, Command, ContentId, Outcome, Rejection, Schema, Sha256, UserId, WallTime, command};
 use ringmaster_protocol::problem::Code;
 
 /// How long an upload waits for its client to go on.
-const IDLE_MS: u64 = 24 * 60 * 60 * 1000;
+pub(super) const IDLE_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// What is known of an upload when it begins.
 pub struct NewUpload {
@@ -29,6 +32,15 @@ pub struct NewUpload {
     pub described: Described,
     /// The size of the whole, where it is known.
     pub length: Option<u64>,
+}
+
+/// The response to the beginning of an upload.
+pub struct Begun {
+    pub upload_id: ContentId,
+    /// When it was to expire, as of its beginning.
+    pub expires_at: WallTime,
+    /// Its present state; `None` if this is a retry and the upload has ended since.
+    pub open: Option<UploadStat>,
 }
 
 /// What there is under an upload's id.
@@ -51,20 +63,71 @@ impl Caller {
     ///
     /// # Errors
     /// When it could not become that file now.
-    pub async fn begin_upload(&self, new: NewUpload) -> ApiResult<UploadStat> {
+    pub async fn begin_upload(&self, new: NewUpload) -> ApiResult<Begun> {
         let NewUpload { target, described, length } = new;
         self.check_length(length)?;
-        let actor = self.actor().await?;
-        let upload_id = self.upload_id("upload", actor.user);
         let begin = Begin {
-            upload_id,
+            upload_id: self.new_upload_id("upload").await?,
             attributes: described.attributes(),
             content_type: described.media_type,
             length,
             idle_ms: IDLE_MS,
             purpose: target.purpose(self.shown_locks()),
         };
-        begin_upload(self.node(), actor, begin).await
+        let (upload_id, expires_at) = begun(self.change(|user| begin.command(user).into()).await?)?;
+        let open = self.read(move |store, who| query::upload(store, who.user, upload_id)).await?.ok();
+        Ok(Begun { upload_id, expires_at, open })
+    }
+
+    /// Handles the body of a repeated beginning whose upload has all its bytes or has ended. The body is only compared with
+    /// those bytes, and an upload that is still open is finished.
+    ///
+    /// # Errors
+    /// When the body differs from the upload's bytes or is only a part of them, when the upload was abandoned, and when it
+    /// cannot become its file.
+    pub async fn receive_again<S, E>(&self, id: ContentId, body: &mut S) -> ApiResult<Received>
+    where
+        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
+        E: Display + Send,
+    {
+        let upload =
+            self.upload(id).await.map_err(|error| if error.code == Code::NotFound { ended() } else { error })?;
+        let (size, digest) = match &upload {
+            Upload::Open(found) => (found.size, digest_so_far(found)),
+            Upload::File(stat, size) => {
+                let own = stat.content.as_ref().filter(|content| content.content_id == id);
+                (*size, own.and_then(|content| content.sha256))
+            }
+        };
+        let max_bytes = self.node().settings.max_file_bytes;
+        let sent = hash_only(body, max_bytes).await.map_err(|error| upload_error(error, max_bytes))?;
+        if sent.size < size || digest.is_none() {
+            return Err(ended());
+        }
+        if digest != Some(sent.sha256) {
+            let detail = "this Idempotency-Key was used for an upload of other bytes: use a fresh key for each upload";
+            return Err(ApiError::new(Code::IdempotencyKeyReused, detail));
+        }
+        let stat = match upload {
+            Upload::File(stat, _) => *stat,
+            Upload::Open(found) => self.finish_whole(&found).await?,
+        };
+        Ok(Received { offset: size, finished: Some(stat) })
+    }
+
+    /// Makes an upload that lacks no bytes the file that it was begun for.
+    async fn finish_whole(&self, found: &UploadStat) -> ApiResult<Stat> {
+        let actor = self.actor().await?;
+        let last = self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
+        entry(finish_empty(self.node(), actor, found, last).await?)
+    }
+
+    /// The operation under which an upload is finished. Its fingerprint leaves out what differs between two attempts.
+    fn finishing(&self, name: &OperationName, user: UserId, upload_id: ContentId, purpose: Option<Purpose>) -> Last {
+        let asked =
+            command::FinishUpload { user, upload_id, size: 0, sha256: None, losses: 0, purpose, attributes: None };
+        let operation = name.operation(self.node(), user, &Asked::change(Command::FinishUpload(asked)));
+        Last { operation: Some(operation), attributes: None }
     }
 
     /// What has become of an upload.
@@ -127,10 +190,10 @@ impl Caller {
         }
         let actor = self.actor().await?;
         if length == Some(found.size) {
-            let finished = Some(entry(finish_empty(node, actor, found).await?)?);
-            return Ok(Received { offset: found.size, finished });
+            return Ok(Received { offset: found.size, finished: Some(self.finish_whole(found).await?) });
         }
-        match receive(node, actor, found, length, body).await {
+        let last = || self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
+        match receive(node, actor, found, length, body, last).await {
             Ok(received) => {
                 let finished = received.finished.map(entry).transpose()?;
                 Ok(Received { offset: received.offset, finished })
@@ -161,18 +224,9 @@ impl Caller {
             ));
         }
         let (node, actor) = (self.node(), self.actor().await?);
-        let user = actor.user;
         let purpose = target.map(|target| target.purpose(self.shown_locks()));
-        // For the fingerprint: the request, without what differs between two attempts at it.
-        let (size, sha256, losses) = (0, None, 0);
-        let (named, attributes) = (purpose.clone(), None);
-        let asked = command::FinishUpload { user, upload_id: id, size, sha256, losses, purpose: named, attributes };
-        let operation = self.name().operation(node, user, &Asked::change(Command::FinishUpload(asked)));
-        entry(
-            Sending::of(node, actor, &found)
-                .finish(purpose, Last { operation: Some(operation), attributes: None })
-                .await?,
-        )
+        let last = self.finishing(&self.name(), actor.user, id, purpose.clone());
+        entry(Sending::of(node, actor, &found).finish(purpose, last).await?)
     }
 
     /// Gives an upload up, in order or in parts.
@@ -203,16 +257,22 @@ impl Caller {
         Ok(uploads.await??)
     }
 
-    /// The same id for each attempt under one name.
-    pub(super) fn upload_id(&self, kind: &str, user: UserId) -> ContentId {
-        let node = self.node();
-        match self.change_name() {
-            Some(key) => {
-                let mac = node.data_key().mac(kind, &[&user.0.to_be_bytes(), key.as_bytes()]);
-                ContentId(u128::from_be_bytes(*mac.first_chunk().unwrap_or(&[0; 16])))
-            }
-            None => ContentId(node.clock.random_u128()),
-        }
+    /// The id to propose for a new upload. It is random; a retry learns the first attempt's id from the idempotency record.
+    ///
+    /// Nodes of schema 1 keep no such record, and recognise a retry by an id that they derive from the key. That id is used
+    /// while the cluster may have such nodes, and for as long as an upload that they began, or its content, exists.
+    pub(super) async fn new_upload_id(&self, kind: &str) -> ApiResult<ContentId> {
+        let (node, user) = (self.node(), self.user().await?);
+        let random = ContentId(node.clock.random_u128());
+        let Some(key) = self.change_name() else { return Ok(random) };
+        let mac = node.data_key().mac(kind, &[&user.0.to_be_bytes(), key.as_bytes()]);
+        let derived = ContentId(u128::from_be_bytes(*mac.first_chunk().unwrap_or(&[0; 16])));
+        let needs_derived = self.read(move |store, _| {
+            Ok(query::schema(store)? < Some(Schema::SECOND)
+                || query::has_upload(store, user, derived)?.is_ok()
+                || query::missing_contents(store, &[derived])?.is_empty())
+        });
+        Ok(if needs_derived.await? { derived } else { random })
     }
 
     fn check_length(&self, length: Option<u64>) -> ApiResult<()> {
@@ -228,4 +288,18 @@ pub fn digest_so_far(found: &UploadStat) -> Option<Sha256> {
 
 fn conflict(offset: u64) -> ApiError {
     ApiError::new(Code::OffsetConflict, format!("this upload is at byte {offset}: go on from there"))
+}
+
+/// The id and the expiry in the outcome of a beginning.
+pub(super) fn begun(outcome: Outcome) -> ApiResult<(ContentId, WallTime)> {
+    match outcome {
+        Outcome::Upload { upload_id, expires_at, .. } => Ok((upload_id, expires_at)),
+        other => Err(ApiError::unexpected(&other)),
+    }
+}
+
+fn ended() -> ApiError {
+    let detail = "the upload of this Idempotency-Key takes no more bytes, and these were not stored: use a fresh key for a \
+                  new upload";
+    ApiError::new(Code::AlreadyExists, detail)
 }

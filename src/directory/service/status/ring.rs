@@ -1,20 +1,32 @@
 //! The file servers.
 
+use std::collections::BTreeMap;
+
 use crate::error::ApiResult;
 use crate::node::Node;
+use crate::placement::machines::copies_share_a_machine;
 use crate::service::caller::Caller;
 use ringmaster_domain::ServerId;
+use ringmaster_domain::placement::{Location, spread};
 use ringmaster_domain::query;
 use ringmaster_domain::rows::{self, Server};
+use ringmaster_protocol::admin::{Machine, RingStatus};
 use ringmaster_protocol::api::{self, Checking, Ring, ServerInfo, ServerState};
 
 impl Caller {
     /// # Errors
     /// When the proof does not hold.
-    pub async fn ring(&self) -> ApiResult<Ring> {
+    pub async fn ring(&self) -> ApiResult<RingStatus> {
         let ring = self.read(|store, _| query::ring(store)).await?;
         let servers = ring.servers.iter().map(|server| self.node().server_info(&ring, server)).collect();
-        Ok(Ring { copies: ring.copies, order: ring.order.iter().map(|id| id.0).collect(), servers })
+        let shown = Ring { copies: ring.copies, order: ring.order.iter().map(|id| id.0).collect(), servers };
+        let mut machines: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+        for server in &ring.servers {
+            machines.entry(server.machine()).or_default().push(server.server_id.0);
+        }
+        let machines = machines.into_iter().map(|(name, servers)| Machine::new(name.to_owned(), servers)).collect();
+        let warnings = self.node().writes_refused(&ring).into_iter().chain(copies_share_a_machine(&ring)).collect();
+        Ok(RingStatus::new(shown, u32::try_from(ring.required_machines).unwrap_or(u32::MAX), machines, warnings))
     }
 }
 
@@ -69,8 +81,8 @@ pub(crate) fn state(server: &Server) -> ServerState {
 /// Who backs a server up; nobody where it is alone, or not in the ring.
 fn successor(ring: &query::Ring, server: &Server) -> Option<ServerId> {
     let at = ring.order.iter().position(|id| *id == server.server_id)?;
-    let mut behind = ring.order.iter().copied().cycle().skip(at + 1).take(ring.order.len() - 1);
+    let behind = ring.order.iter().copied().cycle().skip(at + 1).take(ring.order.len() - 1);
     let known = |id: ServerId| ring.servers.binary_search_by_key(&id, |server| server.server_id).ok();
-    let elsewhere = |id: &ServerId| known(*id).is_some_and(|at| ring.servers[at].zone != server.zone);
-    behind.clone().find(elsewhere).or_else(|| behind.next())
+    let located = behind.filter_map(|id| Some((id, Location::of(&ring.servers[known(id)?]))));
+    spread(located, [Location::of(server)], 1).pop()
 }

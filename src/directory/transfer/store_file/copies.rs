@@ -9,6 +9,7 @@ use crate::health::monitor::address;
 use crate::transfer::upload::{Uploaded, restore_copies};
 use ringmaster_client::blobs::{BlobError, ServerAddress, StoredCopy};
 use ringmaster_domain::query::{self, Ring};
+use ringmaster_domain::rows::{Server, ServerState};
 use ringmaster_domain::{ClusterTime, ServerId};
 use ringmaster_protocol::problem::Code;
 
@@ -58,7 +59,11 @@ impl BlobWriter<'_> {
             copies = self.renewed(blob, copies, no_room, &ring).await?;
             match Lack::of(&copies, &ring, no_room) {
                 None => return Ok((copies, seen_at)),
-                Some(Lack::Room) => return Err(self.node.no_room().await),
+                Some(Lack::Room) => return Err(self.node.explain_min_copies(self.node.no_room().await).await),
+                Some(Lack::Machines) => {
+                    let detail = "the file reached fewer machines than min_copies requires, and nothing was stored: send it again";
+                    return Err(self.node.explain_min_copies(ApiError::new(Code::NoFileServer, detail)).await);
+                }
                 Some(Lack::Verdict) if Instant::now() >= until => {
                     return Err(
                         servers_changed().because("a file server was neither reached nor declared down in time")
@@ -133,18 +138,69 @@ enum Lack {
     Verdict,
     /// Every server that could take one has no room.
     Room,
+    /// The copies are on fewer machines than `min_copies` requires, and waiting cannot change that.
+    Machines,
 }
 
 impl Lack {
-    /// `apply` counts the same way: as many copies as the policy asks for, or as there are servers that take files.
+    /// `apply` counts the same way: as many copies as the policy asks for, or as there are servers that take files,
+    /// on at least `min_copies` machines.
     fn of(copies: &[StoredCopy], ring: &Ring, no_room: &NoRoom) -> Option<Self> {
         let eligible = ring.servers.iter().filter(|server| server.is_eligible());
         let wanted = usize::try_from(ring.copies).unwrap_or(usize::MAX);
+        let holds = |id: ServerId| copies.iter().any(|copy| copy.server_id == id);
+        let reaches = |helps: &dyn Fn(&Server) -> bool| {
+            ring.machines(|server| holds(server.server_id) || helps(server)) >= ring.required_machines
+        };
+        if !reaches(&|_| false) {
+            return Some(if copies.len() >= wanted || !reaches(&|server| server.state == ServerState::Up) {
+                Self::Machines
+            } else if reaches(&|server| server.is_eligible() && !no_room.contains(&server.server_id)) {
+                Self::Verdict
+            } else {
+                Self::Room
+            });
+        }
         if copies.len() >= eligible.clone().count().min(wanted) {
             return None;
         }
-        let holds = |id: ServerId| copies.iter().any(|copy| copy.server_id == id);
         let mut others = eligible.map(|server| server.server_id).filter(|id| !holds(*id));
         Some(if others.all(|id| no_room.contains(&id)) { Self::Room } else { Self::Verdict })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ringmaster_domain::{ClusterId, CopyId, Epoch, ServerUuid, Sha256};
+
+    /// Servers 1 and 2 share a machine, and server 3 has its own. Files need two copies on two machines.
+    fn lack(holders: &[u64], no_room: &[u64], change_third: impl FnOnce(&mut Server)) -> Option<Lack> {
+        let server = |(id, machine): (u64, &str)| Server {
+            named_machine: machine.to_owned(),
+            ..Server::new(ServerId(id), ServerUuid(id.into()), ClusterTime(0))
+        };
+        let mut servers = [(1, "a"), (2, "a"), (3, "b")].map(server).to_vec();
+        change_third(&mut servers[2]);
+        let ring = Ring { copies: 2, required_machines: 2, order: Vec::new(), servers };
+        let copy = |id: &u64| StoredCopy {
+            cluster_id: ClusterId(1),
+            server_id: ServerId(*id),
+            epoch: Epoch(1),
+            copy_id: CopyId(1),
+            size: 1,
+            sha256: Sha256([0; 32]),
+        };
+        Lack::of(&holders.iter().map(copy).collect::<Vec<_>>(), &ring, &no_room.iter().copied().map(ServerId).collect())
+    }
+
+    #[test]
+    fn a_write_below_min_copies_waits_only_while_another_machine_may_still_take_a_copy() {
+        assert_eq!(lack(&[1, 3], &[], |_| ()), None);
+        assert_eq!(lack(&[1], &[], |_| ()), Some(Lack::Verdict));
+        assert_eq!(lack(&[1], &[3], |_| ()), Some(Lack::Room));
+        assert_eq!(lack(&[1], &[], |third| third.full = true), Some(Lack::Room));
+        assert_eq!(lack(&[1], &[], |third| third.state = ServerState::Down), Some(Lack::Machines));
+        assert_eq!(lack(&[1, 2], &[], |_| ()), Some(Lack::Machines));
     }
 }

@@ -24,7 +24,7 @@ use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::plan::ClusterView;
 use ringmaster_domain::query::{self, UploadStat};
 use ringmaster_domain::terms::{NewExtent, Purpose};
-use ringmaster_domain::{ContentId, Fault, Outcome, ReadStore, RejectionKind, Sha256, command};
+use ringmaster_domain::{ContentId, Fault, Outcome, ReadStore, RejectionKind, Sha256, UserId, command};
 use ringmaster_protocol::problem::Code;
 
 /// How often extents are looked at anew, because file servers changed between the look and the entry.
@@ -48,13 +48,19 @@ pub(crate) struct Begin {
     pub(crate) purpose: Purpose,
 }
 
-/// Begins an upload, or finds the one of that id.
-pub(crate) async fn begin_upload(node: &App, actor: Actor, begin: Begin) -> ApiResult<UploadStat> {
-    let user = actor.user;
-    let Begin { upload_id, content_type, attributes, length, idle_ms, purpose } = begin;
-    let hash = HashState::start().0;
-    let command = command::BeginUpload { user, upload_id, content_type, length, idle_ms, hash, attributes, purpose };
-    node.propose(actor.proposal(None, command)).await?;
+impl Begin {
+    pub(crate) fn command(self, user: UserId) -> command::BeginUpload {
+        let Self { upload_id, content_type, attributes, length, idle_ms, purpose } = self;
+        let hash = HashState::start().0;
+        command::BeginUpload { user, upload_id, content_type, length, idle_ms, hash, attributes, purpose }
+    }
+}
+
+/// Begins the upload of a single request, or finds the one of that id. It needs no operation: it has no visible effect, and
+/// its `FinishUpload` carries the request's.
+pub(super) async fn begin_upload(node: &App, actor: Actor, begin: Begin) -> ApiResult<UploadStat> {
+    let (user, upload_id) = (actor.user, begin.upload_id);
+    node.propose(actor.proposal(None, begin.command(user))).await?;
     Ok(node.handle().read(move |store| query::upload(store, user, upload_id)).await??)
 }
 
@@ -95,7 +101,8 @@ impl Sending {
 
     /// From now on it ends with its request, unless it was finished.
     pub(crate) fn give_up_when_dropped(&mut self) {
-        self.guard = Some(GiveUp { handle: self.node.handle().clone(), actor: self.actor, upload_id: self.upload_id });
+        self.guard =
+            Some(GiveUp { handle: self.node.handle().clone(), user: self.actor.user, upload_id: self.upload_id });
     }
 
     /// The next byte to be sent.
@@ -161,7 +168,7 @@ impl Sending {
     /// Names the whole, which makes a file of it.
     ///
     /// # Errors
-    /// Where an extent has no copy that counts: the upload is kept, and can be finished when a file server is back.
+    /// Where an extent has no copy that counts, or is on fewer machines than `min_copies`: the upload is kept, and can be finished when a file server is back.
     pub(crate) async fn finish(&self, purpose: Option<Purpose>, last: Last) -> ApiResult<Outcome> {
         let of = (self.size, Some(self.digest()?));
         finish_content(&self.node, self.actor, self.upload_id, of, purpose, last).await
@@ -197,7 +204,7 @@ async fn look(node: &App, id: ContentId, patient: bool) -> ApiResult<u64> {
     let until = Instant::now() + PATIENCE;
     loop {
         let losses = node.handle().read(move |store| query::losses(store)).await?;
-        let (mut from, mut short) = (0, false);
+        let (mut from, mut short, mut below_minimum) = (0, false, false);
         loop {
             let (patience, now) = (node.settings.patience, node.handle().cluster_time());
             let reading = node.handle().read_local(move |store| {
@@ -209,13 +216,14 @@ async fn look(node: &App, id: ContentId, patient: bool) -> ApiResult<u64> {
                 return Err(lost(offset));
             }
             short |= page.short;
+            below_minimum |= page.below_minimum;
             match page.next {
                 Some(next) => from = next,
                 None => break,
             }
         }
-        if !short || !patient || Instant::now() >= until {
-            return Ok(losses);
+        if !(short || below_minimum) || !patient || Instant::now() >= until {
+            return if below_minimum { Err(node.explain_min_copies(too_few_machines()).await) } else { Ok(losses) };
         }
         tokio::time::sleep(LOOK_AGAIN).await;
     }
@@ -231,12 +239,22 @@ fn lost(offset: u64) -> ApiError {
     )
 }
 
+fn too_few_machines() -> ApiError {
+    ApiError::new(
+        Code::NoFileServer,
+        "a part of the upload is on fewer machines than min_copies requires, and no file was made: finish the upload when the \
+         file servers are back, or send it again",
+    )
+}
+
 /// What a look at some extents has found.
 struct Page {
     /// Where one begins of which no copy counts.
     lost: Option<u64>,
     /// One has fewer copies than can be had, and none of its copies is about to be back.
     short: bool,
+    /// The copies of one that count are on fewer machines than `min_copies` requires.
+    below_minimum: bool,
     next: Option<u64>,
 }
 
@@ -247,24 +265,26 @@ impl Page {
         Ok(Self {
             lost: found.iter().find(|at| at.counted.is_empty()).map(|at| at.offset),
             short: found.iter().any(|at| scene.is_short(&at.extent)),
+            below_minimum: found.iter().any(|at| scene.machines(&at.counted) < scene.required_machines),
             next: next.map(|last| last.offset.saturating_add(last.extent.size)),
         })
     }
 }
 
-/// Gives an upload up when its request ends. It has no effect on one that was finished.
+/// Gives an upload up when its request ends. It has no effect on one that was finished. The node does this on its own
+/// behalf, because the request may have ended with its session or key.
 struct GiveUp {
     handle: Handle,
-    actor: Actor,
+    user: UserId,
     upload_id: ContentId,
 }
 
 impl Drop for GiveUp {
     fn drop(&mut self) {
-        let (handle, actor, upload_id) = (self.handle.clone(), self.actor, self.upload_id);
+        let (handle, user, upload_id) = (self.handle.clone(), self.user, self.upload_id);
         tokio::spawn(async move {
-            let command = command::EndUpload { user: actor.user, upload_id };
-            if let Err(error) = handle.propose(actor.proposal(None, command)).await {
+            let command = command::EndUpload { user, upload_id };
+            if let Err(error) = handle.propose(Actor::NODE.proposal(None, command)).await {
                 tracing::debug!(%upload_id, %error, "an upload was not given up, and ends by itself");
             }
         });

@@ -22,7 +22,7 @@ use crate::node::App;
 use crate::service::caller::Actor;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::attributes::Attributes;
-use ringmaster_domain::query::{self, Judged, PartsStat};
+use ringmaster_domain::query::{self, Judged};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::PartDigest;
 use ringmaster_domain::terms::{MAX_PIECES_ADDED, Purpose};
@@ -30,28 +30,11 @@ use ringmaster_domain::{Command, ContentId, Outcome, Rejection, RejectionKind, S
 use ringmaster_platform::hashing::Hasher;
 use ringmaster_protocol::problem::Code;
 
-/// How long an upload waits for its next part.
-const IDLE_MS: u64 = 24 * 60 * 60 * 1000;
 /// How often a list is judged anew, because a part came meanwhile or somebody else has completed the upload.
 const ROUNDS: u32 = 10;
 
 /// A part as a client names it.
 pub(crate) type Listed = (u32, PartDigest);
-
-/// Begins an upload in parts, or finds the one of that id.
-pub(crate) async fn begin_parts(
-    node: &App,
-    actor: Actor,
-    upload_id: ContentId,
-    content_type: String,
-    attributes: Option<Box<Attributes>>,
-    purpose: Purpose,
-) -> ApiResult<PartsStat> {
-    let user = actor.user;
-    let command = command::BeginParts { user, upload_id, content_type, idle_ms: IDLE_MS, attributes, purpose };
-    node.propose(actor.proposal(None, command)).await?;
-    Ok(node.handle().read(move |store| query::upload_in_parts(store, user, upload_id)).await??)
-}
 
 /// A part that was stored.
 #[derive(Clone, Copy, Debug)]

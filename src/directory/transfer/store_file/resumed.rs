@@ -25,7 +25,7 @@ pub(crate) struct Received {
 }
 
 /// Takes the next bytes of an upload, and finishes it with the last one. `length` is the size of the whole, where it is
-/// known; the client may have told it just now.
+/// known; the client may have told it just now. `last` is called after the last byte.
 ///
 /// # Errors
 /// Where the body broke off, what came of it is kept first. A whole upload that is refused stays: it can be finished as
@@ -36,6 +36,7 @@ pub(crate) async fn receive<S, E>(
     found: &UploadStat,
     length: Option<u64>,
     body: &mut S,
+    last: impl FnOnce() -> Last + Send,
 ) -> ApiResult<Received>
 where
     S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
@@ -92,7 +93,7 @@ where
     drop(stretches);
     drop(body);
     if length == Some(sending.size()) {
-        return Ok(Received { offset, finished: Some(sending.finish(None, Last::default()).await?) });
+        return Ok(Received { offset, finished: Some(sending.finish(None, last()).await?) });
     }
     match broke {
         Some(cause) => Err(ApiError::invalid(format!(
@@ -105,7 +106,7 @@ where
 }
 
 /// Finishes a whole upload of no bytes, or of any that has all its bytes.
-pub(crate) async fn finish_empty(node: &App, actor: Actor, found: &UploadStat) -> ApiResult<Outcome> {
+pub(crate) async fn finish_empty(node: &App, actor: Actor, found: &UploadStat, last: Last) -> ApiResult<Outcome> {
     let mut sending = Sending::of(node, actor, found);
     if found.extents == 0 {
         let order = Order {
@@ -120,7 +121,7 @@ pub(crate) async fn finish_empty(node: &App, actor: Actor, found: &UploadStat) -
         let brought = BlobWriter { node }.bring(order, &mut nothing).await?;
         sending.add(brought, Vec::new()).await?;
     }
-    sending.finish(None, Last::default()).await
+    sending.finish(None, last).await
 }
 
 /// The body until its end, or until it broke off: then `broke` says why.

@@ -17,7 +17,22 @@ fn server(id: u64, primaries: u64, backups: u64, bytes: u64) -> Candidate {
         capacity: 0,
         weight: 1,
         zone,
+        machine: format!("machine-{id}"),
     }
+}
+
+#[test]
+fn copies_are_spread_by_zone_then_by_machine_then_by_disk() {
+    let locations = [("a", "m"), ("a", "m"), ("a", "n"), ("b", "o"), ("b", "o")];
+    let located = |(id, (zone, machine)): (u64, (&str, &str))| Candidate {
+        zone: zone.to_owned(),
+        machine: machine.to_owned(),
+        ..server(id, 10 + id, 0, 0)
+    };
+    let servers: Vec<_> = (1..).zip(locations).map(located).collect();
+    assert_eq!(place(&servers, &[1, 2, 3], 2), Some(ids(&[1, 3])));
+    assert_eq!(place(&servers, &[1, 2, 3, 4, 5], 4), Some(ids(&[1, 4, 3, 2])));
+    assert_eq!(place(&servers, &[1, 2], 2), Some(ids(&[1, 2])), "two disks are better than one copy");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use ringmaster_domain::{
 use crate::faults::source::Source;
 
 /// How many commands there are. `place` knows each by its name.
-pub(crate) const COMMANDS: usize = 96;
+pub(crate) const COMMANDS: usize = 99;
 
 /// Does not compile until a new command is made below, too.
 pub(crate) fn place(command: &Command) -> usize {
@@ -109,9 +109,12 @@ pub(crate) fn place(command: &Command) -> usize {
         Command::AnswerShare(_) => 89,
         Command::CheckState(_) => 91,
         Command::SetSafeMode(_) => 92,
-        Command::LeaveSafeMode(_) => 93,
-        Command::ReportRewind(_) => 94,
-        Command::Quarantine(_) => 95,
+        Command::LeaveSafeMode(_) => 96,
+        Command::ReportRewind(_) => 97,
+        Command::Quarantine(_) => 98,
+        Command::ChangePolicy(_) => 93,
+        Command::RegisterOnMachine(_) => 94,
+        Command::SetMachine(_) => 95,
     }
 }
 
@@ -170,16 +173,10 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         15 => command::Expire { limit: s.small() }.into(),
         16 => command::Reap { limit: s.small(), unread_before: if s.one_in(4) { s.time() } else { ClusterTime(0) } }
             .into(),
-        17 => command::RegisterServer {
-            uuid: ServerUuid(s.pick(8).into()),
-            url: s.text(),
-            zone: s.text(),
-            capacity: s.number(),
-            last: s.maybe(Source::incarnation),
-            next: s.maybe(Source::incarnation),
-            doubts: s.flag(),
-        }
-        .into(),
+        17 => registration(s).into(),
+        93 => command::ChangePolicy { admin: s.user(), values: policy_values(s) }.into(),
+        94 => command::RegisterOnMachine { server: registration(s), machine: s.text() }.into(),
+        95 => command::SetMachine { server_id: s.server(), machine: s.text() }.into(),
         18 => {
             command::ServerDown { server_id: s.server(), epoch: s.epoch(), incarnation: s.maybe(Source::incarnation) }
                 .into()
@@ -426,16 +423,16 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         91 => command::CheckState {}.into(),
         92 => command::SetSafeMode { reason: SafeModeReason::Operator, detail: s.text(), admin: s.maybe(Source::user) }
             .into(),
-        93 => {
+        96 => {
             let all = [SafeModeReason::Operator, SafeModeReason::DirectoryBehind, SafeModeReason::TooManyOrphans];
             command::LeaveSafeMode { admin: s.user(), accepted: all[s.pick(2) as usize..].to_vec() }.into()
         }
-        94 => {
+        97 => {
             let (server_id, era) = (s.server(), s.pick(2));
             command::ReportRewind { server_id, era, index: s.number(), seen_era: s.number(), seen_index: s.number() }
                 .into()
         }
-        95 => command::Quarantine { server_id: s.server(), orphans: s.many(orphan) }.into(),
+        98 => command::Quarantine { server_id: s.server(), orphans: s.many(orphan) }.into(),
         72 => command::SetTags {
             user: s.user(),
             file: s.file_ref(),
@@ -452,6 +449,23 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
 fn orphan(s: &mut Source<'_>) -> command::Orphan {
     let copy = s.copy();
     command::Orphan { blob_id: copy.blob_id, copy_id: copy.copy_id, size: s.number() }
+}
+
+fn registration(s: &mut Source<'_>) -> command::RegisterServer {
+    command::RegisterServer {
+        uuid: ServerUuid(s.pick(8).into()),
+        url: s.text(),
+        zone: s.text(),
+        capacity: s.number(),
+        last: s.maybe(Source::incarnation),
+        next: s.maybe(Source::incarnation),
+        doubts: s.flag(),
+    }
+}
+
+fn policy_values(s: &mut Source<'_>) -> ringmaster_domain::PolicyAsked {
+    let (copies, min_copies, trash_ms) = (s.maybe(Source::small), s.maybe(Source::small), s.maybe(Source::number));
+    ringmaster_domain::PolicyAsked { copies, min_copies, trash_ms, ..Default::default() }
 }
 
 /// One of two data keys, mostly.

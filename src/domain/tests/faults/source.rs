@@ -362,6 +362,7 @@ impl<'a> Source<'a> {
             audit_bytes: self.one_in(4).then(|| self.number()),
             audit_files: self.flag(),
             garbage_quarantine_ms: self.one_in(4).then(|| self.number()),
+            min_copies: self.one_in(4).then(|| self.small()),
             signup_mode: self
                 .maybe(|source| [SignupMode::Open, SignupMode::Invite, SignupMode::Closed][source.pick(3) as usize]),
         }

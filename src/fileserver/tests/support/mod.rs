@@ -68,6 +68,7 @@ pub(crate) async fn try_start_scrubbing(
         data_dir: data_dir.to_owned(),
         advertise: url.clone(),
         zone: "a".to_owned(),
+        machine: String::new(),
         directory,
         join_token: Some(ringmaster_harness::tls::join_token(&secret())),
         clock: SharedClock::system(),

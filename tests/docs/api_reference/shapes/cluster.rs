@@ -98,7 +98,11 @@ fn of_servers(shapes: &mut Shapes<'_>) {
         ..server.clone()
     };
     shapes.answer("ServerInfo", &server, &alone);
-    let ring = |servers| api::Ring { copies: 2, order: vec![1], servers };
+    let machine = admin::Machine::new(text(), vec![1]);
+    shapes.answer("Machine", &machine, &machine);
+    let ring = |servers| {
+        admin::RingStatus::new(api::Ring { copies: 2, order: vec![1], servers }, 1, vec![machine.clone()], vec![text()])
+    };
     shapes.answer("Ring", &ring(vec![server]), &ring(Vec::new()));
     shapes.words::<api::ServerState>("ServerState");
 }
@@ -162,7 +166,8 @@ fn of_admins(shapes: &mut Shapes<'_>) {
         audit_files: true,
         held_up: Some(text()),
     };
-    shapes.answer("Policy", &policy, &admin::Policy { held_up: None, ..policy.clone() });
+    let full = |base| admin::FullPolicy::new(base, 1, 1);
+    shapes.answer("Policy", &full(policy.clone()), &full(admin::Policy { held_up: None, ..policy }));
     let cause = ringmaster::protocol::safe_mode::SafeModeCause::default();
     shapes.answer("SafeModeCause", &cause, &cause);
     let mut safe_mode = ringmaster::protocol::safe_mode::SafeMode::default();

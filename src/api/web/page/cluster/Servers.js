@@ -3,6 +3,7 @@ import { bytes, number, when } from '../base/format.js';
 import { say } from '../base/words.js';
 import { post } from '../calls/call.js';
 import { Confirm, ask } from '../parts/Confirm.js';
+import { Failure } from '../parts/Form.js';
 import { Icon } from '../parts/Icon.js';
 import { openMenu } from '../parts/Menu.js';
 import { attempt, tell } from '../parts/Notes.js';
@@ -39,6 +40,7 @@ export function Servers({ ring, admin, chosen, choose }) {
   return html`
     <section class="group servers">
       <header><h2>${say('servers')}</h2><small>${say('servers.copies', { count: ring.copies })}</small></header>
+      ${ring.warnings?.map((warning) => html`<${Failure} key=${warning} error=${new Error(warning)} />`)}
       <div class="scrolls" tabindex="0" role="region" aria-label=${say('servers')}>
         <table>
           <thead><tr>

@@ -12,11 +12,13 @@ const GB = 1_000_000_000;
 /** Each with how many of its own a person's unit has. The rest is for the command line. */
 const VALUES = {
   copies: { unit: 1, min: 1, max: 5 },
+  min_copies: { unit: 1, min: 1, max: 5 },
   versions_keep: { unit: 1, min: 0 },
   versions_ms: { unit: DAY_MS, min: 0 },
   trash_ms: { unit: DAY_MS, min: 0 },
   quota_bytes: { unit: GB, min: 0 },
   quota_files: { unit: 1, min: 0 },
+  garbage_quarantine_ms: { unit: DAY_MS, min: 0 },
   session_ttl_ms: { unit: DAY_MS, min: 0 },
   audit_ms: { unit: DAY_MS, min: 0 },
 };

@@ -167,6 +167,8 @@ export default {
   invites: 'Einladungen', 'invites.make': 'Jemanden einladen', 'invites.made': 'Eine Einladung', 'invites.hint': 'Wer diesen Link hat, legt bis {time} ein Konto an. Er wird einmal gezeigt.',
   'invites.by': 'von {name}', 'invites.revoke': 'Zurücknehmen', 'invites.none': 'Es gibt keine.',
   'policy.saved': 'Danach richtet sich der Cluster von jetzt an.', 'policy.copies': 'Kopien jeder Datei', 'policy.copies.hint': 'Auf so vielen Servern. Mit zweien darf einer ausfallen.',
+  'policy.min_copies': 'Rechner, bevor ein Schreiben gelingt', 'policy.min_copies.hint': 'Was weniger Rechner erreicht, wird abgelehnt. Bei 1 kann eine neue Datei bis zur Reparatur nur eine Kopie haben.',
+  'policy.garbage_quarantine_ms': 'Tage für verwaiste Kopien', 'policy.garbage_quarantine_ms.hint': 'Kopien, die zu keiner Datei gehören, werden nach dieser Zeit gelöscht.',
   'policy.versions_keep': 'Ältere Versionen einer Datei', 'policy.versions_keep.hint': 'Wo ein Ordner nichts anderes sagt.', 'policy.versions_ms': 'Tage, die sie bleiben', 'policy.versions_ms.hint': '0 für gar nicht.',
   'policy.trash_ms': 'Tage, die Gelöschtes bleibt', 'policy.trash_ms.hint': '0 für gar nicht.', 'policy.quota_bytes': 'GB, die jemand haben darf', 'policy.quota_bytes.hint': '0 für beliebig viel.',
   'policy.quota_files': 'Dateien, die jemand haben darf', 'policy.quota_files.hint': '0 für beliebig viele.', 'policy.session_ttl_ms': 'Tage, die eine Anmeldung gilt', 'policy.session_ttl_ms.hint': 'Danach meldet man sich neu an.',

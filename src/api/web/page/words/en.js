@@ -167,6 +167,8 @@ export default {
   invites: 'Invitations', 'invites.make': 'Invite somebody', 'invites.made': 'An invitation', 'invites.hint': 'Whoever has this link makes one account, until {time}. It is shown once.',
   'invites.by': 'by {name}', 'invites.revoke': 'Take back', 'invites.none': 'None stands.',
   'policy.saved': 'The cluster goes by that from now on.', 'policy.copies': 'Copies of each file', 'policy.copies.hint': 'On as many servers. With two, any one may fail.',
+  'policy.min_copies': 'Machines before a write succeeds', 'policy.min_copies.hint': 'A write that reaches fewer machines is refused. With 1, a new file may have a single copy until it is repaired.',
+  'policy.garbage_quarantine_ms': 'Days to keep orphaned copies', 'policy.garbage_quarantine_ms.hint': 'Copies that no file names are deleted after this time.',
   'policy.versions_keep': 'Older versions of a file', 'policy.versions_keep.hint': 'Where a folder says nothing else.', 'policy.versions_ms': 'Days to keep them', 'policy.versions_ms.hint': '0 for not at all.',
   'policy.trash_ms': 'Days to keep what is deleted', 'policy.trash_ms.hint': '0 for not at all.', 'policy.quota_bytes': 'GB that a user may have', 'policy.quota_bytes.hint': '0 for any number.',
   'policy.quota_files': 'Files that a user may have', 'policy.quota_files.hint': '0 for any number.', 'policy.session_ttl_ms': 'Days that a login holds', 'policy.session_ttl_ms.hint': 'Then one logs in again.',

@@ -1,0 +1,176 @@
+//! `min_copies`, and copies that share a machine.
+
+use std::collections::BTreeSet;
+
+use ringmaster_domain::plan::{ClusterView, Observed, Task, mend, plan};
+use ringmaster_domain::terms::{NewContent, Receipt};
+use ringmaster_domain::{CopyId, Epoch, ExtentAt, PolicyAsked, RejectionKind, ServerId, ServerUuid, command, query};
+
+use crate::cases::cluster::{ADA, Cluster, at};
+
+/// Adds the next server, on the host `machine`.
+fn join(cluster: &mut Cluster, machine: &str) {
+    let number = query::servers(&cluster.store).expect("no fault").len() as u128 + 1;
+    let (uuid, url, zone) = (ServerUuid(number), format!("https://{machine}:{number}"), String::new());
+    cluster
+        .must(command::RegisterServer { uuid, url, zone, capacity: 0, last: None, next: None, doubts: false }.into());
+}
+
+fn at_first_schema(machines: &[&str]) -> Cluster {
+    let mut cluster = Cluster::unused();
+    cluster.signup("ada");
+    machines.iter().for_each(|machine| join(&mut cluster, machine));
+    cluster
+}
+
+fn on(machines: &[&str]) -> Cluster {
+    let mut cluster = at_first_schema(machines);
+    cluster.raise_to_second_schema();
+    cluster
+}
+
+fn receipt(cluster: &Cluster, server_id: ServerId) -> Receipt {
+    Receipt { server_id, epoch: Epoch(1), copy_id: CopyId(1), received_at: cluster.time() }
+}
+
+fn write(cluster: &mut Cluster, servers: &[u64]) -> Result<ExtentAt, RejectionKind> {
+    let receipts = servers.iter().map(|id| receipt(cluster, ServerId(*id))).collect();
+    let content = NewContent { receipts, ..cluster.content() };
+    let (path, extent) = (format!("/{}", content.blob_id), ringmaster_domain::ContentId::of(content.blob_id).start());
+    cluster.run(command::Write::new(ADA, at(&path), content).into()).map(|_| extent).map_err(|refused| refused.kind)
+}
+
+fn set_full(cluster: &mut Cluster, server: u64, full: bool) {
+    cluster.must(command::ServerFull { server_id: ServerId(server), epoch: Epoch(1), full }.into());
+}
+
+fn pending(cluster: &Cluster) -> u64 {
+    query::upkeep(&cluster.store).expect("no fault").pending()
+}
+
+fn holders(cluster: &Cluster, at: ExtentAt) -> Vec<u64> {
+    let extent = query::extent(&cluster.store, at).expect("no fault").expect("it exists");
+    extent.replicas.iter().map(|replica| replica.server_id.0).collect()
+}
+
+/// Does the leader's repairs and sweeps until none is left. Every copy succeeds.
+fn repair(cluster: &mut Cluster) {
+    for _ in 0..10 {
+        let observed = Observed { now: cluster.time(), room: 100, ..Observed::default() };
+        for task in plan(&cluster.store, &observed).expect("no fault").tasks {
+            match task {
+                Task::Mend(owed) => repair_extent(cluster, owed.at),
+                Task::Walk(window) => {
+                    window.extents.iter().for_each(|owed| repair_extent(cluster, owed.at));
+                    let (kind, since, through) = (window.kind, window.since, window.through);
+                    let (done, short, owed) = (window.done, window.short, window.owed);
+                    cluster.must(command::AdvanceSweep { kind, since, through, done, short, owed }.into());
+                }
+                Task::Propose(_) | Task::Erase(_) => {}
+            }
+        }
+    }
+    assert_eq!(query::upkeep(&cluster.store).expect("no fault").sweeps, []);
+    cluster.sound();
+}
+
+fn repair_extent(cluster: &mut Cluster, at: ExtentAt) {
+    let view = ClusterView::read(&cluster.store, |_| BTreeSet::new()).expect("no fault");
+    let extent = query::extent(&cluster.store, at).expect("no fault").expect("it exists");
+    let Some(needs) = mend(&cluster.store, &view, at, &extent, None).expect("no fault") else { return };
+    let made: Vec<_> = needs.targets.iter().take(needs.missing).map(|id| receipt(cluster, *id)).collect();
+    cluster.must(command::Rehome { changes: vec![needs.settle(&made).expect("a change")] }.into());
+}
+
+#[test]
+fn min_copies_counts_machines_in_the_commit() {
+    let mut cluster = on(&["a", "a", "b"]);
+    cluster.change_policy(PolicyAsked { min_copies: Some(2), ..PolicyAsked::default() });
+    assert!(write(&mut cluster, &[1, 3]).is_ok());
+    assert_eq!(write(&mut cluster, &[1, 2]), Err(RejectionKind::StaleReceipt));
+    assert_eq!(write(&mut cluster, &[1, 2, 3]), Err(RejectionKind::StaleReceipt), "the surplus copy is not kept");
+    set_full(&mut cluster, 2, true);
+    set_full(&mut cluster, 3, true);
+    assert_eq!(write(&mut cluster, &[1]), Err(RejectionKind::StaleReceipt));
+
+    cluster.change_policy(PolicyAsked { copies: Some(1), ..PolicyAsked::default() });
+    assert!(write(&mut cluster, &[1]).is_ok(), "the effective value is never above copies");
+}
+
+#[test]
+fn one_copy_is_accepted_by_default_when_no_other_server_takes_files() {
+    let mut cluster = on(&["a", "b"]);
+    set_full(&mut cluster, 2, true);
+    assert!(write(&mut cluster, &[1]).is_ok());
+}
+
+#[test]
+fn raising_min_copies_makes_open_uploads_check_their_extents_again() {
+    let mut cluster = on(&["a", "b"]);
+    let before = query::losses(&cluster.store).expect("no fault");
+    cluster.change_policy(PolicyAsked { min_copies: Some(2), ..PolicyAsked::default() });
+    assert_eq!(query::losses(&cluster.store), Ok(before + 1));
+}
+
+#[test]
+fn copies_on_one_machine_are_pending_exactly_while_another_machine_accepts_files() {
+    let mut cluster = on(&["a", "a", "b"]);
+    let extent = write(&mut cluster, &[1, 2]).expect("min_copies is 1");
+    assert_eq!(pending(&cluster), 1);
+
+    set_full(&mut cluster, 3, true);
+    repair(&mut cluster);
+    assert_eq!((pending(&cluster), holders(&cluster, extent)), (0, vec![1, 2]));
+
+    set_full(&mut cluster, 3, false);
+    repair(&mut cluster);
+    assert_eq!((pending(&cluster), holders(&cluster, extent)), (0, vec![1, 3]));
+}
+
+#[test]
+fn copies_are_separated_when_a_second_machine_joins() {
+    let mut cluster = on(&["a", "a"]);
+    let extent = write(&mut cluster, &[2, 1]).expect("min_copies is 1");
+    assert_eq!(pending(&cluster), 0);
+    join(&mut cluster, "b");
+    repair(&mut cluster);
+    assert_eq!(holders(&cluster, extent), [2, 3]);
+}
+
+#[test]
+fn copies_are_separated_after_the_upgrade_to_schema_2() {
+    let mut cluster = at_first_schema(&["a", "a", "b"]);
+    let extent = write(&mut cluster, &[1, 2]).expect("schema 1 ignores machines");
+    assert_eq!(pending(&cluster), 0);
+    cluster.raise_to_second_schema();
+    repair(&mut cluster);
+    assert_eq!(holders(&cluster, extent), [1, 3]);
+}
+
+#[test]
+fn copies_are_separated_when_two_hosts_turn_out_to_be_one_machine() {
+    let mut cluster = on(&["a", "b", "c"]);
+    let extent = write(&mut cluster, &[1, 2]).expect("two machines");
+    let invalid = command::SetMachine { server_id: ServerId(2), machine: "a b".to_owned() };
+    assert_eq!(cluster.kind(invalid), RejectionKind::InvalidRequest);
+    cluster.must(command::SetMachine { server_id: ServerId(2), machine: "a".to_owned() }.into());
+    repair(&mut cluster);
+    assert_eq!(holders(&cluster, extent), [1, 3]);
+}
+
+#[test]
+fn lowering_copies_keeps_those_on_different_machines() {
+    let mut cluster = on(&["a", "a", "b"]);
+    cluster.change_policy(PolicyAsked { copies: Some(3), ..PolicyAsked::default() });
+    let extent = write(&mut cluster, &[1, 2, 3]).expect("three copies");
+    cluster.change_policy(PolicyAsked { copies: Some(2), ..PolicyAsked::default() });
+    repair(&mut cluster);
+    assert_eq!(holders(&cluster, extent), [1, 3]);
+}
+
+#[test]
+fn the_ring_alternates_between_machines() {
+    let order = |machines| query::ring(&on(machines).store).expect("no fault").order;
+    assert_eq!(order(&["a", "a", "b", "b"][..]), [1, 3, 2, 4].map(ServerId));
+    assert_eq!(order(&["z", "y", "x"][..]), [1, 2, 3].map(ServerId));
+}
