@@ -3,6 +3,7 @@
 use super::directory::Directory;
 use super::error::ClientError;
 use super::request::Request;
+use ringmaster_protocol::cluster_health::ClusterHealth;
 use ringmaster_protocol::safe_mode::{SafeMode, SafeModeChange};
 use ringmaster_protocol::{admin, api};
 
@@ -86,6 +87,14 @@ impl Directory {
     /// As every call.
     pub async fn secret_change(&self) -> Result<api::SecretChange, ClientError> {
         self.call_json(&Request::get("/admin/secret")).await
+    }
+
+    /// Which failures the cluster survives now, and what to do. Any user may ask, also while there is no leader.
+    ///
+    /// # Errors
+    /// As every call.
+    pub async fn health(&self) -> Result<ClusterHealth, ClientError> {
+        self.call_json(&Request::get("/health")).await
     }
 
     /// Whether safe mode is on, and what waits to be deleted. Any user may ask.

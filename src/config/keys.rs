@@ -236,6 +236,7 @@ const DIRECTORY: &[Key] = &[
     maintenance::REPLICATION_INTERVAL,
     maintenance::REPLICATION_COPIES,
     maintenance::REPLICATION_MIN_COPIES,
+    maintenance::REPLICATION_GROW,
     maintenance::REPLICATION_STREAMS,
     maintenance::REPLICATION_SERVER_BANDWIDTH,
     maintenance::REPLICATION_BANDWIDTH,

@@ -143,6 +143,8 @@ pub struct Replication {
     pub copies: u32,
     /// Likewise only the value at bootstrap.
     pub min_copies: u32,
+    /// Whether `copies` and `min_copies` rise by themselves as machines join. Only the value at bootstrap counts.
+    pub grow: bool,
     /// Copyings of more than 4 MiB that one file server takes part in at once.
     pub streams: u32,
     /// Bytes per second that the job reads and writes at one file server. Without it, that depends on whether users use the server.
@@ -371,6 +373,8 @@ impl DirectoryConfig {
             garbage_grace_ms: ms(self.garbage.grace),
             garbage_quarantine_ms: Some(ms(self.garbage.quarantine)),
             min_copies: Some(self.replication.min_copies),
+            raises_copies: self.replication.grow,
+            raises_min_copies: self.replication.grow,
             ..Policy::default()
         }
         .without_explicit_defaults()

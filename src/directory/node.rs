@@ -11,7 +11,7 @@ use super::error::ApiResult;
 use super::health::clocks::Clocks;
 use super::health::monitor::{HealthMonitor, ServerWatch};
 use super::health::server_list::ServerListCache;
-use super::metrics::gauges::{MaintenanceGauges, RefusalGauges, StepDowns};
+use super::metrics::gauges::{HealthGauges, MaintenanceGauges, RefusalGauges, StepDowns};
 use super::metrics::requests::{Asked, RequestMetrics};
 use super::placement::allocator::Allocator;
 use super::repair::progress::Progress;
@@ -154,6 +154,7 @@ pub(crate) struct Counters {
     pub(crate) adopted: Counter,
     pub(crate) damaged_copies: Counter,
     pub(crate) safe_mode: Gauge,
+    pub(crate) health: HealthGauges,
     pub(crate) upkeep: MaintenanceGauges,
     pub(crate) refusals: RefusalGauges,
     pub(crate) step_downs: StepDowns,
@@ -177,6 +178,7 @@ impl Counters {
             safe_mode: metrics.gauge("ringmaster_safe_mode", "1 while safe mode is on and no stored copy is deleted"),
             damaged_copies: metrics
                 .counter("ringmaster_damaged_copies_total", "Copies that this node has reported as damaged or missing"),
+            health: HealthGauges::new(metrics),
             upkeep: MaintenanceGauges::new(metrics),
             refusals: RefusalGauges::new(metrics),
             step_downs: StepDowns::new(metrics),

@@ -94,6 +94,8 @@ impl PolicyAsked {
             audit_files: self.audit_files.unwrap_or(old.audit_files),
             garbage_quarantine_ms: self.garbage_quarantine_ms.or(old.garbage_quarantine_ms),
             min_copies: self.min_copies.or(old.min_copies),
+            raises_copies: old.raises_copies && self.copies.is_none(),
+            raises_min_copies: old.raises_min_copies && self.min_copies.is_none(),
         }
     }
 }

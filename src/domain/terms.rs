@@ -294,6 +294,10 @@ record! {
         /// The number of machines that must hold a copy before a write commits, 1 to 5; `None` for 1. See
         /// [`Policy::required_machines`].
         pub min_copies: Option<u32> = 41 since super::Schema::SECOND,
+        /// `copies` becomes 2 when a second machine registers. An admin who sets `copies` clears this.
+        pub raises_copies: bool = 42 since super::Schema::SECOND,
+        /// `min_copies` becomes 2 when a third machine registers. An admin who sets `min_copies` clears this.
+        pub raises_min_copies: bool = 43 since super::Schema::SECOND,
     }
 }
 
@@ -320,6 +324,8 @@ impl Default for Policy {
             audit_files: false,
             garbage_quarantine_ms: None,
             min_copies: None,
+            raises_copies: false,
+            raises_min_copies: false,
         }
     }
 }

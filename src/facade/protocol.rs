@@ -51,6 +51,10 @@ pub mod capability {
     pub use ringmaster_protocol::capability::{Bearer, Capability, CapabilityError, Demand, Method};
 }
 
+pub mod cluster_health {
+    pub use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
+}
+
 pub mod groups {
     pub use ringmaster_protocol::groups::{
         GroupInfo, GroupMember, GroupMembers, GroupName, Groups, MembersQuery, RemoveGroupMember, SetGroupMember,

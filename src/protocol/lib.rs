@@ -9,6 +9,7 @@ pub mod api;
 pub mod batch;
 pub mod blob;
 pub mod capability;
+pub mod cluster_health;
 pub mod groups;
 pub mod health;
 pub mod inventory;

@@ -8,6 +8,7 @@ use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_protocol::admin::RingStatus;
 use ringmaster_protocol::api::{Cluster, Replication};
+use ringmaster_protocol::cluster_health::ClusterHealth;
 
 pub(crate) async fn cluster(caller: Caller) -> HttpResult<Body<Cluster>> {
     Ok(Body(caller.cluster().await?))
@@ -19,6 +20,10 @@ pub(crate) async fn ring(caller: Caller) -> HttpResult<Body<RingStatus>> {
 
 pub(crate) async fn replication(caller: Caller) -> HttpResult<Body<Replication>> {
     Ok(Body(caller.replication().await?))
+}
+
+pub(crate) async fn health(caller: Caller) -> HttpResult<Body<ClusterHealth>> {
+    Ok(Body(caller.health().await?))
 }
 
 pub(crate) async fn healthz() -> &'static str {

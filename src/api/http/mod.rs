@@ -128,6 +128,7 @@ fn routes() -> Vec<Route> {
         Route::get("/cluster", cluster::cluster).of(Class::Cluster),
         Route::get("/ring", cluster::ring).of(Class::Cluster),
         Route::get("/replication", cluster::replication).of(Class::Cluster),
+        Route::get("/health", cluster::health).of(Class::Cluster),
         Route::get("/safe-mode", safe_mode::show).of(Class::Cluster),
         Route::post("/admin/safe-mode", safe_mode::set).of(Class::Cluster),
         Route::get_and_post("/admin/policy", admin::policy, admin::set_policy).of(Class::Cluster),

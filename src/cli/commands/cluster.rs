@@ -63,7 +63,10 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
     let done = match command {
         Command::Status => {
             let cluster = directory.cluster().await?;
-            session.out.answer(&cluster, describe);
+            // A node of an earlier release has no such route.
+            let health = if session.out.json { None } else { directory.health().await.ok() };
+            let health = health.as_ref().map(super::health::describe).unwrap_or_default();
+            session.out.answer(&cluster, |cluster| describe(cluster) + &health);
             return Ok(());
         }
         Command::Add { node, url, peer } => {

@@ -14,6 +14,7 @@ mod edit;
 mod find;
 mod get;
 mod groups;
+mod health;
 mod history;
 mod invite;
 mod join_token;
@@ -118,6 +119,8 @@ pub(super) enum Command {
     /// The copying of files that have too few copies
     #[command(subcommand)]
     Replication(replication::Command),
+    /// Show which failures the cluster survives now, and what to do
+    Health,
     /// Stop or resume the deletion of stored data
     #[command(subcommand)]
     SafeMode(safe_mode::Command),
@@ -199,6 +202,7 @@ impl Command {
             Self::Cluster(command) => cluster::run(command, session).await,
             Self::Ring(command) => ring::run(command, session).await,
             Self::Replication(command) => replication::run(command, session).await,
+            Self::Health => health::run(session).await,
             Self::SafeMode(command) => safe_mode::run(command, session).await,
             Self::Audit(args) => audit::run(args, session).await,
             Self::Users(args) => users::run(args, session).await,

@@ -18,6 +18,12 @@ pub(super) const REPLICATION_MIN_COPIES: Key = key(
     Value("1"),
     "machines that must hold a copy before a write is acknowledged, 1 to 5, in effect at most `copies`; read once, when the cluster is formed",
 );
+pub(super) const REPLICATION_GROW: Key = key(
+    "replication.grow",
+    super::Takes::Boolean,
+    Value("false"),
+    "raise `copies` to 2 with the second machine and `min_copies` with the third, unless an admin has set them; read once, when the cluster is formed",
+);
 pub(super) const GARBAGE_QUARANTINE: Key = key(
     "garbage.quarantine",
     Duration,

@@ -45,6 +45,9 @@ async fn page(node: &Node) -> String {
     if let Ok(on) = node.handle().read_local(|store| safe_mode::is_on(store)).await {
         node.counters.safe_mode.set(on.into());
     }
+    if let Ok(health) = node.health().await {
+        node.counters.health.set(&health);
+    }
     node.counters.refusals.set(&node.servers.refusals());
     node.counters.step_downs.set(&node.handle().metrics());
     node.metrics.encode()

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ringmaster_consensus::StepDownReason;
 use ringmaster_domain::query::Maintenance;
 use ringmaster_domain::{ClusterTime, ServerId};
+use ringmaster_protocol::cluster_health::ClusterHealth;
 use ringmaster_telemetry::{Counter, Family, Gauge, Metrics};
 
 type Labels = Vec<(String, String)>;
@@ -87,5 +88,35 @@ impl MaintenanceGauges {
         self.oldest_seconds.set(number(upkeep.oldest_age_ms(now).unwrap_or(0) / 1000));
         self.to_move.set(number(upkeep.to_move));
         self.garbage.set(number(upkeep.garbage));
+    }
+}
+
+/// The figures of `GET /health`.
+pub(crate) struct HealthGauges {
+    level: Gauge,
+    node_failures: Gauge,
+    machine_failures: Gauge,
+}
+
+impl HealthGauges {
+    pub(crate) fn new(metrics: &Metrics) -> Self {
+        Self {
+            level: metrics
+                .gauge("ringmaster_health_level", "0 if the cluster is healthy, 1 if degraded, 2 if unavailable"),
+            node_failures: metrics.gauge(
+                "ringmaster_tolerated_node_failures",
+                "How many more directory nodes may fail without stopping the directory",
+            ),
+            machine_failures: metrics.gauge(
+                "ringmaster_tolerated_machine_failures",
+                "How many more machines with file servers may fail without making a file unreadable; a lower bound",
+            ),
+        }
+    }
+
+    pub(crate) fn set(&self, health: &ClusterHealth) {
+        self.level.set(health.level as i64);
+        self.node_failures.set(health.tolerated_node_failures.into());
+        self.machine_failures.set(health.tolerated_machine_failures.into());
     }
 }

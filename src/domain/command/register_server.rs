@@ -91,6 +91,7 @@ impl RegisterServer {
         if server.state == ServerState::Up {
             change.enter_ring(server.server_id)?;
         }
+        super::set_policy::grow_policy(change)?;
         Ok(Outcome::Server { server_id: server.server_id, epoch: server.epoch })
     }
 

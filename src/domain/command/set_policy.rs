@@ -38,3 +38,23 @@ pub(super) fn replace_policy(change: &mut Change<'_>, policy: &Policy) -> Result
     }
     Ok(Outcome::Done)
 }
+
+/// Raises `copies` and `min_copies` as far as the policy allows for the machines that serve now.
+pub(super) fn grow_policy(change: &mut Change<'_>) -> Result<(), Stop> {
+    let mut policy = change.policy.clone();
+    if !(policy.raises_copies || policy.raises_min_copies) {
+        return Ok(());
+    }
+    let servers = tables::servers(change.store)?;
+    let machines = crate::placement::machines(servers.iter().filter(|server| server.is_eligible())).len();
+    if machines >= 2 && std::mem::take(&mut policy.raises_copies) {
+        policy.copies = policy.copies.max(2);
+    }
+    if machines >= 3 && std::mem::take(&mut policy.raises_min_copies) {
+        policy.min_copies = policy.min_copies.max(Some(2));
+    }
+    if policy != change.policy {
+        replace_policy(change, &policy)?;
+    }
+    Ok(())
+}

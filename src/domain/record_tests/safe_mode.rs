@@ -9,6 +9,7 @@ pub(super) fn records(golden: &mut Golden) {
     golden.add("row.safe_mode.cause", &Cause { reason, detail: "why".to_owned() });
     let orphans = vec![OrphanCount { server_id, since, copies: 3, bytes: 4 }];
     golden.add("row.safe_mode.evidence", &Evidence { era: 5, highest_era_seen: 6, orphans });
+    golden.add("row.policy.growing", &Policy { raises_copies: true, raises_min_copies: true, ..Policy::default() });
     golden.command("check_state", command::CheckState {}.into());
     let enter = command::SetSafeMode { admin: Some(UserId(1)), ..command::SetSafeMode::on(reason, "why") };
     golden.command("set_safe_mode", enter.into());

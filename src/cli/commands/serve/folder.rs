@@ -184,8 +184,7 @@ fn configuration(place: Place, purpose: Purpose) -> (String, String) {
         known.iter().chain(joins.then_some(&this)).map(|member| format!("\"{}\"", member.peer)).collect();
     let (insecure, join) = (if place.insecure { INSECURE } else { "" }, if joins { "join = true\n" } else { "" });
     let tls = if place.has_tls() { certificate::SECTION } else { "" };
-    let copies =
-        "# There is one disk. Read once: `ringmaster policy set copies=2` is for later.\n[replication]\ncopies = 1\n\n";
+    let copies = "# Read once. One copy for now; it rises to two when another machine joins.\n[replication]\ncopies = 1\ngrow = true\n\n";
     let directory = format!(
         "# Made by `ringmaster serve`, and yours to change. docs/CONFIGURATION.md has all keys.\n\n{insecure}\
          [node]\nid = {id}\ndata_dir = \"directory\"\nlisten = \"{}\"\npeer_listen = \"{}\"\n\n\

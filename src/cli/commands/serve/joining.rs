@@ -68,11 +68,10 @@ pub(super) async fn join(
         .map_err(|error| CliError::local(format!("cannot remove {}", folder.joining().display()), &error))?;
     let count = others.members().await?.members.len();
     Output::note(&match count {
-        2 => "this machine takes part. Start a third one the same way: of two, both have to run".to_owned(),
-        _ => format!(
-            "this machine takes part, as one of {count}. `ringmaster policy set copies=2` has each file on two of them, and \
-             then any of them may fail"
-        ),
+        2 => "this machine has joined. The cluster still depends on the first machine: start a third one the same way, and \
+              then any one may fail"
+            .to_owned(),
+        _ => format!("this machine has joined, as one of {count}. `ringmaster health` shows which failures the cluster survives"),
     });
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Status reports of a running cluster, as the types of `ringmaster_protocol::api`.
 
 mod cluster;
+mod health;
 mod orders;
 mod replication;
 mod ring;

@@ -361,6 +361,8 @@ impl<'a> Source<'a> {
             audit_ms: self.one_in(4).then(|| self.number()),
             audit_bytes: self.one_in(4).then(|| self.number()),
             audit_files: self.flag(),
+            raises_copies: self.one_in(4),
+            raises_min_copies: self.one_in(4),
             garbage_quarantine_ms: self.one_in(4).then(|| self.number()),
             min_copies: self.one_in(4).then(|| self.small()),
             signup_mode: self

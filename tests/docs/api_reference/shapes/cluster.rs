@@ -168,6 +168,9 @@ fn of_admins(shapes: &mut Shapes<'_>) {
     };
     let full = |base| admin::FullPolicy::new(base, 1, 1);
     shapes.answer("Policy", &full(policy.clone()), &full(admin::Policy { held_up: None, ..policy }));
+    let mut health = ringmaster::protocol::cluster_health::ClusterHealth::default();
+    health.actions.push(text());
+    shapes.answer("ClusterHealth", &health, &health);
     let cause = ringmaster::protocol::safe_mode::SafeModeCause::default();
     shapes.answer("SafeModeCause", &cause, &cause);
     let mut safe_mode = ringmaster::protocol::safe_mode::SafeMode::default();

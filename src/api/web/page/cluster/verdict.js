@@ -14,8 +14,9 @@ const answer = (level, key, values = {}, advice) => ({
 /** The interface says why something cannot go on, and what to do about it. */
 const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + '.';
 
-export function verdict({ cluster, ring, replication, safeMode }) {
-  const found = ofDirectory(cluster) ?? (ring && replication ? ofServers(ring, replication) ?? ofNodes(cluster) ?? whole(cluster, ring) : unknown());
+export function verdict({ cluster, ring, replication, safeMode, health, stale, old }) {
+  if (stale) return answer('care', 'stale');
+  const found = ofDirectory(cluster) ?? (ring && replication && !old ? ofServers(ring, replication) ?? ofNodes(cluster) ?? whole(ring, health) : unknown());
   return safeMode?.on && found.level !== 'broken' ? answer('care', 'safeMode') : found;
 }
 
@@ -64,9 +65,13 @@ function ofNodes({ nodes }) {
   return null;
 }
 
-function whole({ nodes }, { copies, servers }) {
+function whole({ servers }, health) {
   if (servers.length === 0) return answer('care', 'noServers');
-  return answer('whole', 'whole', { copies: Math.min(copies, servers.length), servers: servers.length, nodes: nodes.length });
+  if (!health || health.stale) return unknown();
+  const actions = health.actions.map(sentence).join(' ');
+  if (health.level !== 'healthy') return { level: 'care', headline: sentence(health.summary), advice: actions };
+  const tolerated = { nodes: health.tolerated_node_failures, machines: health.tolerated_machine_failures };
+  return answer('whole', 'whole', {}, `${say('verdict.whole.do', tolerated)} ${actions}`.trim());
 }
 
 function list(ids) {

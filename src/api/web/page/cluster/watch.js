@@ -3,21 +3,32 @@ import { store } from '../base/store.js';
 import { get } from '../calls/call.js';
 import { learn } from '../calls/nodes.js';
 
-/** `{cluster, ring, replication, safeMode, flows, at}`. Without a leader `ring` and `replication` are what they were, and `old` says so. */
+/** `{cluster, ring, replication, safeMode, health, stale, flows, at}`. Without a leader `ring` and `replication` are what they were, and `old` says so. */
 export const seen = store(null);
 /** What has happened while this page was open, the newest first: `{at, kind, level, ...values}`. */
 export const events = store([]);
 
 const MOST = 200;
+/** A status whose refresh takes longer is shown as out of date. */
+const STALE_MS = 4_000;
 /** For how long a server that has just got copies is drawn as one that gets some. */
 const FLOW_MS = 5_000;
 
 export async function look(signal) {
-  const cluster = await get('/cluster', {}, { signal });
+  const late = setTimeout(() => seen.set((known) => known && { ...known, stale: true }), STALE_MS);
+  let cluster;
+  try {
+    cluster = await get('/cluster', {}, { signal });
+  } catch (error) {
+    if (!signal?.aborted) seen.set((known) => known && { ...known, stale: true });
+    throw error;
+  } finally {
+    clearTimeout(late);
+  }
   learn(cluster);
   // These calls need a leader, and the page does not wait for one.
   const once = { signal, patience: 0 };
-  const [ring, replication, safeMode] = await Promise.allSettled(['/ring', '/replication', '/safe-mode'].map((path) => get(path, {}, once)));
+  const [ring, replication, safeMode, health] = await Promise.allSettled(['/ring', '/replication', '/safe-mode', '/health'].map((path) => get(path, {}, once)));
   if (signal?.aborted) return;
   const before = seen.get();
   const old = ring.status === 'rejected' || replication.status === 'rejected';
@@ -26,6 +37,7 @@ export async function look(signal) {
     ring: ring.value ?? before?.ring ?? null,
     replication: replication.value ?? before?.replication ?? null,
     safeMode: safeMode.value ?? before?.safeMode ?? null,
+    health: health.value ?? null,
     old,
     at: Date.now(),
   };

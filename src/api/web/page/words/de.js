@@ -100,7 +100,8 @@ export default {
   // Ob alles heil ist.
   'verdict.left': ' Es dauert noch {time}.',
   'verdict.whole': 'Alles ist heil.',
-  'verdict.whole.do': ({ copies }) => (copies === 1 ? 'Jede Datei hat eine Kopie: mit einem zweiten Dateiserver würde sie den Verlust eines Servers überstehen.' : 'Jede Datei liegt auf {copies} von {servers} Servern. Jede einzelne Maschine darf ausfallen.'),
+  'verdict.whole.do': 'Verzeichnisknoten, die jetzt ausfallen dürfen: {nodes}. Maschinen mit Dateiservern, die jetzt ausfallen dürfen: {machines}.',
+  'verdict.stale': 'Dieser Status ist veraltet.', 'verdict.stale.do': 'Kein Verzeichnisknoten antwortet dieser Seite. Sie versucht es weiter; unten steht der letzte bekannte Zustand.',
   'verdict.safeMode': 'Der Schutzmodus ist aktiv.', 'verdict.safeMode.do': 'Lesen, Schreiben und Reparaturen laufen weiter, aber gelöschte Daten belegen ihren Speicherplatz weiterhin. Ein Admin sollte die Ursache prüfen und den Schutzmodus dann beenden.',
   safeMode: 'Schutzmodus', 'safeMode.off': 'Schutzmodus beenden', 'safeMode.ask': 'Der Schutzmodus sollte nur enden, wenn der Index stimmt und es keine neuere Fassung davon gibt.',
   'safeMode.pending': 'Zum Löschen vorgemerkt: {released} Kopien gelöschter, ersetzter oder verschobener Daten und {orphans} Kopien ({size}), die zu keiner Datei im Index gehören.',

@@ -100,7 +100,8 @@ export default {
   // Whether everything is whole.
   'verdict.left': ' It takes {time} more.',
   'verdict.whole': 'Everything is whole.',
-  'verdict.whole.do': ({ copies }) => (copies === 1 ? 'Every file has one copy: with a second file server it would outlive the loss of one.' : 'Every file is on {copies} of {servers} servers. Any machine may fail.'),
+  'verdict.whole.do': 'Directory nodes that may fail now: {nodes}. File server machines that may fail now: {machines}.',
+  'verdict.stale': 'This status is out of date.', 'verdict.stale.do': 'No directory node responds to this page. It keeps trying; what you see below is the last known state.',
   'verdict.safeMode': 'Safe mode is on.', 'verdict.safeMode.do': 'Reads, writes and repairs continue, but deleted data keeps its disk space. An admin should check the cause and then turn safe mode off.',
   safeMode: 'Safe mode', 'safeMode.off': 'Turn off safe mode', 'safeMode.ask': 'Turn it off only if the index is correct and no newer copy of it exists.',
   'safeMode.pending': 'Waiting to be deleted: {released} copies of deleted, replaced or moved data, and {orphans} copies ({size}) that belong to no file in the index.',

@@ -1,0 +1,226 @@
+//! The cluster's health, computed once for the command line, the web page and the metrics.
+
+use crate::error::ApiResult;
+use crate::node::Node;
+use crate::placement::machines::copies_share_a_machine;
+use crate::service::admin::SAFE_MODE_IS_ON;
+use crate::service::caller::Caller;
+use ringmaster_consensus::{QueryKind, Status};
+use ringmaster_domain::query::{self, Maintenance, Ring};
+use ringmaster_domain::rows::{Server, ServerState, SweepKind};
+use ringmaster_domain::safe_mode;
+use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
+
+impl Caller {
+    /// The cluster's health as this node sees it. It needs no leader.
+    ///
+    /// # Errors
+    /// When this node does not know the caller.
+    pub async fn health(&self) -> ApiResult<ClusterHealth> {
+        self.known_here().await?;
+        self.node().health().await
+    }
+}
+
+impl Node {
+    pub(crate) async fn health(&self) -> ApiResult<ClusterHealth> {
+        let read = self.handle().read_local_as(QueryKind::Listing, |store| {
+            Ok((query::ring(store)?, query::upkeep(store)?, safe_mode::is_on(store)?))
+        });
+        let (ring, maintenance, is_safe_mode) = read.await?;
+        let silent = self.suspects(&ring.servers);
+        let is_silent = |server: &&Server| server.is_serving() && silent.contains(&server.server_id);
+        let facts = Facts {
+            directory: Directory::of(&self.handle().status()),
+            silent_servers: ring.servers.iter().filter(is_silent).count(),
+            is_safe_mode,
+            writes_refused: self.writes_refused(&ring),
+            ring,
+            maintenance,
+        };
+        Ok(assess(&facts))
+    }
+}
+
+#[derive(Default)]
+struct Directory {
+    has_leader: bool,
+    is_current: bool,
+    voters: usize,
+    /// Voters that respond and take part.
+    working: usize,
+    /// The ids of all members that do not.
+    failed: Vec<u64>,
+}
+
+impl Directory {
+    fn of(status: &Status) -> Self {
+        let (working, failed): (Vec<_>, Vec<_>) =
+            status.members.iter().partition(|member| member.reachable && member.trouble.is_none());
+        Self {
+            has_leader: status.leader.is_some(),
+            is_current: status.ready,
+            voters: status.members.iter().filter(|member| member.voter).count(),
+            working: working.iter().filter(|member| member.voter).count(),
+            failed: failed.iter().map(|member| member.id.0).collect(),
+        }
+    }
+}
+
+#[derive(Default)]
+struct Facts {
+    directory: Directory,
+    ring: Ring,
+    maintenance: Maintenance,
+    /// File servers that have stopped responding and are not declared down yet.
+    silent_servers: usize,
+    is_safe_mode: bool,
+    writes_refused: Option<String>,
+}
+
+fn assess(facts: &Facts) -> ClusterHealth {
+    let Facts { directory, ring, maintenance, .. } = facts;
+    let quorum = directory.voters / 2 + 1;
+    let mut problems: Vec<(HealthLevel, String, String)> = Vec::new();
+    let mut report = |level, summary: String, action: &str| problems.push((level, summary, action.to_owned()));
+    if !directory.has_leader || directory.working < quorum {
+        let action =
+            "start the directory nodes that are down; if most of them are lost, see `ringmaster cluster recover`";
+        report(HealthLevel::Unavailable, "the directory has no leader".to_owned(), action);
+    }
+    if maintenance.by_copies[0] > 0 {
+        let action = "bring back the file servers that are down, or restore the files that `ringmaster replication status` lists";
+        report(HealthLevel::Unavailable, format!("files without a usable copy: {}", maintenance.by_copies[0]), action);
+    }
+    if ring.servers.is_empty() {
+        report(HealthLevel::Degraded, "there is no file server".to_owned(), "add a file server");
+    }
+    if let Some(reason) = &facts.writes_refused {
+        report(HealthLevel::Degraded, "writes are refused".to_owned(), reason);
+    }
+    if facts.is_safe_mode {
+        report(HealthLevel::Degraded, "safe mode is on".to_owned(), SAFE_MODE_IS_ON);
+    }
+    let absent = ring.servers.iter().filter(|server| server.state == ServerState::Down).count() + facts.silent_servers;
+    if absent > 0 {
+        let action = "start the file servers that `ringmaster ring status` shows as down or suspect, or remove them";
+        report(HealthLevel::Degraded, format!("file servers that do not respond: {absent}"), action);
+    }
+    if maintenance.pending() > 0 {
+        let action = "wait for the repairs; `ringmaster replication status` shows their progress and what blocks them";
+        report(HealthLevel::Degraded, format!("files that lack a copy: {}", maintenance.pending()), action);
+    }
+    for id in &directory.failed {
+        let action = format!("start or replace directory node {id}: see `ringmaster cluster status`");
+        report(HealthLevel::Degraded, format!("directory node {id} does not take part"), &action);
+    }
+
+    let mut health = ClusterHealth::default();
+    health.stale = !directory.is_current;
+    health.level = problems.first().map_or(HealthLevel::Healthy, |(level, ..)| *level);
+    health.summary = match problems.first() {
+        Some((_, summary, _)) => summary.clone(),
+        None if ring.copies == 1 => "every file has its one copy".to_owned(),
+        None => format!("every file has {} copies", ring.copies),
+    };
+    if !health.stale {
+        let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        health.tolerated_node_failures = number(directory.working.saturating_sub(quorum));
+        health.tolerated_machine_failures = number(fewest_machines(facts).saturating_sub(1));
+    }
+    health.actions = problems.into_iter().map(|(.., action)| action).chain(improvements(facts)).collect();
+    health
+}
+
+/// A lower bound for the number of working machines that hold any one file.
+fn fewest_machines(facts: &Facts) -> usize {
+    let Facts { ring, maintenance, .. } = facts;
+    let copies = usize::try_from(ring.copies).unwrap_or(usize::MAX);
+    let has_shared = ring.machines(|_| true) < ring.servers.len();
+    let is_sweeping = maintenance.sweeps.iter().any(|(kind, sweep)| *kind == SweepKind::Copies && !sweep.resting);
+    // The counters do not say how many copies these files have, or on which machines.
+    if maintenance.pending() > maintenance.to_replace || (has_shared && is_sweeping) {
+        return 1;
+    }
+    let down = ring.servers.iter().filter(|server| server.state == ServerState::Down && server.named() > 0).count();
+    let machines = ring.machines(if has_shared { Server::is_eligible } else { Server::is_serving });
+    copies.min(machines + down).saturating_sub(down + facts.silent_servers)
+}
+
+/// What would make a cluster safer although nothing has failed.
+fn improvements(facts: &Facts) -> Vec<String> {
+    let Facts { directory, ring, .. } = facts;
+    let machines = ring.machines(Server::is_serving);
+    let mut actions = Vec::new();
+    if ring.copies == 1 && machines > 1 {
+        actions.push("each file is on one machine only: run `ringmaster policy set copies=2`".to_owned());
+    } else if ring.copies == 1 {
+        actions.push("each file is on one machine only: add a machine, and keep a backup".to_owned());
+    } else if ring.required_machines < 2 && machines > 2 {
+        let action =
+            "during failures a write may be acknowledged with one copy: run `ringmaster policy set min_copies=2`";
+        actions.push(action.to_owned());
+    }
+    actions.extend(copies_share_a_machine(ring));
+    if directory.voters < 3 {
+        actions.push("the directory survives the failure of a node only with three nodes: add nodes".to_owned());
+    }
+    actions
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ringmaster_domain::{ClusterTime, ServerId, ServerUuid};
+
+    /// Three directory nodes, and one file server on each of `machines`.
+    fn cluster(copies: u32, machines: &[&str]) -> Facts {
+        let server = |(id, machine): (u64, &&str)| Server {
+            named_machine: (*machine).to_owned(),
+            primaries: 1,
+            ..Server::new(ServerId(id), ServerUuid(id.into()), ClusterTime(0))
+        };
+        let servers = (1..).zip(machines).map(server).collect();
+        let directory = Directory { has_leader: true, is_current: true, voters: 3, working: 3, failed: Vec::new() };
+        Facts { directory, ring: Ring { copies, required_machines: 2, order: Vec::new(), servers }, ..Facts::default() }
+    }
+
+    fn tolerated(facts: &Facts) -> (HealthLevel, u32, u32) {
+        let health = assess(facts);
+        (health.level, health.tolerated_node_failures, health.tolerated_machine_failures)
+    }
+
+    #[test]
+    fn tolerance_counts_machines_and_not_disks() {
+        assert_eq!(tolerated(&cluster(2, &["a", "b", "c"])), (HealthLevel::Healthy, 1, 1));
+        assert_eq!(tolerated(&cluster(3, &["a", "a", "b"])), (HealthLevel::Healthy, 1, 1));
+        assert_eq!(tolerated(&cluster(2, &["a", "a"])), (HealthLevel::Healthy, 1, 0));
+        assert_eq!(tolerated(&cluster(2, &["a"])), (HealthLevel::Healthy, 1, 0));
+    }
+
+    #[test]
+    fn sole_copies_on_several_machines_come_with_the_command() {
+        let health = assess(&cluster(1, &["a", "b"]));
+        assert_eq!(health.tolerated_machine_failures, 0);
+        assert!(health.actions[0].contains("policy set copies=2"), "{health:?}");
+    }
+
+    #[test]
+    fn failures_and_missing_copies_use_up_the_tolerance() {
+        let mut facts = cluster(3, &["a", "b", "c"]);
+        facts.silent_servers = 1;
+        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 1));
+        (facts.silent_servers, facts.ring.servers[0].state, facts.maintenance.to_replace) = (0, ServerState::Down, 1);
+        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 1));
+        (facts.maintenance.to_raise, facts.directory.working, facts.directory.failed) = (1, 2, vec![3]);
+        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 0, 0));
+    }
+
+    #[test]
+    fn a_node_without_a_leader_promises_nothing() {
+        let mut facts = cluster(2, &["a", "b"]);
+        (facts.directory.has_leader, facts.directory.is_current) = (false, false);
+        assert_eq!(tolerated(&facts), (HealthLevel::Unavailable, 0, 0));
+        assert!(assess(&facts).stale);
+    }
+}
