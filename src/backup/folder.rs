@@ -1,25 +1,23 @@
 //! A backup's folder.
 
-use std::collections::HashSet;
+mod label;
+mod sweep;
+
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use serde::{Deserialize, Serialize};
 
-use super::format::Head;
+pub use self::sweep::Swept;
 use super::index::Index;
-use super::{damaged, sync_dir};
+use super::sync_dir;
 use ringmaster_domain::BlobId;
 use ringmaster_platform::local;
 
 /// Names in `tmp/`; the others there are of blobs.
 const INDEX: &str = "index";
 const WHOLE: &str = "whole";
-
-/// Ids of blobs that a sweep holds in memory at once: 64 MiB or so.
-const SWEPT_AT_ONCE: u64 = 2_000_000;
 
 /// What lies in a folder of backups, and what a broken-off one may have left. A disk of its own has `lost+found`, too.
 const NAMES: [&str; 7] = ["backup.json", "blobs", "indexes", "latest", LOCK, READERS, "tmp"];
@@ -37,31 +35,12 @@ pub struct Folder {
     _lock: Option<File>,
 }
 
-/// `backup.json`. Everything in it is in every index too, so that a change of it is noticed.
-#[derive(Serialize, Deserialize)]
-struct Label {
-    cluster_id: String,
-    cluster_name: String,
-}
-
 /// What a blob's file in the folder is like.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fetched {
     /// One of the right size is there.
     Already,
     Missing,
-}
-
-/// What a sweep removed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Swept {
-    pub indexes: u64,
-    pub blobs: u64,
-    pub bytes: u64,
-    /// Indexes that are left.
-    pub kept: u64,
-    /// Of these, the ones that lack bytes of some files.
-    pub kept_incomplete: u64,
 }
 
 impl Folder {
@@ -142,39 +121,6 @@ impl Folder {
         Ok(Self { root: root.to_owned(), _lock: Some(lock) })
     }
 
-    /// Sees to it that the folder is of this cluster alone.
-    ///
-    /// # Errors
-    /// When it is another one's.
-    pub fn claim(&self, head: &Head) -> anyhow::Result<()> {
-        let path = self.label_path();
-        if path.exists() {
-            return self.belongs(head);
-        }
-        let label = Label { cluster_id: head.cluster_id.clone(), cluster_name: head.cluster_name.clone() };
-        self.write_whole(&path, serde_json::to_string(&label)?.as_bytes())
-    }
-
-    /// # Errors
-    /// When the folder is of another cluster than the index.
-    pub fn belongs(&self, head: &Head) -> anyhow::Result<()> {
-        let path = self.label_path();
-        let text = read_text(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        let label: Label = serde_json::from_str(&text).map_err(|error| damaged(&path, error))?;
-        if label.cluster_id != head.cluster_id || label.cluster_name != head.cluster_name {
-            bail!(
-                "{} says that the folder is of cluster {} ({}), and this is cluster {} ({}): use another folder for each \
-                 cluster; if it is the same one, the file is damaged",
-                path.display(),
-                label.cluster_name,
-                label.cluster_id,
-                head.cluster_name,
-                head.cluster_id
-            );
-        }
-        Ok(())
-    }
-
     /// Where a blob is put together.
     pub fn temporary_blob(&self, blob: BlobId) -> PathBuf {
         self.temporary(&blob.to_string())
@@ -218,17 +164,43 @@ impl Folder {
             .with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Ends a backup: with this, and not before, the index counts.
+    /// Checks that a backup of log entry `applied_index` would be the newest here. Backups are ordered by their entries,
+    /// so an earlier one would be passed over by a restore and removed first by a sweep.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// When the folder has a backup of a later entry.
+    pub fn check_order(&self, applied_index: u64) -> anyhow::Result<()> {
+        match self.list()?.iter().filter_map(|path| log_entry(path)).max() {
+            Some(newest) if newest > applied_index => bail!(
+                "the cluster is at log entry {applied_index}, but {} has a backup of entry {newest}, so the cluster's index \
+                 was probably replaced by an older one. Keep this folder, which may hold files that the cluster has lost, \
+                 and back up into another one",
+                self.root.display()
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Ends a backup: with this, and not before, the index counts. An index of the same log entry is replaced only if it
+    /// has the same rows; otherwise it is renamed.
+    ///
+    /// # Errors
+    /// As [`Self::check_order`], and when the disk fails.
     pub fn land_index(&self, temporary: &Path, applied_index: u64) -> anyhow::Result<PathBuf> {
+        self.check_order(applied_index)?;
         for dir in self.blob_dirs()? {
             sync_dir(&dir)?;
         }
         sync_dir(&self.blobs())?;
-        let name = format!("{applied_index:020}.idx");
+        let name = index_name(applied_index);
         let path = self.indexes().join(&name);
+        if path.exists() {
+            let new = Index::open(temporary)?;
+            if !Index::open(&path).and_then(|old| old.has_rows_of(&new)).unwrap_or(false) {
+                let aside = self.indexes().join(format!("{name}.replaced-{}", new.sha256));
+                fs::rename(&path, &aside).with_context(|| format!("cannot write {}", aside.display()))?;
+            }
+        }
         fs::rename(temporary, &path).with_context(|| format!("cannot write {}", path.display()))?;
         sync_dir(&self.indexes())?;
         self.write_whole(&self.root.join("latest"), format!("{name}\n").as_bytes())?;
@@ -296,108 +268,6 @@ impl Folder {
         })
     }
 
-    /// Removes all indexes but the newest `keep` and the newest `keep` of those whose blobs are all there, and the blobs
-    /// that none of these names.
-    ///
-    /// Were whole and incomplete ones counted alike, a file server that is away for a week would cost the last whole
-    /// backup, and were only whole ones counted, one file that is lost for good would keep everything for ever. The ids
-    /// of the blobs to be kept are collected in as many rounds as keep them within bounded memory.
-    ///
-    /// # Errors
-    /// When somebody reads in the folder, or an index to be kept is damaged: then nothing more is removed.
-    pub fn sweep(&self, keep: usize) -> anyhow::Result<Swept> {
-        let alone = private(&self.root.join(READERS))?;
-        if alone.try_lock().is_err() {
-            bail!(
-                "the backup is made, but nothing old was removed: a restore or a verification reads in {}. Run the same \
-                 command again when it has ended",
-                self.root.display()
-            );
-        }
-        let mut swept = Swept::default();
-        let keep = keep.max(1);
-        let (mut kept, mut gone, mut whole) = (Vec::new(), Vec::new(), 0);
-        let mut there = HashSet::new();
-        for (newer, path) in self.list()?.into_iter().rev().enumerate() {
-            if newer >= keep && whole >= keep {
-                gone.push(path);
-                continue;
-            }
-            let index = Index::open(&path)?;
-            let is_whole = self.has_all(&index, &mut there)?;
-            if newer >= keep && !is_whole {
-                gone.push(path);
-                continue;
-            }
-            whole += usize::from(is_whole);
-            swept.kept += 1;
-            swept.kept_incomplete += u64::from(!is_whole);
-            kept.push(index);
-        }
-        drop(there);
-        for path in gone {
-            fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))?;
-            swept.indexes += 1;
-        }
-        sync_dir(&self.indexes())?;
-        let named: u64 = kept.iter().map(|index| index.extents).sum();
-        let rounds = named.div_ceil(SWEPT_AT_ONCE).clamp(1, 256);
-        for round in 0..rounds {
-            let mine = |blob: BlobId| (blob.0 >> 120) as u64 % rounds == round;
-            let mut wanted = HashSet::new();
-            for index in &kept {
-                index.each_extent(|_, extent| {
-                    if mine(extent.blob_id) {
-                        wanted.insert(extent.blob_id);
-                    }
-                    Ok(())
-                })?;
-            }
-            self.each_blob(|blob, path, size| {
-                if mine(blob) && !wanted.contains(&blob) {
-                    fs::remove_file(path).with_context(|| format!("cannot remove {}", path.display()))?;
-                    swept.blobs += 1;
-                    swept.bytes += size;
-                }
-                Ok(())
-            })?;
-        }
-        Ok(swept)
-    }
-
-    /// Whether every blob that an index names is there with its size. `there` has those that were found, so that
-    /// indexes with the same blobs ask once.
-    fn has_all(&self, index: &Index, there: &mut HashSet<BlobId>) -> anyhow::Result<bool> {
-        let mut all = true;
-        index.each_extent(|_, extent| {
-            let blob = extent.blob_id;
-            if !all || there.contains(&blob) {
-                return Ok(());
-            }
-            all = self.look(blob, extent.size)? == Fetched::Already;
-            if all && (there.len() as u64) < SWEPT_AT_ONCE {
-                there.insert(blob);
-            }
-            Ok(())
-        })?;
-        Ok(all)
-    }
-
-    fn each_blob(&self, mut visit: impl FnMut(BlobId, &Path, u64) -> anyhow::Result<()>) -> anyhow::Result<()> {
-        for dir in self.blob_dirs()? {
-            let cannot = || format!("cannot read {}", dir.display());
-            for entry in fs::read_dir(&dir).with_context(cannot)? {
-                let entry = entry.with_context(cannot)?;
-                let Some(blob) = entry.file_name().to_str().and_then(BlobId::parse) else { continue };
-                let metadata = entry.metadata().with_context(cannot)?;
-                if metadata.is_file() {
-                    visit(blob, &entry.path(), metadata.len())?;
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// The folders that blobs lie in. What else somebody has put beside them is passed over.
     fn blob_dirs(&self) -> anyhow::Result<Vec<PathBuf>> {
         let blobs = self.blobs();
@@ -437,6 +307,10 @@ impl Folder {
     fn label_path(&self) -> PathBuf {
         self.root.join("backup.json")
     }
+}
+
+fn index_name(applied_index: u64) -> String {
+    format!("{applied_index:020}.idx")
 }
 
 /// Which log entry an index is of, by its name.

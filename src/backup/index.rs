@@ -97,6 +97,19 @@ impl Index {
         Ok(())
     }
 
+    /// Whether both indexes have the same rows, whenever they were taken.
+    pub(super) fn has_rows_of(&self, other: &Self) -> anyhow::Result<bool> {
+        if self.blocks.len() != other.blocks.len() {
+            return Ok(false);
+        }
+        for (position, (own, theirs)) in self.blocks.iter().zip(&other.blocks).enumerate() {
+            if own.table != theirs.table || self.block(position)? != other.block(position)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Calls `visit` for every extent, with its content's id.
     ///
     /// # Errors

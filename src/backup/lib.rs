@@ -2,7 +2,7 @@
 //! line fetches, verifies and restores it. This crate uses no network. Start with [`Folder`].
 //!
 //! ```text
-//! DIR/backup.json              the cluster that was backed up
+//! DIR/backup.json              the cluster that was backed up, and whether the backups are index-only
 //! DIR/indexes/<log index>.idx  all rows of the state machine as of that log entry; see `format`
 //! DIR/latest                   the name of the newest index
 //! DIR/blobs/ab/<blob_id>       the bytes of every blob that an index names
@@ -16,6 +16,7 @@
 mod folder;
 mod format;
 mod index;
+mod presence;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -24,14 +25,15 @@ mod walk;
 pub use folder::{Fetched, Folder, Swept};
 pub use format::{Head, write_index};
 pub use index::Index;
+pub use presence::Presence;
 pub use verify::{FileFault, MAX_NAMED, Named, Seen, Verified, file_sha256, name_faults, verify_index};
 pub use walk::{NamedContent, NamedExtent, contents, extents};
 
 use anyhow::Context;
 
 /// What to do about a damaged backup: said wherever one is found.
-pub const ADVICE: &str = "while the cluster lives, back up again with `ringmaster backup --check`, after deleting the file if \
-     it is an index; if it is gone, restore from another copy of this folder, or an older backup (`--index N`, see \
+pub const ADVICE: &str = "while the cluster lives, back up again with `ringmaster backup --check`, after moving the file aside \
+     if it is an index; if it is gone, restore from another copy of this folder, or an older backup (`--index N`, see \
      `ringmaster verify`), or all but the damaged files (`--without-damaged`)";
 
 fn damaged(file: &std::path::Path, what: impl std::fmt::Display) -> anyhow::Error {

@@ -221,3 +221,56 @@ fn an_index_that_is_bent() {
         }
     });
 }
+
+/// Lands a backup of `store` at log entry `entry`.
+fn land(folder: &Folder, store: &MemoryStore, entry: u64) -> anyhow::Result<std::path::PathBuf> {
+    let mut bytes = Vec::new();
+    write_index(store, &Head { applied_index: entry, ..head() }, &mut |piece| {
+        bytes.extend(piece);
+        Ok(())
+    })?;
+    fs::write(folder.temporary_index(), bytes)?;
+    folder.land_index(&folder.temporary_index(), entry)
+}
+
+#[test]
+fn a_cluster_that_was_rolled_back_displaces_no_backup() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let folder = Folder::create(dir.path()).expect("it is made");
+    folder.claim(&head()).expect("it is free");
+    let files = || fs::read_dir(dir.path().join("indexes")).expect("it is there").flatten().map(|entry| entry.path());
+    let first = fs::read(land(&folder, &store(), 9).expect("it lands")).expect("it is there");
+    let error = land(&folder, &store(), 8).expect_err("it is older").to_string();
+    assert!(error.contains("another one"), "{error}");
+    land(&folder, &store(), 9).expect("an idle cluster is backed up again");
+    assert_eq!(files().count(), 1);
+    land(&folder, &MemoryStore::new(), 9).expect("another history has reached the same entry");
+    assert!(files().count() == 2 && files().any(|path| fs::read(path).is_ok_and(|bytes| bytes == first)));
+}
+
+#[test]
+fn a_sweep_neither_counts_nor_removes_an_index_that_was_copied() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let folder = Folder::create(dir.path()).expect("it is made");
+    folder.claim(&head()).expect("it is free");
+    let [old, new] = [7, 8].map(|entry| land(&folder, &store(), entry).expect("it lands"));
+    let copies = ["0-yearly.idx", "yearly.idx"].map(|name| old.with_file_name(name));
+    for copy in &copies {
+        fs::copy(&old, copy).expect("it is copied");
+    }
+    folder.sweep(1).expect("it sweeps");
+    assert!(new.exists() && !old.exists() && copies.iter().all(|copy| copy.exists()));
+}
+
+#[test]
+fn a_folder_keeps_its_cluster_and_kind_even_without_its_label() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let folder = Folder::create(dir.path()).expect("it is made");
+    folder.claim(&head()).expect("it is free");
+    land(&folder, &store(), 7).expect("it lands");
+    assert!(folder.claim_index_only(&head()).is_err());
+    fs::remove_file(dir.path().join("backup.json")).expect("it is lost");
+    assert!(folder.claim(&Head { cluster_id: "d".to_owned(), ..head() }).is_err());
+    assert!(folder.claim_index_only(&head()).is_err());
+    folder.claim(&head()).expect("its own cluster labels it again");
+}

@@ -59,6 +59,10 @@ pub struct Seen {
 pub struct Verified {
     pub index: PathBuf,
     pub applied_index: u64,
+    /// When the backup was taken, in milliseconds since the Unix epoch by the node's clock.
+    pub taken_at_wall_ms: u64,
+    /// The backup holds no bytes of files, so none were checked.
+    pub index_only: bool,
     pub sha256: String,
     pub rows: u64,
     pub extents: u64,
@@ -79,7 +83,7 @@ pub struct Verified {
 #[derive(Default)]
 pub struct Named(HashSet<BlobId>);
 
-/// Reads every blob that an index names. Blobs that are missing or damaged are told in what it returns.
+/// Reads every blob that an index names, unless the backup is index-only. Blobs that are missing or damaged are told in what it returns.
 ///
 /// # Errors
 /// When the index itself is not what was written. The message names it and says what to do.
@@ -90,13 +94,14 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
         return Err(damaged(path, "its name is not the one of what is in it"));
     }
     let violations = check(index).map_err(|fault| damaged(path, fault.0))?;
+    let index_only = folder.is_index_only()?;
     let (mut bytes, mut extents) = (0_u64, 0);
     let mut found_damaged = BTreeMap::new();
     index.each_extent(|content_id, extent| {
         extents += 1;
         bytes = bytes.saturating_add(extent.size);
         let blob = extent.blob_id;
-        if known.0.contains(&blob) {
+        if index_only || known.0.contains(&blob) {
             seen.files.fetch_add(1, Ordering::Relaxed);
             return Ok(());
         }
@@ -128,6 +133,8 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
     Ok(Verified {
         index: path.to_owned(),
         applied_index: index.head.applied_index,
+        taken_at_wall_ms: index.head.taken_at_wall_ms,
+        index_only,
         sha256: index.sha256.to_string(),
         rows: index.rows,
         extents,

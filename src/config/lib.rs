@@ -109,6 +109,11 @@ impl Node {
         self.advertise.clone().unwrap_or_else(|| BaseUrl::of(self.listen, false))
     }
 
+    /// Listens for users at another address, and keeps advertising the configured one.
+    pub fn listen_elsewhere(&mut self, listen: SocketAddr) {
+        (self.advertise, self.listen) = (Some(self.advertise()), listen);
+    }
+
     /// The url at which the other directory nodes reach this node.
     pub fn peer_advertise(&self) -> MemberUrl {
         self.peer_advertise.clone().unwrap_or_else(|| MemberUrl::of(self.peer_listen))

@@ -23,6 +23,7 @@ mod options;
 mod production;
 mod published;
 mod records;
+pub mod recovery;
 mod runtime;
 mod snapshot;
 mod state;
@@ -43,4 +44,4 @@ pub use options::{Member, Options, Tuning};
 pub use status::{
     AskError, MemberStatus, Metrics, PeerService, ProposeError, ReadError, Role, Room, Status, StepDownReason,
 };
-pub use transport::{AnswerBody, MemberCalls};
+pub use transport::{AnswerBody, KnownCluster, MemberCalls};

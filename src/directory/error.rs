@@ -44,7 +44,8 @@ impl ApiError {
     pub fn no_leader() -> Self {
         Self::new(
             Code::NoLeader,
-            "the directory has no leader at the moment and nothing was done: try again in a second",
+            "the directory has no leader at the moment and nothing was done: try again in a second. If most \
+             directory nodes are lost permanently, see `ringmaster cluster recover --help`",
         )
     }
 

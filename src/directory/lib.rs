@@ -57,6 +57,7 @@ use ringmaster_consensus::{Handle, KeepLog, Tuning};
 use ringmaster_listener::monitoring::Monitoring;
 use ringmaster_listener::{Gate, Limits, Port, Proxies, Purpose};
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::generation::Stamp;
 use ringmaster_rocks::Backlog;
 use ringmaster_telemetry::Metrics;
 pub use security::reload::Reload;
@@ -128,6 +129,7 @@ pub struct Directory {
     clocks: JoinHandle<()>,
     secrets: JoinHandle<()>,
     witness: JoinHandle<()>,
+    generations: JoinHandle<()>,
     switchboard: Arc<PeerRouter>,
     monitoring: Watch,
     users_certificate: Option<UsersCertificate>,
@@ -174,6 +176,9 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
         Arc::new(move || secrets.capabilities())
     };
     let blobs = HttpBlobs::new(secrets.credentials.clone(), Some(signer), cluster_id, clock.clone());
+    let known = handle.known_cluster();
+    lookout.prober.speak_for(known.clone());
+    let blobs = blobs.with_generation(move || Stamp::new(known.get(), known.generation()));
     let node = Arc::new(Node {
         allocator,
         node_id: config.node.node_id(),
@@ -209,7 +214,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
 
     members.open((doors.members)(node.clone()));
     let monitoring = Watch::start(monitoring, connections, &node);
-    caught_up(&handle).await;
+    tokio::join!(caught_up(&handle), membership::generation::compare(&node));
     health::timekeeping::first(&node).await;
     security::rotation::first(&node).await;
     let (mut servers, close) = (Vec::new(), CancellationToken::new());
@@ -242,6 +247,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
     tracing::info!(node_id = %node.node_id, %address, "directory node listens");
     tokio::spawn(security::setup_code::tell(node.clone()));
     let witness = tokio::spawn(security::audit_head::run(node.clone()));
+    let generations = tokio::spawn(membership::generation::watch(node.clone()));
     Ok(Directory {
         handle,
         node,
@@ -254,6 +260,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
         clocks,
         secrets,
         witness,
+        generations,
         switchboard,
         monitoring,
         users_certificate,
@@ -314,6 +321,7 @@ impl Directory {
         self.clocks.abort();
         self.secrets.abort();
         self.witness.abort();
+        self.generations.abort();
         self.switchboard.close();
         self.handle.shutdown().await;
         self.monitoring.end();
@@ -327,6 +335,7 @@ impl Directory {
         self.clocks.abort();
         self.secrets.abort();
         self.witness.abort();
+        self.generations.abort();
         self.switchboard.close();
         self.monitoring.end();
         self.handle.shutdown().await;

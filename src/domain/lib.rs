@@ -24,6 +24,7 @@ pub mod proposal;
 pub mod query;
 #[cfg(test)]
 mod record_tests;
+pub mod recovery;
 pub mod response;
 pub mod restored;
 mod row_cache;
@@ -46,7 +47,7 @@ pub use plan::plan;
 pub use proposal::{Admitted, LogEntry, Proposal, Stamped, admit, check_frame, stamp};
 pub use response::{CommandResult, Outcome, Rejection, RejectionKind, decode_answer, encode_answer};
 pub use ringmaster_types::ids::*;
-pub use ringmaster_types::{CopySum, FilePath, PathError, Schema, ids, path};
+pub use ringmaster_types::{CopySum, FilePath, Generation, PathError, Relation, Schema, ids, path};
 use ringmaster_types::{injected_bug, record};
 pub use rules::limits::MIN_EXTENT_BYTES;
 pub use rules::reach::NOT_BY_KEY;

@@ -1,11 +1,14 @@
 //! The calls that a file server makes to directory nodes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::{Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::generation::GenerationGuard;
+use ringmaster_protocol::generation::Stamp;
 use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
 use ringmaster_protocol::join::{JoinAnswer, JoinRequest};
 use ringmaster_protocol::problem::Problem;
@@ -13,7 +16,7 @@ use ringmaster_protocol::registration::{
     HeartbeatAnswer, HeartbeatRequest, MACHINE_HEADER, RegisterAnswer, RegisterRequest,
 };
 use ringmaster_trust::{Credentials, Expected, Members};
-use ringmaster_types::PublicKey;
+use ringmaster_types::{ClusterId, Generation, PublicKey};
 
 /// An answer that comes later is of no use: the next heartbeat is on its way.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -34,6 +37,8 @@ pub(super) enum CallError {
     Refused { status: StatusCode, detail: String },
     #[error("its answer is not understood: {0}")]
     Nonsense(String),
+    #[error("{0}")]
+    Generation(String),
 }
 
 #[derive(Clone)]
@@ -42,16 +47,34 @@ pub(super) struct Calls {
     members: Members,
     /// Sent with every call; see [`MACHINE_HEADER`].
     machine: String,
+    /// `None` for a client that only asks for certificates.
+    guard: Option<Arc<GenerationGuard>>,
 }
 
 impl Calls {
     pub(super) fn new(credentials: Credentials) -> Self {
         let build = |client: reqwest::ClientBuilder| client.tcp_nodelay(true).connect_timeout(CONNECT_TIMEOUT);
-        Self { members: Members::new(credentials.clone(), build), credentials, machine: String::new() }
+        Self { members: Members::new(credentials.clone(), build), credentials, machine: String::new(), guard: None }
     }
 
     pub(super) fn on_machine(self, machine: String) -> Self {
         Self { machine, ..self }
+    }
+
+    /// Names this server's generation in each call, and ignores responses from another generation.
+    pub(super) fn guarded_by(self, guard: Arc<GenerationGuard>) -> Self {
+        Self { guard: Some(guard), ..self }
+    }
+
+    pub(super) fn stamp(&self) -> Stamp {
+        self.guard.as_ref().map(|guard| guard.own()).unwrap_or_default()
+    }
+
+    /// Records the cluster that has admitted this server.
+    pub(super) fn bind(&self, cluster_id: ClusterId) {
+        if let Some(guard) = &self.guard {
+            guard.bind(cluster_id);
+        }
     }
 
     /// Whom this server believes.
@@ -59,8 +82,29 @@ impl Calls {
         self.credentials.authorities()
     }
 
-    pub(super) async fn register(&self, node: &str, about: &RegisterRequest) -> Result<RegisterAnswer, CallError> {
-        self.post(format!("{node}/register"), about, REGISTER_TIMEOUT).await
+    /// Registers with a node of `generation`, after asking it to accept this server's key if `readmission` is given.
+    pub(super) async fn register(
+        &self,
+        node: &str,
+        generation: Generation,
+        readmission: Option<&JoinRequest>,
+        about: &RegisterRequest,
+    ) -> Result<RegisterAnswer, CallError> {
+        if let Some(request) = readmission {
+            self.join(node, request).await?;
+        }
+        let answer = self.post(format!("{node}/register"), about, REGISTER_TIMEOUT).await;
+        self.check_unchanged(generation)?;
+        answer
+    }
+
+    /// A response to a request of an earlier generation is void, even if it is a refusal.
+    fn check_unchanged(&self, generation: Generation) -> Result<(), CallError> {
+        let now = self.stamp().generation;
+        if now == generation {
+            return Ok(());
+        }
+        Err(CallError::Generation(format!("generation {now} began during the call")))
     }
 
     /// The one call that needs no certificate of this side.
@@ -88,9 +132,16 @@ impl Calls {
     ) -> Result<T, CallError> {
         let client = self.members.of(Expected::AnyDirectory);
         let client = client.map_err(|error| CallError::Unreachable(format!("{error:#}")))?;
+        let sent = self.stamp();
         let request = client.post(url).header(MACHINE_HEADER, &self.machine).json(body).timeout(timeout);
+        let request = sent.headers().fold(request, |request, (name, value)| request.header(name, value));
         let response = request.send().await.map_err(|error| CallError::Unreachable(chain(&error)))?;
         let status = response.status();
+        // A node that is still starting names no generation.
+        if let Some(guard) = self.guard.as_ref().filter(|_| !status.is_server_error()) {
+            guard.check(response.headers()).await.map_err(CallError::Generation)?;
+            self.check_unchanged(sent.generation)?;
+        }
         let body = read(response).await?;
         if status != StatusCode::OK {
             let detail = serde_json::from_slice::<Problem>(&body).map_or_else(|_| String::new(), |it| it.detail);

@@ -4,19 +4,24 @@
 use std::fs::{File, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::local;
-use ringmaster_types::{ClusterId, Incarnation, ServerId, ServerUuid};
+use ringmaster_protocol::generation::Stamp;
+use ringmaster_types::{ClusterId, Generation, Incarnation, ServerId, ServerUuid};
 
 const IDENTITY: &str = "server.json";
 const LOCK: &str = "lock";
 /// What a directory node keeps in its data directory.
 const DIRECTORY_IDENTITY: &str = "node.json";
 const FORMAT: u32 = 3;
+/// Written only after a recovery, so that an upgrade can be rolled back until then. A release that knows no generations
+/// must refuse the folder, or it would obey the directory that the recovery has replaced.
+const FORMAT_WITH_GENERATION: u32 = 4;
 
 /// A data directory that belongs to this process alone for as long as this value lives.
 #[derive(Debug)]
@@ -50,6 +55,12 @@ struct Record {
     /// What it does not vouch for.
     #[serde(default)]
     doubt: Option<Doubt>,
+    /// The newest generation of its cluster that it has met.
+    #[serde(default, skip_serializing_if = "Generation::is_original")]
+    generation: Generation,
+    /// The generation that admitted it last.
+    #[serde(default, skip_serializing_if = "Generation::is_original")]
+    admitted_in: Generation,
 }
 
 /// This machine went down while the file server ran. All that was acknowledged was synced, but disks have lied about that: until
@@ -68,6 +79,19 @@ pub(super) struct Doubt {
 /// When its record cannot be read.
 pub fn uuid_of(dir: &Path) -> anyhow::Result<Option<ServerUuid>> {
     Ok(read(dir)?.map(|record| record.uuid))
+}
+
+/// The cluster and generation that a data directory belongs to; `None` if it was never started.
+///
+/// # Errors
+/// When its record cannot be read.
+pub fn stamp_of(dir: &Path) -> anyhow::Result<Option<Stamp>> {
+    Ok(read(dir)?.map(|record| Stamp::new(record.cluster_id, record.generation)))
+}
+
+/// A panic leaves the record as it is on disk, because memory is changed after the write.
+pub(super) fn held(identity: &Mutex<Identity>) -> MutexGuard<'_, Identity> {
+    identity.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What a registration says of this data directory's past and future. All requests for one admission say the same.
@@ -109,7 +133,7 @@ impl Identity {
                 if dir.join("blobs").exists() {
                     bail!(
                         "{} holds blobs but no {IDENTITY}, so that it is not known whose they are: put the file back, \
-                         or move the directory away and start with an empty one",
+                         or move the folder aside and let this machine join as a new file server",
                         dir.display()
                     );
                 }
@@ -125,6 +149,8 @@ impl Identity {
                     boot: None,
                     closed: false,
                     doubt: None,
+                    generation: Generation::ORIGINAL,
+                    admitted_in: Generation::ORIGINAL,
                 };
                 write(dir, &record)?;
                 record
@@ -139,13 +165,13 @@ impl Identity {
     /// # Errors
     /// That of `migrate`, and when the record cannot be written.
     pub(super) fn migrate(&mut self, migrate: impl FnOnce(&Path) -> anyhow::Result<()>) -> anyhow::Result<()> {
-        if self.record.format == FORMAT && !self.record.migrating {
+        if self.record.format >= FORMAT && !self.record.migrating {
             return Ok(());
         }
         tracing::info!(
             "the data directory is of an earlier release: it is migrated, and that release cannot use it any more"
         );
-        self.save(Record { format: FORMAT, migrating: true, ..self.record.clone() })?;
+        self.save(Record { format: FORMAT.max(self.record.format), migrating: true, ..self.record.clone() })?;
         migrate(&self.dir).with_context(|| {
             format!(
                 "{} is half migrated, and nothing is lost: mend the cause, then start this release again",
@@ -162,6 +188,23 @@ impl Identity {
     /// The server's id and its cluster, once it was admitted.
     pub(super) fn bound(&self) -> Option<(ClusterId, ServerId)> {
         Some((self.record.cluster_id?, self.record.server_id?))
+    }
+
+    pub(super) const fn stamp(&self) -> Stamp {
+        Stamp::new(self.record.cluster_id, self.record.generation)
+    }
+
+    /// The generation that admitted this server last.
+    pub(super) const fn admitted_in(&self) -> Generation {
+        self.record.admitted_in
+    }
+
+    /// Stores a newer generation.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub(super) fn enter_generation(&mut self, generation: Generation) -> anyhow::Result<()> {
+        self.save(Record { format: FORMAT_WITH_GENERATION, generation, ..self.record.clone() })
     }
 
     /// A coming with a fresh incarnation, which is on the disk before anybody is told of it. One that was begun and not
@@ -214,12 +257,12 @@ impl Identity {
     /// See [`AdmitError`].
     pub(super) fn admit(
         &mut self,
-        cluster_id: ClusterId,
+        (cluster_id, admitted_in): (ClusterId, Generation),
         server_id: ServerId,
         next: Incarnation,
         unsure: Doubt,
     ) -> Result<(), AdmitError> {
-        self.check_bound(cluster_id, server_id).map_err(AdmitError::Foreign)?;
+        self.check_bound(cluster_id, admitted_in, server_id).map_err(AdmitError::Foreign)?;
         if self.record.pending != Some(next) {
             // Two nodes admitted the same coming, and this is the later of the two.
             return Ok(());
@@ -232,6 +275,7 @@ impl Identity {
         };
         let record = Record {
             doubt,
+            admitted_in,
             cluster_id: Some(cluster_id),
             server_id: Some(server_id),
             incarnation: Some(next),
@@ -252,18 +296,19 @@ impl Identity {
         self.save(Record { closed: !self.went_down(), ..self.record.clone() })
     }
 
-    fn check_bound(&self, cluster_id: ClusterId, server_id: ServerId) -> anyhow::Result<()> {
+    /// A recovered index may not know this server, so the first admission in a generation may change its id.
+    fn check_bound(&self, cluster_id: ClusterId, generation: Generation, server_id: ServerId) -> anyhow::Result<()> {
         match self.bound() {
             Some((own, _)) if own != cluster_id => bail!(
                 "the data directory {} belongs to cluster {own}, but the directory nodes are those of cluster \
-                 {cluster_id}: set `cluster.directory` to the nodes of its own cluster, or start with an empty \
-                 data directory",
+                 {cluster_id}: set `cluster.directory` to the nodes of its own cluster. If those have lost their \
+                 index, this folder may hold the only copies: keep it, and see docs/RECOVERY.md",
                 self.dir.display()
             ),
-            Some((_, own)) if own != server_id => bail!(
+            Some((_, own)) if own != server_id && generation == self.record.admitted_in => bail!(
                 "the data directory {} is that of file server {own}, but the directory knows it as {server_id}: \
-                 the directory has lost its state. Put this data directory aside and start with an empty one. A backup \
-                 is restored into a new cluster with empty data directories, also of its file servers",
+                 the index was probably replaced by an older one. This folder may hold the only copies, so keep it. Put \
+                 the newer index back, or run `ringmaster cluster recover` on the older one (docs/RECOVERY.md)",
                 self.dir.display()
             ),
             _ => Ok(()),
@@ -313,7 +358,7 @@ fn read(dir: &Path) -> anyhow::Result<Option<Record>> {
     let record: Record = serde_json::from_slice(&text).with_context(|| {
         format!("{} is damaged: restore it from a backup; without it the blobs belong to nobody", path.display())
     })?;
-    if record.format > FORMAT {
+    if record.format > FORMAT_WITH_GENERATION {
         bail!("{} was written by a newer release (format {}): start that one", path.display(), record.format);
     }
     Ok(Some(record))
@@ -344,7 +389,7 @@ mod tests {
             let mut identity = Identity::open(dir.path(), &clock).expect("it opens");
             identity.record.boot = Some("another".to_owned());
             let next = identity.begin_coming(&clock).expect("written").next;
-            identity.admit(ClusterId(1), ServerId(1), next, unsure).expect("admitted");
+            identity.admit((ClusterId(1), Generation::ORIGINAL), ServerId(1), next, unsure).expect("admitted");
             identity
         };
         let (first, second) = (Doubt { first_ms: 5, pack: 2 }, Doubt { first_ms: 9, pack: 7 });

@@ -154,6 +154,12 @@ impl Joining {
         self.credentials.meeting(false)
     }
 
+    /// The request that has a recovered cluster accept this server's key, if its token was made for this very server.
+    pub(super) fn readmission(&self, uuid: ServerUuid) -> Option<JoinRequest> {
+        let token = self.token.clone().filter(|token| token.read().is_ok_and(|said| said.replaces == Some(uuid)))?;
+        Some(JoinRequest { uuid, key: SigningKey::from_seed(&self.seed).public(), token: Some(token) })
+    }
+
     /// Waits for the first certificate.
     pub(super) async fn joined(&self) {
         // It ends with this value only.

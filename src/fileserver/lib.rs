@@ -9,6 +9,7 @@ mod compaction;
 mod crash_verification;
 mod damage;
 mod disk_watch;
+mod generation;
 mod http;
 mod identity;
 mod idleness;
@@ -26,7 +27,7 @@ mod view;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
@@ -39,8 +40,9 @@ use tokio_util::sync::CancellationToken;
 use self::calls::Calls;
 use self::crash_verification::CrashVerification;
 use self::damage::report_damage;
+use self::generation::GenerationGuard;
 use self::identity::Identity;
-pub use self::identity::uuid_of;
+pub use self::identity::{stamp_of, uuid_of};
 use self::inventory::Inventory;
 use self::joining::Joining;
 use self::membership::Membership;
@@ -138,7 +140,10 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
     let (identity, joining, store, scrubber) = tokio::task::spawn_blocking(opening).await??;
     let uuid = identity.uuid();
     let joining = Arc::new(joining);
-    let calls = Calls::new(joining.credentials.clone()).on_machine(machine);
+    let identity = Arc::new(Mutex::new(identity));
+    let generation = GenerationGuard::new(&identity, Arc::clone(&store));
+    let calls = Calls::new(joining.credentials.clone()).on_machine(machine).guarded_by(Arc::clone(&generation));
+    let identity = (identity, joining.readmission(uuid));
     let known = (calls.clone(), clock.clone());
     let member = (advertise.clone(), zone);
     let (membership, view) =
@@ -171,6 +176,7 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
         view: view.clone(),
         peers: HttpBlobs::new(joining.credentials.clone(), None, cluster_id, clock.clone()),
         joining: joining.clone(),
+        generation,
         clock,
         scrub: scrubber.demand(),
         positions,

@@ -8,7 +8,7 @@
 mod heartbeats;
 mod leaving;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -20,6 +20,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use super::calls::{CallError, Calls};
+pub(super) use super::identity::held;
 use super::identity::{AdmitError, Coming, Doubt, Identity};
 use super::idleness::Idleness;
 use super::metrics::Metrics;
@@ -28,8 +29,9 @@ use super::transfer::blocking;
 use super::view::View;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::ServerState;
+use ringmaster_protocol::join::JoinRequest;
 use ringmaster_protocol::registration::{HeartbeatAnswer, RegisterAnswer, RegisterRequest};
-use ringmaster_types::{ClusterId, Epoch, ServerId};
+use ringmaster_types::{ClusterId, Epoch, Generation, ServerId};
 
 /// A directory has 3 to 7 nodes; whatever claims more is wrong.
 const MAX_NODES: usize = 32;
@@ -81,6 +83,7 @@ struct Attempt {
     url: String,
     started: Instant,
     coming: Coming,
+    generation: Generation,
 }
 
 /// A directory node.
@@ -100,6 +103,10 @@ pub(super) struct Membership {
     calls: Calls,
     clock: SharedClock,
     about: RegisterRequest,
+    /// The generation that admitted this server last.
+    admitted_in: Generation,
+    /// Asks a recovered cluster to accept this server's key, if an admin has made a token for that.
+    readmission: Option<JoinRequest>,
     configured: Vec<String>,
     view: watch::Sender<View>,
     nodes: Vec<Node>,
@@ -131,7 +138,7 @@ pub(super) struct Membership {
 
 impl Membership {
     pub(super) fn new(
-        identity: Identity,
+        (identity, readmission): (Arc<Mutex<Identity>>, Option<JoinRequest>),
         store: Arc<Store>,
         metrics: Arc<Metrics>,
         (calls, clock): (Calls, SharedClock),
@@ -139,9 +146,13 @@ impl Membership {
         directory: &[String],
     ) -> anyhow::Result<(Self, watch::Receiver<View>)> {
         let capacity = store.usage()?.capacity;
-        let (view, seen) = watch::channel(View::new(identity.bound()));
+        let (uuid, bound, admitted_in) = {
+            let identity = held(&identity);
+            (identity.uuid(), identity.bound(), identity.admitted_in())
+        };
+        let (view, seen) = watch::channel(View::new(bound));
         let about = RegisterRequest {
-            uuid: identity.uuid(),
+            uuid,
             url,
             zone,
             capacity,
@@ -153,7 +164,9 @@ impl Membership {
         };
         let configured: Vec<String> = directory.iter().map(|url| url.trim_end_matches('/').to_owned()).collect();
         let mut this = Self {
-            identity: Arc::new(Mutex::new(identity)),
+            identity,
+            admitted_in,
+            readmission,
             store,
             metrics,
             calls,
@@ -241,7 +254,7 @@ impl Membership {
                     Err(AdmitError::Disk(error)) => {
                         self.put_off(&attempt.url, &format!("admitted, but cannot write that down: {error:#}"));
                     }
-                    Ok(()) => self.admitted(&attempt.url, *answer),
+                    Ok(()) => self.admitted(&attempt, *answer),
                 }
             }
         }
@@ -294,11 +307,15 @@ impl Membership {
         self.registering += 1;
         let now = Instant::now();
         self.register_at = Some(now + HEDGE);
-        let attempt = Attempt { url: node.url.clone(), started: now, coming };
+        let generation = self.calls.stamp().generation;
+        let attempt = Attempt { url: node.url.clone(), started: now, coming, generation };
+        // A recovered index may be older than this server. Then it has not removed the server, and assigns a new id.
+        let rejoins = generation != self.admitted_in;
+        let readmission = self.readmission.clone().filter(|_| rejoins);
         let calls = self.calls.clone();
         let bound = self.view.borrow().bound;
         let about = RegisterRequest {
-            server_id: bound.map(|(_, server_id)| server_id),
+            server_id: bound.filter(|_| !rejoins).map(|(_, server_id)| server_id),
             cluster_id: bound.map(|(cluster_id, _)| cluster_id),
             last: coming.last,
             next: Some(coming.next),
@@ -306,7 +323,7 @@ impl Membership {
             ..self.about.clone()
         };
         self.pending.push(Box::pin(async move {
-            let answer = calls.register(&attempt.url, &about).await;
+            let answer = calls.register(&attempt.url, generation, readmission.as_ref(), &about).await;
             Event::Registered { attempt, answer }
         }));
     }
@@ -326,8 +343,9 @@ impl Membership {
                 let unsure = Doubt { first_ms: self.clock.agreed_ms(), pack: self.store.packed_lately() };
                 let (identity, store) = (Arc::clone(&self.identity), Arc::clone(&self.store));
                 self.pending.push(Box::pin(async move {
-                    let (cluster_id, server_id, next) = (answer.cluster_id, answer.server_id, attempt.coming.next);
-                    let keep = move || store.insisting(|| held(&identity).admit(cluster_id, server_id, next, unsure));
+                    let cluster = (answer.cluster_id, attempt.generation);
+                    let (server_id, next) = (answer.server_id, attempt.coming.next);
+                    let keep = move || store.insisting(|| held(&identity).admit(cluster, server_id, next, unsure));
                     let kept = blocking(keep).await;
                     let kept = kept.unwrap_or_else(|error| Err(AdmitError::Disk(error.into())));
                     Event::Kept { attempt, answer: Box::new(answer), kept }
@@ -362,7 +380,9 @@ impl Membership {
         }
     }
 
-    fn admitted(&mut self, url: &str, answer: RegisterAnswer) {
+    fn admitted(&mut self, attempt: &Attempt, answer: RegisterAnswer) {
+        self.admitted_in = attempt.generation;
+        self.calls.bind(answer.cluster_id);
         self.failures = 0;
         self.register_at = None;
         self.coming = None;
@@ -373,7 +393,7 @@ impl Membership {
         self.metrics.registrations.inc();
         self.learn_nodes(&answer.directory);
         // The node that answered is the first to be asked the next time.
-        self.turn = self.nodes.iter().position(|node| node.url == url).unwrap_or(0);
+        self.turn = self.nodes.iter().position(|node| node.url == attempt.url).unwrap_or(0);
         let RegisterAnswer { cluster_id, server_id, epoch, servers, servers_revision, .. } = answer;
         self.servers_revision = servers_revision;
         if self.own() == Some((cluster_id, server_id, epoch)) {
@@ -432,9 +452,4 @@ impl Membership {
             is_new
         });
     }
-}
-
-/// A registration that panics leaves the record as it is on the disk: it is changed after the fact.
-pub(super) fn held(identity: &Mutex<Identity>) -> MutexGuard<'_, Identity> {
-    identity.lock().unwrap_or_else(PoisonError::into_inner)
 }

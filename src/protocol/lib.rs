@@ -10,6 +10,7 @@ pub mod batch;
 pub mod blob;
 pub mod capability;
 pub mod cluster_health;
+pub mod generation;
 pub mod groups;
 pub mod health;
 pub mod inventory;

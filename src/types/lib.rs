@@ -5,6 +5,7 @@
 
 mod copy_sum;
 mod fault;
+mod generation;
 pub mod ids;
 pub mod injected_bug;
 mod json;
@@ -14,6 +15,7 @@ mod wrapped_key;
 
 pub use copy_sum::CopySum;
 pub use fault::Fault;
+pub use generation::{Generation, Relation};
 pub use ids::*;
 pub use json::parse_sha256;
 pub use path::{FilePath, PathError};

@@ -8,6 +8,7 @@ use crate::http::state::ApiState;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::membership::FileServer;
 use ringmaster_domain::placement::{MACHINE_NAME_RULE, is_machine_name};
+use ringmaster_protocol::generation::Stamp;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::registration::MACHINE_HEADER;
 use ringmaster_trust::{Identity, Proven};
@@ -24,6 +25,11 @@ impl FromRequestParts<ApiState> for FileServer {
     async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
         match parts.extensions.get::<Proven>() {
             Some(Proven { identity: Identity::FileServer(uuid), key, .. }) => {
+                // A file server of a release without generations names none, and is served.
+                let stamp = Stamp::read(|name| parts.headers.get(name).map(|value| value.as_bytes()));
+                if let Some(stamp) = stamp.map_err(ApiError::invalid)? {
+                    node.check_generation(stamp)?;
+                }
                 Ok(Self::new(node.0.clone(), *uuid, *key).on_machine(machine(parts)?))
             }
             proven => Err(refused(proven, "file servers: give this one a join token").into()),

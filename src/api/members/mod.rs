@@ -8,7 +8,9 @@ mod callers;
 mod restore;
 
 use axum::extract::{Request, State};
-use axum::{Json as Body, Router};
+use axum::http::HeaderValue;
+use axum::response::Response;
+use axum::{Json as Body, Router, middleware};
 use std::time::Duration;
 
 use super::http::nodes;
@@ -57,7 +59,15 @@ pub fn calls() -> Vec<(&'static str, &'static str)> {
 }
 
 pub(crate) fn router(node: App) -> Router {
-    router_of("members", routes(), node)
+    router_of("members", routes(), node.clone()).layer(middleware::map_response_with_state(node, name_generation))
+}
+
+/// File servers ignore responses from another generation than their own, and adopt a newer one.
+async fn name_generation(State(node): State<App>, mut response: Response) -> Response {
+    for (name, value) in node.stamp().headers() {
+        response.headers_mut().insert(name, HeaderValue::try_from(value).expect("a stamp is visible ASCII"));
+    }
+    response
 }
 
 async fn join(State(node): State<App>, request: Request) -> HttpResult<Body<JoinAnswer>> {

@@ -14,6 +14,7 @@ use crate::progress::Progress;
 use crate::session::{LEAVE_TIMEOUT, Session, parse_duration};
 use ringmaster_backup::{Fetched, FileFault, Folder, Index, NamedExtent, Swept, extents, file_sha256, name_faults};
 use ringmaster_client::Directory;
+use ringmaster_domain::safe_mode;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::admin::Hold;
 use ringmaster_protocol::problem::Code;
@@ -28,6 +29,10 @@ use ringmaster_protocol::problem::Code;
 pub(crate) struct Args {
     /// The folder; one for each cluster
     dir: PathBuf,
+    /// Save only the index, without the files' bytes, into a folder of its own. It is small, so it can be saved often;
+    /// `restore --index-only` restores it onto the existing file servers
+    #[arg(long, conflicts_with_all = ["check", "allow_missing"])]
+    index_only: bool,
     /// Read the bytes that the folder has already, too, and fetch again what is damaged
     #[arg(long)]
     check: bool,
@@ -69,33 +74,89 @@ struct Report {
     /// These files, and why; the first `MAX_NAMED`.
     missing: Vec<FileFault>,
     swept: Option<Swept>,
+    index_only: bool,
+    /// The cluster was in safe mode when the index was taken.
+    safe_mode: bool,
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let progress = Progress::new(&session.out);
-    progress.beside(hold_and_back_up(args, session, &progress)).await
+    progress.beside(back_up_and_prune(args, session, &progress)).await
 }
 
-async fn hold_and_back_up(args: Args, session: &Session, progress: &Progress) -> Result<(), CliError> {
+async fn back_up_and_prune(args: Args, session: &Session, progress: &Progress) -> Result<(), CliError> {
     let directory = session.directory()?;
     let folder = Arc::new(Folder::create(&args.dir)?);
-    let hold_id = format!("{:032x}", SharedClock::system().random_u128());
-    let hold = Hold { hold_id, ttl_ms: u64::try_from(args.hold.as_millis()).unwrap_or(u64::MAX), renew: false };
-    session.on_interrupt(release(directory.clone(), hold.clone(), LEAVE_TIMEOUT));
-    directory.hold(&hold).await?;
-    let report = tokio::select! {
-        report = back_up(&args, &directory, &folder, progress) => report,
-        error = keep(&directory, &hold, args.hold) => Err(error),
+    let mut report = if args.index_only {
+        back_up_index(&directory, &folder, progress).await?
+    } else {
+        hold_and_back_up(&args, session, directory, &folder, progress).await?
     };
-    // It need not be told for longer than it lasts.
-    release(directory, hold, args.hold).await;
-    let mut report = report?;
     if let Some(keep) = args.prune {
+        if report.safe_mode {
+            return Err(CliError::refused(
+                "the backup is made, but nothing old was removed: the cluster is in safe mode",
+            )
+            .hint("older backups may hold files that the cluster has lost; see `ringmaster safe-mode status`"));
+        }
         progress.begin("removing old backups", 0);
         report.swept = Some(blocking(move || folder.sweep(keep as usize)).await?);
     }
     session.out.done(&report, describe);
     Ok(())
+}
+
+async fn hold_and_back_up(
+    args: &Args,
+    session: &Session,
+    directory: Directory,
+    folder: &Arc<Folder>,
+    progress: &Progress,
+) -> Result<Report, CliError> {
+    let hold_id = format!("{:032x}", SharedClock::system().random_u128());
+    let hold = Hold { hold_id, ttl_ms: u64::try_from(args.hold.as_millis()).unwrap_or(u64::MAX), renew: false };
+    session.on_interrupt(release(directory.clone(), hold.clone(), LEAVE_TIMEOUT));
+    directory.hold(&hold).await?;
+    let report = tokio::select! {
+        report = back_up(args, &directory, folder, progress) => report,
+        error = keep(&directory, &hold, args.hold) => Err(error),
+    };
+    // It need not be told for longer than it lasts.
+    release(directory, hold, args.hold).await;
+    report
+}
+
+/// Fetches the index into the folder's temporary file, and starts the report of its backup.
+async fn fetch_index(
+    directory: &Directory,
+    folder: &Arc<Folder>,
+    index_only: bool,
+    progress: &Progress,
+) -> Result<(Index, Report), CliError> {
+    let (temporary, folder) = (folder.temporary_index(), folder.clone());
+    progress.begin("fetching the index", 0);
+    directory.backup_index(&temporary).await?;
+    blocking(move || {
+        let index = Index::open(&temporary)?;
+        if index_only {
+            folder.claim_index_only(&index.head)?;
+        } else {
+            folder.claim(&index.head)?;
+        }
+        let (applied_index, sha256) = (index.head.applied_index, index.sha256.to_string());
+        folder.check_order(applied_index)?;
+        let safe_mode = !safe_mode::causes(&index)?.is_empty();
+        Ok((index, Report { applied_index, sha256, index_only, safe_mode, ..Report::default() }))
+    })
+    .await
+}
+
+/// It needs no hold, because it reads no bytes of files.
+async fn back_up_index(directory: &Directory, folder: &Arc<Folder>, progress: &Progress) -> Result<Report, CliError> {
+    let (index, report) = fetch_index(directory, folder, true, progress).await?;
+    let folder = folder.clone();
+    blocking(move || folder.land_index(index.path(), index.head.applied_index)).await?;
+    Ok(report)
 }
 
 /// Lets the cluster delete again what is deleted.
@@ -115,19 +176,10 @@ async fn back_up(
     folder: &Arc<Folder>,
     progress: &Progress,
 ) -> Result<Report, CliError> {
-    let temporary = folder.temporary_index();
-    progress.begin("fetching the index", 0);
-    directory.backup_index(&temporary).await?;
-    let (opening, claimed) = (temporary.clone(), folder.clone());
-    let index = blocking(move || {
-        let index = Index::open(&opening)?;
-        claimed.claim(&index.head)?;
-        Ok(index)
-    });
-    let index = Arc::new(index.await?);
+    let (index, mut report) = fetch_index(directory, folder, false, progress).await?;
+    let (temporary, index) = (folder.temporary_index(), Arc::new(index));
     let (applied_index, wanted) = (index.head.applied_index, index.extents);
     let seen = progress.begin("backing up", wanted);
-    let mut report = Report { applied_index, sha256: index.sha256.to_string(), ..Report::default() };
 
     let parallel = args.parallel as usize;
     let named = stream::unfold(extents(index.clone(), parallel), |mut named| async {
@@ -178,7 +230,7 @@ async fn back_up(
                 "the bytes of {missing} files or old versions cannot be had now; those of the others are in the folder, but \
                  this backup does not count"
             ))
-            .hint("back up again when their file servers are back, or when these files are mended, or removed for good (`rm --permanently`)")
+            .hint("back up again when their file servers are back, or when these files are repaired")
             .hint("or let it count without them: --allow-missing"));
         }
     }
@@ -270,10 +322,15 @@ pub(super) async fn blocking<T: Send + 'static>(
 }
 
 fn describe(report: &Report) -> String {
-    let mut text = format!(
-        "log entry: {}\nindex:     {}\nextents:   {} with {} bytes\nfetched:   {} with {} bytes\n",
-        report.applied_index, report.sha256, report.extents, report.bytes, report.fetched, report.fetched_bytes
-    );
+    let mut text = format!("log entry: {}\nindex:     {}\n", report.applied_index, report.sha256);
+    if report.index_only {
+        text.push_str("bytes:     none, because this backup is index-only\n");
+    } else {
+        text.push_str(&format!(
+            "extents:   {} with {} bytes\nfetched:   {} with {} bytes\n",
+            report.extents, report.bytes, report.fetched, report.fetched_bytes
+        ));
+    }
     if report.missing_files > 0 {
         text.push_str(&format!(
             "missing:   {} files, as named above: back up again, or restore with --without-damaged\n",

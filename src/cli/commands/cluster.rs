@@ -55,10 +55,17 @@ pub(crate) enum Command {
         peer: String,
     },
     /// Have another node lead: the one named, or the most caught-up one
-    Transfer { node: Option<u64> },
+    Transfer {
+        node: Option<u64>,
+    },
+    Recover(super::recover::Args),
 }
 
 pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+    // It works offline, without a login.
+    if let Command::Recover(args) = command {
+        return super::recover::run(args, session).await;
+    }
     let directory = session.directory()?;
     let done = match command {
         Command::Status => {
@@ -82,6 +89,7 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
             follow(session, node, async || directory.remove_member(&member).await).await?
         }
         Command::Transfer { node } => directory.transfer(node).await?,
+        Command::Recover(_) => unreachable!("handled above"),
     };
     session.out.done(&done, |done| sentence(done) + "\n");
     Ok(())

@@ -36,6 +36,7 @@ mod profiles;
 mod prop;
 mod put;
 mod quota;
+mod recover;
 mod renew;
 mod replication;
 mod restore;
@@ -53,6 +54,8 @@ mod share;
 mod shares;
 mod signup;
 mod stat;
+#[cfg(feature = "server")]
+mod survey;
 mod sync;
 mod trash;
 mod tree;

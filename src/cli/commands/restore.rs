@@ -1,10 +1,12 @@
 //! The `restore` command: fills a new cluster from a backup.
 
+#[cfg(feature = "server")]
+mod index_only;
 mod keys;
 mod rows;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -37,13 +39,26 @@ use ringmaster_protocol::restore::{Came, Done, Row, Rows, State, Status};
 /// one, or --old-secret-file names that; the others are listed. The backup is read and checked as a whole before anything is
 /// sent. Until all of it is there the cluster answers everybody else with 503; run the same command again after it broke
 /// off.
+///
+/// With --index-only, it instead rebuilds one stopped directory node of the same cluster, whose file servers still hold the
+/// bytes. See docs/RECOVERY.md.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The folder with the backup
-    dir: PathBuf,
+    #[command(flatten)]
+    options: Options,
     /// Those of the new cluster
     #[command(flatten)]
     operator: OperatorArgs,
+    /// Restore only the index, offline, into the unused data_dir of the node that --config describes
+    #[arg(long, requires = "config", conflicts_with_all = ["without_damaged", "secret_file"])]
+    index_only: bool,
+}
+
+/// Which backup is restored, and how.
+#[derive(Debug, clap::Args)]
+pub(super) struct Options {
+    /// The folder with the backup
+    dir: PathBuf,
     /// The file with the secret of the cluster that was backed up, where the new one has another: access keys hold on
     #[arg(long, value_name = "FILE")]
     old_secret_file: Option<PathBuf>,
@@ -54,10 +69,21 @@ pub(crate) struct Args {
     #[arg(long)]
     without_damaged: bool,
     /// How many files are sent at once
-    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=64))]
+    #[arg(long, value_name = "N", default_value_t = PARALLEL, value_parser = clap::value_parser!(u32).range(1..=64))]
     parallel: u32,
 }
 
+impl Options {
+    pub(super) fn new(dir: &Path, index: Option<u64>, old_secret_file: Option<PathBuf>, without_damaged: bool) -> Self {
+        Self { dir: dir.to_owned(), old_secret_file, index, without_damaged, parallel: PARALLEL }
+    }
+
+    fn old_secret(&self) -> anyhow::Result<Option<KeyRing>> {
+        self.old_secret_file.as_deref().map(KeyRing::read).transpose()
+    }
+}
+
+const PARALLEL: u32 = 4;
 /// Contents that are asked about at once.
 const ASKED_AT_ONCE: usize = 200;
 
@@ -98,26 +124,68 @@ struct Report {
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let progress = Progress::new(&session.out);
-    let report = progress.beside(restore(&args, session, &progress)).await?;
+    if args.index_only {
+        let config = args.operator.config().ok_or_else(|| CliError::usage("--index-only needs --config"))?;
+        #[cfg(not(feature = "server"))]
+        return Err(CliError::client_only(&format!("restore the node of {}", config.display())));
+        #[cfg(feature = "server")]
+        {
+            let (backup, old) = (open(&args.options.dir, args.options.index)?, args.options.old_secret()?);
+            return progress.beside(index_only::run(backup, config, old, session, &progress)).await;
+        }
+    }
+    let (ring, members) = args.operator.read()?;
+    let directory = session.operator(members, &ring)?;
+    let report = progress.beside(restore(&args.options, &directory, &ring, &progress)).await?;
     session.out.done(&report, describe);
     Ok(())
 }
 
-async fn restore(args: &Args, session: &Session, progress: &Arc<Progress>) -> Result<Report, CliError> {
-    let (ring, members) = args.operator.read()?;
-    let directory = session.operator(members, &ring)?;
-    let old = args.old_secret_file.as_deref().map(KeyRing::read).transpose()?;
-    let folder = Folder::open(&args.dir)?;
-    let path = match args.index {
+/// Restores a backup into the running cluster whose secret is `ring`, and describes the result.
+pub(super) async fn into(
+    options: &Options,
+    directory: &Directory,
+    ring: &KeyRing,
+    session: &Session,
+) -> Result<String, CliError> {
+    let progress = Progress::new(&session.out);
+    Ok(describe(&progress.beside(restore(options, directory, ring, &progress)).await?))
+}
+
+/// A folder of backups, and the path of the index of log entry `wanted` or of the newest one.
+fn open(dir: &Path, wanted: Option<u64>) -> Result<(Folder, PathBuf), CliError> {
+    let folder = Folder::open(dir)?;
+    let path = match wanted {
         None => folder.latest()?,
         Some(wanted) => folder.of_entry(wanted).map_err(|error| CliError::usage(error.to_string()))?,
     };
+    Ok((folder, path))
+}
+
+/// As [`open`], for a backup that includes the files' bytes.
+pub(super) fn open_full(dir: &Path, wanted: Option<u64>) -> Result<(Folder, PathBuf), CliError> {
+    let (folder, path) = open(dir, wanted)?;
+    if folder.is_index_only()? {
+        return Err(CliError::refused(format!("{} holds index-only backups, without the files' bytes", dir.display()))
+            .hint("restore it onto the existing file servers: ringmaster restore BACKUP --index-only --config FILE"));
+    }
+    Ok((folder, path))
+}
+
+async fn restore(
+    args: &Options,
+    directory: &Directory,
+    ring: &KeyRing,
+    progress: &Progress,
+) -> Result<Report, CliError> {
+    let old = args.old_secret()?;
+    let (folder, path) = open_full(&args.dir, args.index)?;
     // Before the backup is read for hours.
     let status = directory.restore_status().await.map_err(strangers_hint)?;
     progress.begin(format!("reading {}", path.display()), 0);
     let index = Arc::new(blocking(move || Index::open(&path)).await?);
     admit(&status, &index)?;
-    let secrets = Secrets::new(&status, &index, &ring, old.as_ref())?;
+    let secrets = Secrets::new(&status, &index, ring, old.as_ref())?;
     let backup = index.sha256.to_string();
     let mut report = Report {
         cluster_id: status.cluster_id.clone(),
@@ -146,7 +214,7 @@ async fn restore(args: &Args, session: &Session, progress: &Arc<Progress>) -> Re
     if status.state == State::Restoring && !damaged.is_empty() {
         // What an earlier run has sent is there, and counts, whatever became of the backup's bytes since.
         let all = damaged.len();
-        damaged = missing(&directory, damaged).await?;
+        damaged = missing(directory, damaged).await?;
         if damaged.len() < all {
             let there = all - damaged.len();
             Output::note(format_args!("note: {there} damaged contents are not needed: an earlier run has sent them"));
@@ -185,9 +253,9 @@ async fn restore(args: &Args, session: &Session, progress: &Arc<Progress>) -> Re
 
     // Bytes come first: a file that is there has them, however often this breaks off.
     let seen = progress.begin("sending", all - left.contents.len() as u64);
-    send_contents(args, &directory, &folder, &index, &left, &seen, &mut report).await?;
+    send_contents(args, directory, &folder, &index, &left, &seen, &mut report).await?;
     progress.begin("sending users, files and grants", 0);
-    let counts = send_rows(&directory, &index, &left).await?;
+    let counts = send_rows(directory, &index, &left).await?;
     report.count(&counts);
     let Counts { entries, users, grants, versions, trash, retentions, properties, keys, groups } = counts;
     let contents = report.contents;
@@ -226,7 +294,8 @@ fn admit(status: &Status, index: &Index) -> Result<(), CliError> {
 
 fn elsewhere(refused: &str) -> CliError {
     CliError::refused(refused)
-        .hint("start a new cluster with empty data directories, and restore before the first signup")
+        .hint("start a new cluster in new data directories, and restore before the first signup")
+        .hint("for a single machine: ringmaster serve NEW-DIR --restore BACKUP")
 }
 
 /// What came in the runs before, where all did.
@@ -280,7 +349,7 @@ async fn send_rows(directory: &Directory, index: &Arc<Index>, left: &Arc<LeftOut
 }
 
 async fn send_contents(
-    args: &Args,
+    args: &Options,
     directory: &Directory,
     folder: &Folder,
     index: &Arc<Index>,

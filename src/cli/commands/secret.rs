@@ -56,6 +56,11 @@ pub(super) struct OperatorArgs {
 const MEMBERS: &str = "https://127.0.0.1:4041,https://127.0.0.1:4042,https://127.0.0.1:4043";
 
 impl OperatorArgs {
+    /// The node's configuration, if one is named.
+    pub(super) fn config(&self) -> Option<&Path> {
+        self.config.as_deref()
+    }
+
     pub(super) fn client(&self, session: &Session) -> Result<Directory, CliError> {
         let (ring, members) = self.read()?;
         session.operator(members, &ring)

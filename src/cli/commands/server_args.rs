@@ -41,4 +41,16 @@ pub(crate) struct ServeArgs {
     /// A copy of the other machine's DIR/cluster.secret
     #[arg(long, value_name = "FILE", requires = "join")]
     pub(super) secret_file: Option<PathBuf>,
+    /// Fill a new DIR with the accounts and files of this backup before serving it
+    #[arg(long, value_name = "BACKUP", conflicts_with = "join")]
+    pub(super) restore: Option<PathBuf>,
+    /// The log entry of the backup to restore, as `ringmaster verify` lists it; by default the newest
+    #[arg(long, value_name = "N", requires = "restore")]
+    pub(super) index: Option<u64>,
+    /// The cluster.secret of the cluster that was backed up; without it, access keys are not restored
+    #[arg(long, value_name = "FILE", requires = "restore")]
+    pub(super) old_secret_file: Option<PathBuf>,
+    /// Leave out the files that are damaged in the backup, rather than restore nothing
+    #[arg(long, requires = "restore")]
+    pub(super) without_damaged: bool,
 }

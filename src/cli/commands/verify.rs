@@ -8,6 +8,8 @@ use crate::lost;
 use crate::progress::Progress;
 use crate::session::Session;
 use ringmaster_backup::{ADVICE, Folder, Index, Named, Verified, verify_index};
+use ringmaster_domain::WallTime;
+use ringmaster_protocol::api;
 
 /// Check a backup, or the data directory of a directory node that does not run
 ///
@@ -31,9 +33,16 @@ struct Report {
 struct Backups {
     latest: Option<PathBuf>,
     /// The newest first.
-    backups: Vec<Verified>,
+    backups: Vec<Dated>,
     /// What is wrong with the folder, and with indexes that cannot be used at all.
     unusable: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Dated {
+    taken_at: String,
+    #[serde(flatten)]
+    verified: Verified,
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
@@ -69,7 +78,7 @@ async fn data_folder(args: Args, session: &Session) -> Result<(), CliError> {
     }
     let found = report.violations.len();
     Err(CliError::refused(format!("{found} broken invariants in {}", args.dir.display()))
-        .hint("take this node out (`ringmaster cluster remove`) and add it anew with an empty data directory, and report what is printed above"))
+        .hint("remove this node (`ringmaster cluster remove`), move its data directory aside, add it under a new id, and report what is printed above"))
 }
 
 async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
@@ -92,7 +101,9 @@ async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
                 verify_index(&folder, &index, &mut known, &seen)
             });
             match verified {
-                Ok(verified) => report.backups.push(verified),
+                Ok(verified) => {
+                    report.backups.push(Dated { taken_at: api::time(WallTime(verified.taken_at_wall_ms)), verified });
+                }
                 Err(error) => report.unusable.push(format!("{error:#}")),
             }
         }
@@ -100,14 +111,14 @@ async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
     });
     let report = progress.beside(work).await?;
     session.out.answer(&report, describe);
-    let first = report.backups.iter().find_map(|backup| backup.faults.first());
+    let first = report.backups.iter().find_map(|backup| backup.verified.faults.first());
     let first = report.unusable.first().cloned().or_else(|| first.map(ToString::to_string));
     if let Some(first) = first {
-        let damaged: u64 = report.backups.iter().map(|backup| backup.damaged_files).sum();
+        let damaged: u64 = report.backups.iter().map(|backup| backup.verified.damaged_files).sum();
         let found = report.unusable.len() as u64 + damaged;
         return Err(CliError::refused(format!("{found} faults in the backup, the first: {first}")).hint(ADVICE));
     }
-    let broken: usize = report.backups.iter().map(|backup| backup.violations.len()).sum();
+    let broken: usize = report.backups.iter().map(|backup| backup.verified.violations.len()).sum();
     if broken == 0 {
         return Ok(());
     }
@@ -117,14 +128,15 @@ async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
 
 fn describe(report: &Backups) -> String {
     let mut text = String::new();
-    for backup in &report.backups {
+    for Dated { taken_at, verified: backup } in &report.backups {
         let Verified { applied_index, sha256, rows, extents, bytes, violations, faults, damaged_files, .. } = backup;
         let verdict = match damaged_files {
+            0 if backup.index_only => "index only, without those bytes".to_owned(),
             0 => "all as they were written".to_owned(),
             count => format!("{count} files or old versions damaged or missing"),
         };
         text.push_str(&format!(
-            "log entry {applied_index}: {rows} rows, {extents} extents with {bytes} bytes, {verdict} ({sha256})\n"
+            "log entry {applied_index}: taken {taken_at}, {rows} rows, {extents} extents with {bytes} bytes, {verdict} ({sha256})\n"
         ));
         let faults = lost::lines(faults, *damaged_files, "--json names them");
         for line in faults.chain(violations.iter().cloned()) {

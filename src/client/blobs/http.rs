@@ -25,6 +25,7 @@ use ringmaster_protocol::batch::{BACKGROUND, BatchedCopy, MAX_COPY_BYTES, Part};
 use ringmaster_protocol::blob::{CopyRequest, InventoryPage, InventoryQuery, Receipt, VerifyQuery};
 use ringmaster_protocol::capability::{Capability, Method};
 use ringmaster_protocol::safe_mode::LogPosition;
+use ringmaster_protocol::generation::Stamp;
 use ringmaster_protocol::signature::SigningKey;
 use ringmaster_trust::{Credentials, Identity, Members, Pool};
 use ringmaster_types::{BlobId, ClusterId, CopyId, ServerId};
@@ -47,6 +48,9 @@ const SLOWEST_PACED_VERIFY: u64 = 4 * 1024 * 1024;
 /// The cluster that this node belongs to, once it knows.
 type ClusterSource = Arc<dyn Fn() -> Option<ClusterId> + Send + Sync>;
 
+/// The generation of the directory node that calls.
+type StampSource = Arc<dyn Fn() -> Stamp + Send + Sync>;
+
 /// The key that a directory node signs with, as of now.
 pub type Signer = Arc<dyn Fn() -> SigningKey + Send + Sync>;
 
@@ -59,6 +63,7 @@ pub struct HttpBlobs {
     /// Signs what another file server is to come with.
     signer: Option<Signer>,
     cluster_id: ClusterSource,
+    stamp: Option<StampSource>,
     clock: SharedClock,
     /// Small copies, small parts to be read, and copies to be deleted that wait for a call.
     puts: Batches<BatchedCopy, StoredCopy>,
@@ -95,6 +100,7 @@ impl HttpBlobs {
             pool,
             signer,
             cluster_id: Arc::new(cluster_id),
+            stamp: None,
             clock,
             puts: Batches::bringing(),
             gets: Batches::asking(),
@@ -102,6 +108,18 @@ impl HttpBlobs {
             background: None,
             request_id: None,
         }
+    }
+
+    /// Names the caller's generation in each call. The file servers of a recovered cluster refuse calls without it.
+    #[must_use]
+    pub fn with_generation(self, stamp: impl Fn() -> Stamp + Send + Sync + 'static) -> Self {
+        Self { stamp: Some(Arc::new(stamp)), ..self }
+    }
+
+    /// The original generation needs no headers.
+    fn generation_headers(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let stamp = self.stamp.as_ref().map(|stamp| stamp());
+        stamp.filter(|stamp| !stamp.generation.is_original()).into_iter().flat_map(Stamp::headers)
     }
 
     /// The same for work that no user waits for. Its small copies and parts go in calls of their own, because hundreds come at once.
@@ -243,7 +261,8 @@ impl HttpBlobs {
         let client = self.members.member(Identity::FileServer(at.uuid));
         let client =
             client.map_err(|error| BlobError::Unreachable { server_id: at.server_id, cause: format!("{error:#}") })?;
-        let mut request = client.request(method, url).bearer_auth(capability);
+        let request = client.request(method, url).bearer_auth(capability);
+        let mut request = self.generation_headers().fold(request, |request, (name, value)| request.header(name, value));
         if self.background.is_some() {
             request = request.header(BACKGROUND.0, BACKGROUND.1);
         }

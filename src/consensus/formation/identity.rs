@@ -12,15 +12,19 @@ use super::super::acknowledged::Acknowledged;
 use super::super::files;
 use super::super::options::Member;
 use super::super::transport::KnownCluster;
+use super::lineage::{Lineage, STAGING, superseded};
 use ringmaster_domain::{ClusterId, NodeId, Schema};
 use ringmaster_platform::local;
+use ringmaster_types::Generation;
 
-const IDENTITY: &str = "node.json";
+pub(crate) const IDENTITY: &str = "node.json";
 /// What a file server keeps in its data directory.
 const FILE_SERVER_IDENTITY: &str = "server.json";
 const LOCK: &str = "LOCK";
 const ROLE: &str = "directory";
 const FORMAT: u32 = 1;
+/// Written only once there is a [`Lineage`], so that an upgrade can be rolled back until the first recovery.
+const FORMAT_WITH_LINEAGE: u32 = 2;
 
 /// A directory node's data directory, locked for this process.
 pub(crate) struct DataDir {
@@ -62,12 +66,16 @@ pub(crate) struct OwnIdentity {
 impl OwnIdentity {
     /// Tells the transport of the cluster, where there is one.
     pub(crate) fn new(identity: Identity, cluster: KnownCluster, home: Box<dyn Home>) -> Self {
-        cluster.set(identity.cluster.as_ref().map(|formed| formed.id));
+        cluster.set(identity.cluster.as_ref().map(|formed| formed.id), identity.lineage.generation);
         Self { identity: Mutex::new(identity), cluster, home }
     }
 
     pub(crate) fn cluster_id(&self) -> Option<ClusterId> {
         self.cluster.get()
+    }
+
+    pub(crate) fn generation(&self) -> Generation {
+        self.cluster.generation()
     }
 
     pub(crate) fn get(&self) -> Identity {
@@ -86,7 +94,7 @@ impl OwnIdentity {
             return Ok(());
         }
         self.home.save(&next).map_err(|error| format!("{error:#}"))?;
-        self.cluster.set(next.cluster.as_ref().map(|formed| formed.id));
+        self.cluster.set(next.cluster.as_ref().map(|formed| formed.id), next.lineage.generation);
         *current = next;
         Ok(())
     }
@@ -115,6 +123,7 @@ pub(crate) struct Identity {
     pub promised: Schema,
     /// What others know that it has acknowledged, and it had not when it was told: its disk went back in time.
     pub owed: Option<Acknowledged>,
+    pub lineage: Lineage,
 }
 
 impl Identity {
@@ -123,8 +132,8 @@ impl Identity {
         let (id, name) = (self.node_id, &self.cluster_name);
         format!(
             "this node was removed from the cluster: {name:?} has let node {id} go for good, and gives its id to nobody. \
-             What it holds is at the others. To have this machine take part again, give it another id, an empty \
-             data_dir and join = true, and run `ringmaster cluster add` on the cluster"
+             What it holds is at the others. To have this machine take part again, move its data_dir aside, \
+             give it another id and join = true, and run `ringmaster cluster add` on the cluster"
         )
     }
 }
@@ -152,6 +161,8 @@ struct IdentityFile {
     promised_schema: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     owed: Option<Acknowledged>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lineage: Option<Lineage>,
 }
 
 const fn first_schema() -> u64 {
@@ -217,39 +228,62 @@ impl DataDir {
     /// The identity in the directory; a fresh directory gets the one given.
     ///
     /// # Errors
-    /// When the directory is another node's, another role's or another cluster's.
+    /// When the directory is another node's, another role's or another cluster's, or a recovery forbids the start.
     pub(crate) fn identity(&self, node_id: NodeId, cluster_name: &str) -> anyhow::Result<Identity> {
-        let path = self.path.join(IDENTITY);
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                return self.first_identity(node_id, cluster_name);
-            }
-            Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
+        let stored = Self::stored(&self.path)?;
+        let is_interrupted = match &stored {
+            Some(identity) => identity.lineage.unfinished,
+            None => self.path.join(STAGING).exists(),
         };
-        let file: IdentityFile = serde_json::from_str(&text)
-            .with_context(|| format!("{} is damaged: bring it back from a backup of this directory", path.display()))?;
-        if file.format != FORMAT {
-            bail!("{} has format {}: start the version that wrote it", path.display(), file.format);
+        if is_interrupted {
+            bail!(
+                "a recovery of {} was interrupted: run the same `ringmaster cluster recover` or `ringmaster restore \
+                 --index-only` again to finish it",
+                self.path.display()
+            );
         }
-        if file.role != ROLE {
-            bail!("{} belongs to a {}: give this node a data_dir of its own", self.path.display(), file.role);
-        }
-        if file.node_id != node_id.0 {
+        let Some(identity) = stored else { return self.first_identity(node_id, cluster_name) };
+        if identity.node_id != node_id {
             bail!(
                 "{} belongs to node {}, not to node {node_id}: correct data_dir or id in the configuration",
                 self.path.display(),
-                file.node_id
+                identity.node_id
             );
         }
-        if file.cluster_name != cluster_name {
+        if identity.cluster_name != cluster_name {
             bail!(
                 "{} belongs to the cluster {:?}, not to {cluster_name:?}: correct data_dir or the cluster's name in \
                  the configuration",
                 self.path.display(),
-                file.cluster_name
+                identity.cluster_name
             );
         }
+        if let Some(other) = identity.lineage.superseded_by {
+            bail!(superseded(identity.lineage.generation, other));
+        }
+        Ok(identity)
+    }
+
+    /// Reads the identity in a data directory, which need not be locked. Returns `None` if there is none.
+    ///
+    /// # Errors
+    /// When it cannot be read, or is another role's or a newer release's.
+    pub(crate) fn stored(dir: &Path) -> anyhow::Result<Option<Identity>> {
+        let path = dir.join(IDENTITY);
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
+        };
+        let file: IdentityFile = serde_json::from_str(&text)
+            .with_context(|| format!("{} is damaged: bring it back from a backup of this directory", path.display()))?;
+        if !(FORMAT..=FORMAT_WITH_LINEAGE).contains(&file.format) {
+            bail!("{} has format {}: start the version that wrote it", path.display(), file.format);
+        }
+        if file.role != ROLE {
+            bail!("{} belongs to a {}: give this node a data_dir of its own", dir.display(), file.role);
+        }
+        let node_id = NodeId(file.node_id);
         let promised = Schema(file.promised_schema);
         if promised > Schema::NEWEST {
             bail!(
@@ -266,14 +300,15 @@ impl DataDir {
             }
             None => None,
         };
-        Ok(Identity {
+        Ok(Some(Identity {
             node_id,
             cluster_name: file.cluster_name,
             cluster,
             removed: file.removed,
             promised,
             owed: file.owed,
-        })
+            lineage: file.lineage.unwrap_or_default(),
+        }))
     }
 
     fn first_identity(&self, node_id: NodeId, cluster_name: &str) -> anyhow::Result<Identity> {
@@ -294,6 +329,7 @@ impl DataDir {
             removed: false,
             promised: Schema::FIRST,
             owed: None,
+            lineage: Lineage::default(),
         };
         self.save(&identity)?;
         Ok(identity)
@@ -303,8 +339,9 @@ impl DataDir {
 impl Home for DataDir {
     fn save(&self, identity: &Identity) -> anyhow::Result<()> {
         let cluster = identity.cluster.as_ref();
+        let lineage = Some(identity.lineage.clone()).filter(|lineage| *lineage != Lineage::default());
         let file = IdentityFile {
-            format: FORMAT,
+            format: if lineage.is_some() { FORMAT_WITH_LINEAGE } else { FORMAT },
             role: ROLE.to_owned(),
             node_id: identity.node_id.0,
             cluster_name: identity.cluster_name.clone(),
@@ -313,6 +350,7 @@ impl Home for DataDir {
             removed: identity.removed,
             promised_schema: identity.promised.0,
             owed: identity.owed,
+            lineage,
         };
         let text = serde_json::to_string_pretty(&file).context("an identity can be written as JSON")?;
         files::write_atomically(&self.path.join(IDENTITY), |out| writeln!(out, "{text}"))

@@ -10,6 +10,7 @@
 //!   its id: it may have acknowledged what it does not have any more. It refuses.
 
 mod identity;
+mod lineage;
 #[cfg(test)]
 mod tests;
 
@@ -20,10 +21,12 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(test)]
 pub(crate) use self::identity::Space;
-pub(crate) use self::identity::{DataDir, Formed, Home, Identity, MemberFile, OwnIdentity};
+pub(crate) use self::identity::{DataDir, Formed, Home, IDENTITY, Identity, MemberFile, OwnIdentity};
+pub(crate) use self::lineage::{Lineage, STAGING, superseded};
 use super::options::Member;
 use super::transport::{Call, CallError, Peers, Target, decode, encode};
 use ringmaster_domain::{ClusterId, NodeId, Schema};
+use ringmaster_types::Generation;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const PAUSE: Duration = Duration::from_millis(200);
@@ -50,6 +53,8 @@ pub(crate) struct Hello {
     pub url: Option<String>,
     #[serde(default)]
     pub peer: Option<String>,
+    #[serde(default)]
+    pub generation: Generation,
 }
 
 /// The first member's word to another one.
@@ -60,6 +65,8 @@ pub(crate) struct Form {
     pub members: Vec<MemberFile>,
     /// The schema that the cluster uses, which the node promises to understand.
     pub schema: u64,
+    #[serde(default)]
+    pub generation: Generation,
 }
 
 /// What a node knows while it is not part of a cluster.
@@ -136,7 +143,8 @@ impl Forming {
                 anyhow::bail!(
                     "the disk of node {own} is empty, but cluster {cluster} has used this id: a node that lost its disk \
                      must not come back under its id. Remove it (`ringmaster cluster remove {own}`) and add it under a \
-                     new id; or, if the disk is only not mounted, mount it"
+                     new id; or, if the disk is only not mounted, mount it. If most nodes have lost their disks, run \
+                     `ringmaster cluster recover` on a survivor (docs/RECOVERY.md)"
                 );
             }
             return Ok(Some(if hello.begun {
@@ -149,8 +157,8 @@ impl Forming {
             } else {
                 format!(
                     "node {} was told of cluster {cluster}, which this node does not know. If this node lost its disk \
-                     while the cluster formed, nothing is in it yet: stop all members, empty their data_dir and start them \
-                     again",
+                     while the cluster formed, nothing is in it yet: stop all members, move their data_dir aside and start \
+                     them again",
                     member.id
                 )
             }));
@@ -174,6 +182,7 @@ impl Forming {
             cluster_name: self.cluster_name.clone(),
             members: self.members.iter().map(Into::into).collect(),
             schema: schema.0,
+            generation: Generation::ORIGINAL,
         };
         let calls = self.others().map(|member| {
             let target = Target { id: member.id, address: member.peer.clone() };
@@ -208,7 +217,7 @@ pub(crate) fn accept(identity: &Identity, form: Form) -> Result<Identity, String
         None => {
             let members = form.members.into_iter().map(Into::into).collect();
             let promised = promise(identity, Schema(form.schema))?;
-            Ok(Identity { cluster: Some(Formed { id, members }), ..promised })
+            Ok(Identity { cluster: Some(Formed { id, members }), lineage: Lineage::of(form.generation), ..promised })
         }
     }
 }

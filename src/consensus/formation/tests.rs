@@ -12,6 +12,7 @@ fn identity() -> Identity {
         removed: false,
         promised: Schema::FIRST,
         owed: None,
+        lineage: Lineage::default(),
     }
 }
 
@@ -21,6 +22,7 @@ fn form(id: u128) -> Form {
         cluster_name: "c".into(),
         members: [1, 2].iter().map(|id| MemberFile::from(&member(*id))).collect(),
         schema: Schema::FIRST.0,
+        generation: Generation::ORIGINAL,
     }
 }
 
@@ -49,6 +51,25 @@ fn an_identity_is_kept_and_belongs_to_one_node() {
     assert!(error.contains("in use by another process"), "{error}");
     std::fs::write(dir.path().join("node.json"), "{}").unwrap();
     assert!(format!("{:#}", data.identity(NodeId(2), "c").unwrap_err()).contains("is damaged"));
+}
+
+#[test]
+fn the_format_rises_only_with_a_recovery() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = DataDir::take(dir.path()).unwrap();
+    let stored = |identity: &Identity| {
+        data.save(identity).unwrap();
+        serde_json::from_slice::<serde_json::Value>(&std::fs::read(dir.path().join("node.json")).unwrap()).unwrap()
+    };
+    let original = stored(&accept(&identity(), form(7)).unwrap());
+    assert!(original["format"] == 1 && original.get("lineage").is_none(), "{original}");
+    let generation = Generation::after(0, 9).unwrap();
+    let mut joined = accept(&identity(), Form { generation, ..form(7) }).unwrap();
+    assert_eq!(stored(&joined)["format"], 2);
+    assert_eq!(data.identity(NodeId(2), "c").unwrap().lineage.generation, generation);
+    joined.lineage.superseded_by = Generation::after(1, 3);
+    stored(&joined);
+    assert!(data.identity(NodeId(2), "c").unwrap_err().to_string().contains("recovered without this node"));
 }
 
 #[test]

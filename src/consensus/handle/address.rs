@@ -98,7 +98,8 @@ impl Node {
         (silent.len() * 2 >= voters.len() && !silent.is_empty()).then(|| {
             format!(
                 "a majority of the directory nodes: no answer from {}. Start them; where one has moved, write its new url and \
-                 peer under [[cluster.members]] in the configuration of this node, and start it again",
+                 peer under [[cluster.members]] in the configuration of this node, and start it again. If they are \
+                 lost permanently, stop this node and run `ringmaster cluster recover` on it (docs/RECOVERY.md)",
                 silent.join(", ")
             )
         })

@@ -279,9 +279,12 @@ impl Task<'_> {
             ));
         }
         match &hello.cluster_id {
-            Some(theirs) if *theirs == ours => return Ok(()),
+            Some(theirs) if *theirs == ours && hello.generation == self.node.identity.generation() => return Ok(()),
+            Some(theirs) if *theirs == ours => {
+                return refused(format!("node {id} is of another generation of this cluster: move its data_dir aside"));
+            }
             Some(theirs) => {
-                return refused(format!("node {id} belongs to the cluster {theirs}: give it an empty data_dir"));
+                return refused(format!("node {id} belongs to the cluster {theirs}: move its data_dir aside"));
             }
             None => {}
         }
@@ -302,7 +305,8 @@ impl Task<'_> {
         let members = known.chain([(id, new)]);
         let members = members.map(|(id, node)| MemberFile { id, url: node.url.clone(), peer: node.peer.clone() });
         let cluster_name = self.node.settings.cluster_name.clone();
-        let form = Form { cluster_id: ours, cluster_name, members: members.collect(), schema: schema.0 };
+        let generation = self.node.identity.generation();
+        let form = Form { cluster_id: ours, cluster_name, members: members.collect(), schema: schema.0, generation };
         self.ask::<()>(&target, Call::Form, encode(&form)).await
     }
 

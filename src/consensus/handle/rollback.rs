@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 use super::super::acknowledged::Acknowledged;
 use super::super::formation::{Hello, Identity};
 use super::super::transport::{Call, CallError, Introduction, Target, decode, encode};
+use super::generation;
 use super::node::Node;
 use ringmaster_domain::NodeId;
 
@@ -87,7 +88,7 @@ impl Node {
         let trouble = asked.owed.filter(|owed| asked.held < *owed).map(|known| {
             format!(
                 "its disk went back in time: it has {} and has acknowledged {known}. It does not take part any more: remove \
-                 it (`ringmaster cluster remove {from}`) and add it under a new id with an empty data_dir",
+                 it (`ringmaster cluster remove {from}`), move its data_dir aside and add it under a new id",
                 asked.held
             )
         });
@@ -179,7 +180,8 @@ pub(super) async fn may_take_part(node: &Arc<Node>) -> bool {
             sleep(PAUSE).await;
         }
     });
-    futures_util::future::join_all(questions).await;
+    futures_util::future::join(futures_util::future::join_all(questions), generation::ask_peers(node)).await;
+    node.environment.tasks.spawn(generation::watch(Arc::clone(node)));
     node.stopped_message().is_none()
 }
 
@@ -198,7 +200,7 @@ async fn is_alone(node: &Arc<Node>) -> bool {
         if hello.process.is_some_and(|process| process != node.process) {
             node.stopper.stop(format!(
                 "another process runs as node {} at {}: a copy of a data_dir must not take part beside the original. Stop \
-                 the one that is not wanted for good, and start a further node with an id of its own, an empty data_dir and \
+                 one of the two permanently. To add a node, move the copied data_dir aside and start it with a new id and \
                  join = true",
                 node.id(),
                 target.address
@@ -215,7 +217,8 @@ fn went_back(node: NodeId, held: Acknowledged, owed: Acknowledged, who: &str) ->
         "the disk of this node went back in time: it has {held}, and {who} that it has acknowledged {owed}. It may have \
          voted for, and acknowledged, what it does not have any more, so it must not take part. If an older copy of data_dir \
          was put back and the newer one is there still, put that back. Else run `ringmaster cluster remove {node}` on the \
-         cluster, give this machine another id, an empty data_dir and join = true, start it, and run `ringmaster cluster add \
-         ID --url URL --peer PEER`. Nothing that was acknowledged is lost while a majority of the members is sound"
+         cluster, move this data_dir aside, give this machine another id and join = true, start it, and run `ringmaster \
+         cluster add ID --url URL --peer PEER`. Nothing that was acknowledged is lost while a majority of the members is \
+         sound. If no majority is left, run `ringmaster cluster recover` on the node with the newest log (docs/RECOVERY.md)"
     )
 }

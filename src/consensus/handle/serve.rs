@@ -19,7 +19,7 @@ use super::leaders::Leader;
 use super::node::Node;
 use super::peer_status::PeerStatus;
 use super::propose::ProposeReply;
-use super::{RaftNode, gossip};
+use super::{RaftNode, generation, gossip};
 use ringmaster_domain::{NodeId, Schema};
 
 impl Node {
@@ -49,6 +49,7 @@ impl Node {
             process: Some(self.process),
             url: Some(self.settings.url.clone()),
             peer: Some(self.settings.peer_url.clone()),
+            generation: identity.lineage.generation,
         }
     }
 
@@ -102,6 +103,9 @@ impl Inbound for Gate {
 }
 
 async fn serve(node: Arc<Node>, arrived: Arrived) -> Result<Bytes, String> {
+    if arrived.cluster.is_some() && arrived.cluster == node.identity.cluster_id() {
+        generation::meet(&node, arrived.from, arrived.generation).await;
+    }
     match arrived.call {
         Call::Hello => return Ok(encode(&node.hello())),
         Call::Form => {
@@ -118,6 +122,10 @@ async fn serve(node: Arc<Node>, arrived: Arrived) -> Result<Bytes, String> {
             Some(theirs) => format!("node {} belongs to cluster {ours}, and the caller to cluster {theirs}", node.id()),
             None => format!("node {} belongs to cluster {ours}, and the caller to none", node.id()),
         });
+    }
+    let (own, theirs) = (node.identity.generation(), arrived.generation);
+    if own != theirs {
+        return Err(format!("node {} is of generation {own}, and the caller of generation {theirs}", node.id()));
     }
     // While both of them start, too.
     if arrived.call == Call::Recall {

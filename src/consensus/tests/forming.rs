@@ -196,7 +196,7 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused(on: On) {
     let peers = HttpPeers::new(NodeId(2), &super::credentials(7, 2), named.clone());
     let target = Target { id: NodeId(1), address: cluster.members[0].peer.clone() };
     for (theirs, is_refused) in [(Some(ClusterId(5)), true), (ClusterId::parse(&id), false), (None, true)] {
-        named.set(theirs);
+        named.set(theirs, ringmaster_types::Generation::ORIGINAL);
         match peers.call(&target, Call::Status, encode(&()), Duration::from_secs(30)).await {
             Err(CallError::Refused(why)) => assert!(is_refused && why.contains("belongs to cluster"), "{why}"),
             other => assert!(!is_refused && other.is_ok(), "{other:?}"),

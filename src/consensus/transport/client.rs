@@ -19,6 +19,8 @@ pub(super) const TO: &str = "ringmaster-to";
 /// The version of the calls that the sender speaks.
 pub(super) const SPOKEN: &str = "ringmaster-protocol";
 pub(super) const CLUSTER: &str = "ringmaster-cluster";
+/// Absent in the original generation.
+pub(super) const GENERATION: &str = "ringmaster-generation";
 
 /// A channel is closed after so long without a call, because a firewall may have forgotten it.
 const IDLE: Duration = Duration::from_secs(20);
@@ -65,6 +67,10 @@ impl HttpPeers {
         headers.insert(SPOKEN, PROTOCOL.into());
         if let Some(cluster) = cluster {
             headers.insert(CLUSTER, HeaderValue::try_from(cluster.to_string()).expect("an id is digits and letters"));
+        }
+        let generation = self.cluster.generation();
+        if !generation.is_original() {
+            headers.insert(GENERATION, HeaderValue::try_from(generation.to_string()).expect("it is visible ASCII"));
         }
         headers
     }

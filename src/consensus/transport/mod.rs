@@ -32,6 +32,7 @@ pub(crate) use self::network::{Finish, Introduction, Network, Sending};
 pub(crate) use self::pacing::Pacing;
 pub use self::server::{AnswerBody, MemberCalls};
 use ringmaster_domain::{ClusterId, NodeId};
+use ringmaster_types::Generation;
 
 /// The version of the calls between nodes, which each of them carries. It rises where an older node would misread a call
 /// or an answer; what such a node may pass over (a new field, a new call) needs no new version. Two neighbouring versions
@@ -160,15 +161,21 @@ pub(crate) enum CallError {
 
 /// The cluster that a node is part of, as its transport knows it: it is named in every call. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KnownCluster(Arc<RwLock<Option<ClusterId>>>);
+pub struct KnownCluster(Arc<RwLock<(Option<ClusterId>, Generation)>>);
 
 impl KnownCluster {
-    pub(crate) fn get(&self) -> Option<ClusterId> {
-        *self.0.read().unwrap_or_else(PoisonError::into_inner)
+    /// `None` until the node belongs to a cluster.
+    pub fn get(&self) -> Option<ClusterId> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).0
     }
 
-    pub(crate) fn set(&self, cluster: Option<ClusterId>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = cluster;
+    /// It changes only when the node first joins its cluster.
+    pub fn generation(&self) -> Generation {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).1
+    }
+
+    pub(crate) fn set(&self, cluster: Option<ClusterId>, generation: Generation) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = (cluster, generation);
     }
 }
 
@@ -188,6 +195,7 @@ pub(crate) trait Peers: Send + Sync + 'static {
 pub(crate) struct Arrived {
     pub from: NodeId,
     pub cluster: Option<ClusterId>,
+    pub generation: Generation,
     pub call: Call,
     pub body: Bytes,
 }

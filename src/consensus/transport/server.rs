@@ -21,12 +21,13 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::channel::PATH;
-use super::client::{CLUSTER, FROM, SPOKEN, TO};
+use super::client::{CLUSTER, FROM, GENERATION, SPOKEN, TO};
 use super::responses::{Answers, Served};
 use super::{Arrived, Call, Inbound, check_protocol};
 use ringmaster_domain::{ClusterId, NodeId};
 use ringmaster_listener::{Arriving, Gate, Handshake, Port};
 use ringmaster_trust::{Credentials, Identity, Proven};
+use ringmaster_types::Generation;
 
 /// What the paths of all calls between directory nodes begin with.
 const PREFIX: &str = "/peer/";
@@ -43,6 +44,7 @@ struct Caller {
     proven: Proven,
     node: NodeId,
     cluster: Option<ClusterId>,
+    generation: Generation,
 }
 
 /// The body of an answer.
@@ -117,7 +119,10 @@ impl Server {
             return Box::pin(err("the caller's certificate is of an authority that has ended".to_owned()));
         }
         match Call::ALL.into_iter().find(|call| *call as u8 == kind) {
-            Some(call) => self.inbound.serve(Arrived { from: caller.node, cluster: caller.cluster, call, body }),
+            Some(call) => {
+                let Caller { node: from, cluster, generation, .. } = *caller;
+                self.inbound.serve(Arrived { from, cluster, generation, call, body })
+            }
             None => Box::pin(err(format!("node {} knows no call {kind}: it may be of another version", self.node))),
         }
     }
@@ -150,7 +155,11 @@ impl Server {
             Some(text) => Some(ClusterId::parse(text).ok_or_else(|| bad("the call's cluster id is none"))?),
             None => None,
         };
-        Ok(Caller { proven: proven.clone(), node: caller, cluster })
+        let generation = match header(headers, GENERATION) {
+            Some(text) => Generation::parse(text).ok_or_else(|| bad("the call's generation is malformed"))?,
+            None => Generation::ORIGINAL,
+        };
+        Ok(Caller { proven: proven.clone(), node: caller, cluster, generation })
     }
 }
 

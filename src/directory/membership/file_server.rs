@@ -42,8 +42,14 @@ impl FileServer {
         }
         Err(ApiError::new(
             Code::Forbidden,
-            "the cluster does not know this file server by its key: it was removed, or another one has taken its place. \
-             Empty the data directory and give it a new join token (`ringmaster join-token`)",
+            format!(
+                "the cluster does not know this file server by its key. Its data directory may hold the only copies of \
+                 some files, so keep it. If the index was recovered or restored from before this server joined, run \
+                 `ringmaster join-token --replace {uuid}`, put the token in `cluster.join_token_file` and start the server \
+                 again. If the directory nodes started without their index (is a disk not mounted?), see \
+                 docs/RECOVERY.md. If the server was removed or replaced, move its data directory aside and give it a \
+                 new join token"
+            ),
         ))
     }
 }

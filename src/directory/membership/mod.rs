@@ -6,6 +6,7 @@
 
 mod access;
 mod file_server;
+pub mod generation;
 mod inventory;
 mod join;
 mod newcomers;

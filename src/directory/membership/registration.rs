@@ -163,14 +163,17 @@ async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
         && own != theirs
     {
         return Err(ApiError::invalid(format!(
-            "this data directory belongs to cluster {theirs}, and this is cluster {own}: correct server.data_dir or cluster.directory"
+            "this data directory belongs to cluster {theirs}, and this is cluster {own}: correct server.data_dir or \
+             cluster.directory. If the directory nodes started without their index (is a disk not mounted?), they have \
+             founded a new cluster: keep this data directory, which may hold the only copies, and see docs/RECOVERY.md"
         )));
     }
     let servers = node.handle().read(|store| query::servers(store)).await?;
     let Some(known) = servers.into_iter().find(|server| server.uuid == asked.uuid) else {
         let Some(server_id) = asked.server_id else { return Ok(()) };
         return Err(ApiError::invalid(format!(
-            "this data directory belonged to file server {server_id}, which was removed from the cluster: empty the directory to join as a new one"
+            "this data directory belonged to file server {server_id}, which was removed from the cluster: move it aside to \
+             join as a new server. If nobody removed it, the index is older than this server: see docs/RECOVERY.md"
         )));
     };
     let moved = known.url.trim_end_matches('/') != asked.url.trim_end_matches('/');
@@ -178,7 +181,7 @@ async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
         return Err(ApiError::new(
             Code::Forbidden,
             format!(
-                "two processes have the identity of file server {} in their data directories, one at {} and one at {}: stop one of them; a disk that was copied must be emptied before it joins",
+                "two processes have the identity of file server {} in their data directories, one at {} and one at {}: stop one of them; to add a server, move the copied data directory aside and join with a new token",
                 known.server_id, known.url, asked.url
             ),
         ));

@@ -5,6 +5,7 @@ mod batch;
 mod blobs;
 mod copy;
 mod error;
+mod generation;
 mod parts;
 mod position;
 mod range;
@@ -28,6 +29,7 @@ use tokio::sync::{Semaphore, watch};
 
 use self::authorize::Caller;
 use self::error::Failure;
+use super::generation::GenerationGuard;
 use super::joining::Joining;
 use super::log_position::PositionFile;
 use super::metrics::{Metrics, render};
@@ -55,6 +57,7 @@ pub(super) struct Context {
     pub(super) store: Arc<Store>,
     pub(super) view: watch::Receiver<View>,
     pub(super) joining: Arc<Joining>,
+    pub(super) generation: Arc<GenerationGuard>,
     pub(super) clock: SharedClock,
     pub(super) advertise: String,
     /// For copies from other file servers.
@@ -91,6 +94,7 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/healthz", get(healthz))
         .fallback(unknown)
         .method_not_allowed_fallback(other_method)
+        .layer(axum::middleware::from_fn_with_state(Arc::clone(&context), generation::fence))
         .layer(axum::middleware::from_fn_with_state(Arc::clone(&context), error::finish))
         .with_state(context)
 }

@@ -185,7 +185,7 @@ async fn the_data_directory_of_another_cluster_is_not_taken() {
     let first = Server::start(another.path(), vec![node.clone()]).await;
     let (server, _) = try_start(dir.path(), vec![node]).await.expect("starts");
     let error = tokio::time::timeout(DEADLINE, server.stopped()).await.expect("in time").expect_err("stops by itself");
-    assert!(format!("{error:#}").contains("the directory has lost its state"), "{error:#}");
+    assert!(format!("{error:#}").contains("replaced by an older one"), "{error:#}");
     assert_eq!(first.address().server_id, ServerId(1));
 }
 

@@ -6,6 +6,7 @@
 mod coverage;
 mod deployment;
 mod manifest;
+mod recovery;
 mod replay;
 
 use std::path::Path;

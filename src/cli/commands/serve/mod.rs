@@ -3,6 +3,7 @@
 mod certificate;
 mod folder;
 mod joining;
+mod restoring;
 pub(super) mod standalone;
 mod systemd;
 

@@ -11,7 +11,7 @@ use url::Url;
 
 use super::certificate::OwnCertificate;
 use super::folder::{Folder, PORT, Place, Purpose, SECRET};
-use super::{failed, hear, joining, prepare, serve, start_directory, start_file_server};
+use super::{failed, hear, joining, prepare, restoring, serve, start_directory, start_file_server};
 use crate::commands::server_args::ServeArgs;
 use crate::error::CliError;
 use crate::output::Output;
@@ -34,6 +34,7 @@ const TOKEN_MS: u64 = 60 * 60 * 1000;
 
 pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliError> {
     let folder = Folder::new(&args.folder)?;
+    let backup = restoring::pending(&args, &folder)?;
     if folder.is_set_up() {
         if let Some(address) = args.at {
             folder.move_to(address, args.insecure)?;
@@ -54,6 +55,10 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
     let issued_by = own.as_ref().map(OwnCertificate::issue).transpose()?;
     // Without a certificate it is that of a terminal which is closed, and ends this.
     let hang_up = config.tls().map(|_| hear(SignalKind::hangup())).transpose()?;
+    if let Some(backup) = backup {
+        let pass = pass(secret, ringmaster_fileserver::uuid_of(&file_server.server.data_dir)?)?;
+        match restoring::run(&backup, &args, &folder, (config, file_server, pass), session).await? {}
+    }
     let node = start_directory(config.clone()).await.map_err(|error| failed(&error))?;
     // Whoever has the secret may tell the cluster of another key: after a theft this server believes the one before.
     let pass = pass(secret, ringmaster_fileserver::uuid_of(&file_server.server.data_dir)?)?;

@@ -314,6 +314,9 @@ impl HttpBlobs {
         let value = |text: &str| HeaderValue::from_str(text).map_err(|error| unreachable(error.to_string()));
         let mut headers = HeaderMap::with_capacity(5);
         headers.insert(header::AUTHORIZATION, value(&["Bearer ", &self.mint(at, method, None, 0)?].concat())?);
+        for (name, text) in self.generation_headers() {
+            headers.insert(name, value(&text)?);
+        }
         headers.insert(REQUEST_IDS, value(&request_ids)?);
         if let Some(first) = request_ids.split(',').find(|id| !id.is_empty()) {
             headers.insert(REQUEST_ID, value(first)?);

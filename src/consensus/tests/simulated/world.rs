@@ -149,7 +149,7 @@ impl Peers for Wires {
         patience: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let cluster: Option<ClusterId> = self.cluster.get();
-        let arrived = Arrived { from: self.from, cluster, call, body };
+        let arrived = Arrived { from: self.from, cluster, generation: self.cluster.generation(), call, body };
         let carried = Arc::clone(&self.world).carry(target.id, arrived);
         Box::pin(async move {
             timeout(patience, carried).await.unwrap_or_else(|_| Err(CallError::Broken("no answer in time".into())))

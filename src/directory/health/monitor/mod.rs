@@ -11,6 +11,7 @@ use ringmaster_consensus::{Handle, QueryKind};
 use ringmaster_domain::query;
 use ringmaster_domain::{Epoch, ServerId};
 
+pub use probe::Allegiance;
 pub(crate) use probe::Prober;
 pub(crate) use watch::{ServerWatch, address};
 

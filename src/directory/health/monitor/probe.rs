@@ -1,27 +1,70 @@
 //! Looking whether a file server is there: itself, not something at its address.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use reqwest::Response;
 
 use ringmaster_client::blobs::ServerAddress;
+use ringmaster_consensus::KnownCluster;
 use ringmaster_domain::{ClusterId, ServerUuid};
+use ringmaster_protocol::generation::{DIRECTORY_NODES, Stamp};
 use ringmaster_protocol::health::{Health, MAX_HEALTH_BYTES};
 use ringmaster_trust::{Credentials, Identity, Members};
 
 /// Connecting and the whole answer. A file server is on the same network, and `/healthz` waits for no disk.
 const DEADLINE: Duration = Duration::from_secs(1);
 
-/// Makes probes. A clone shares nothing that matters.
+/// The directory that a file server belongs to.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Allegiance {
+    pub stamp: Stamp,
+    /// The URLs of the directory nodes that it knows. It names them only to an operator.
+    pub nodes: Vec<String>,
+}
+
+/// Makes probes.
 #[derive(Debug)]
-pub(crate) struct Prober(Members);
+pub(crate) struct Prober {
+    members: Members,
+    own: OnceLock<KnownCluster>,
+}
 
 impl Prober {
     pub(crate) fn new(credentials: Credentials) -> Self {
         // Each probe has a connection of its own: that it can be made is half of what is asked.
-        Self(Members::new(credentials, |client| {
+        let members = Members::new(credentials, |client| {
             client.retry(reqwest::retry::never()).connect_timeout(DEADLINE).pool_max_idle_per_host(0)
-        }))
+        });
+        Self { members, own: OnceLock::new() }
+    }
+
+    /// Names this node's generation in every probe from now on.
+    pub(crate) fn speak_for(&self, cluster: KnownCluster) {
+        self.own.get_or_init(|| cluster);
+    }
+
+    async fn send(&self, uuid: ServerUuid, url: &str) -> Result<Response, String> {
+        let client = self.members.member(Identity::FileServer(uuid)).map_err(|error| format!("{error:#}"))?;
+        let request = client.get(format!("{}/healthz", url.trim_end_matches('/')));
+        let own = self.own.get().map(|own| Stamp::new(own.get(), own.generation()));
+        let headers = own.into_iter().flat_map(Stamp::headers);
+        let request = headers.fold(request, |request, (name, value)| request.header(name, value));
+        request.send().await.map_err(|error| ringmaster_trust::why(&error))
+    }
+
+    /// What a file server says about its generation, even in a refusal; `None` from a release without generations. Takes
+    /// a second at most.
+    ///
+    /// # Errors
+    /// Why that server did not respond.
+    pub(crate) async fn generation(&self, uuid: ServerUuid, url: &str) -> Result<Option<Allegiance>, String> {
+        let response = tokio::time::timeout(DEADLINE, self.send(uuid, url)).await;
+        let response = response.map_err(|_| format!("no response in {} s", DEADLINE.as_secs()))??;
+        let stamp = Stamp::read(|name| response.headers().get(name).map(|value| value.as_bytes()))?;
+        let nodes = response.headers().get(DIRECTORY_NODES).and_then(|nodes| nodes.to_str().ok()).unwrap_or_default();
+        Ok(stamp.map(|stamp| Allegiance { stamp, nodes: nodes.split_whitespace().map(str::to_owned).collect() }))
     }
 
     /// What the file server that is expected at the address says of itself; another one is not believed. Takes `patience` at
@@ -30,11 +73,7 @@ impl Prober {
     /// # Errors
     /// Why there is no answer of that server.
     pub(crate) async fn ask(&self, uuid: ServerUuid, url: &str, patience: Duration) -> Result<Health, String> {
-        let client = self.0.member(Identity::FileServer(uuid)).map_err(|error| format!("{error:#}"))?;
-        let asking = async {
-            let url = format!("{}/healthz", url.trim_end_matches('/'));
-            health(client.get(url).send().await.map_err(|error| ringmaster_trust::why(&error))?).await
-        };
+        let asking = async { health(self.send(uuid, url).await?).await };
         let answered = tokio::time::timeout(patience, asking).await;
         answered.map_err(|_| format!("no answer in {} s", patience.as_secs()))?
     }

@@ -174,7 +174,7 @@ impl ServerWatch {
     }
 
     /// Whether a heartbeat of this epoch came within the last two periods.
-    pub(super) fn heard_lately(&self, server_id: ServerId, epoch: Epoch) -> bool {
+    pub(crate) fn heard_lately(&self, server_id: ServerId, epoch: Epoch) -> bool {
         let seen = self.seen();
         let Some((at, heartbeat)) = seen.get(&server_id).and_then(|sight| sight.heartbeat.as_ref()) else {
             return false;

@@ -6,6 +6,8 @@ pub(crate) const SCHEMA: &[u8] = b"schema_version";
 pub(crate) const NEXT_FILE_ID: &[u8] = b"next_file_id";
 pub(crate) const NEXT_USER_ID: &[u8] = b"next_user_id";
 pub(crate) const NEXT_SERVER_ID: &[u8] = b"next_server_id";
+/// The counter of the generation that last recovered the state. From schema 2 on.
+pub(crate) const GENERATION: &[u8] = b"generation";
 /// The last fence that was given.
 pub(crate) const FENCE: &[u8] = b"fence";
 /// The last key of `Expiries` that was worked off, of each class.

@@ -1,0 +1,100 @@
+//! `backup.json`: which cluster a folder belongs to, and whether its backups include the files' bytes.
+
+use anyhow::{Context, bail, ensure};
+use serde::{Deserialize, Serialize};
+
+use super::{Folder, read_text};
+use crate::damaged;
+use crate::format::Head;
+use crate::index::Index;
+
+/// The format of a folder of index-only backups. A folder of full backups names no format.
+const INDEX_ONLY_FORMAT: u32 = 2;
+
+/// The cluster is named in every index too, so that a change of this file is noticed.
+#[derive(Serialize, Deserialize)]
+struct Label {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    format: Option<u32>,
+    cluster_id: String,
+    cluster_name: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    index_only: bool,
+}
+
+impl Folder {
+    /// Reserves the folder for full backups of this cluster.
+    ///
+    /// # Errors
+    /// When it holds another cluster's backups, or index-only ones.
+    pub fn claim(&self, head: &Head) -> anyhow::Result<()> {
+        self.claim_for(head, false)
+    }
+
+    /// Reserves the folder for index-only backups of this cluster.
+    ///
+    /// # Errors
+    /// When it holds another cluster's backups, or full ones.
+    pub fn claim_index_only(&self, head: &Head) -> anyhow::Result<()> {
+        self.claim_for(head, true)
+    }
+
+    /// The kinds do not share a folder, so that frequent index-only backups never displace the full ones.
+    fn claim_for(&self, head: &Head, index_only: bool) -> anyhow::Result<()> {
+        let (path, root) = (self.label_path(), self.root.display());
+        if path.exists() {
+            self.belongs(head)?;
+            let kind = if index_only { "full" } else { "index-only" };
+            ensure!(self.is_index_only()? == index_only, "{root} holds {kind} backups: use one folder for each kind");
+            return Ok(());
+        }
+        // Without its label, the folder could be taken for another cluster's or kind, whose pruning would remove its backups.
+        if let Some(newest) = self.list()?.pop() {
+            let is_same = !index_only && Index::open(&newest)?.head.cluster_id == head.cluster_id;
+            ensure!(is_same, "{root} holds backups but no backup.json: put that file back, or use another folder");
+        }
+        let label = Label {
+            format: index_only.then_some(INDEX_ONLY_FORMAT),
+            cluster_id: head.cluster_id.clone(),
+            cluster_name: head.cluster_name.clone(),
+            index_only,
+        };
+        self.write_whole(&path, serde_json::to_string(&label)?.as_bytes())
+    }
+
+    /// Whether the folder's backups consist of their indexes alone.
+    ///
+    /// # Errors
+    /// When `backup.json` cannot be read.
+    pub fn is_index_only(&self) -> anyhow::Result<bool> {
+        Ok(self.label()?.index_only)
+    }
+
+    fn label(&self) -> anyhow::Result<Label> {
+        let path = self.label_path();
+        let text = read_text(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        let label: Label = serde_json::from_str(&text).map_err(|error| damaged(&path, error))?;
+        if let Some(format) = label.format.filter(|format| *format > INDEX_ONLY_FORMAT) {
+            bail!("{} has format {format}: use the release that wrote it, or a newer one", path.display());
+        }
+        Ok(label)
+    }
+
+    /// # Errors
+    /// When the folder is of another cluster than the index.
+    pub fn belongs(&self, head: &Head) -> anyhow::Result<()> {
+        let (path, label) = (self.label_path(), self.label()?);
+        if label.cluster_id != head.cluster_id || label.cluster_name != head.cluster_name {
+            bail!(
+                "{} says that the folder is of cluster {} ({}), and this is cluster {} ({}): use another folder for each \
+                 cluster; if it is the same one, the file is damaged",
+                path.display(),
+                label.cluster_name,
+                label.cluster_id,
+                head.cluster_name,
+                head.cluster_id
+            );
+        }
+        Ok(())
+    }
+}

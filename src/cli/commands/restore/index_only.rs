@@ -1,0 +1,260 @@
+//! `restore --index-only`: rebuilds a stopped node from a backup's index, for the file servers that still hold the bytes.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use crate::commands::backup::blocking;
+use crate::commands::survey::{self, Surveyed};
+use crate::error::CliError;
+use crate::lost;
+use crate::progress::Progress;
+use crate::session::Session;
+use ringmaster_backup::{FileFault, Folder, Index, Presence, name_faults};
+use ringmaster_client::blobs::http::HttpBlobs;
+use ringmaster_client::blobs::{BlobError, ServerAddress};
+use ringmaster_config::DirectoryConfig;
+use ringmaster_consensus::recovery::{self, Recovery};
+use ringmaster_domain::rows::{Server, WrappedKey};
+use ringmaster_domain::{BlobId, ClusterId, Generation, WallTime, query};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api;
+use ringmaster_protocol::blob::MAX_INVENTORY_ITEMS;
+use ringmaster_protocol::generation::Stamp;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_protocol::sealed::{unwrap, wrap};
+use ringmaster_trust::Identity;
+
+#[derive(Serialize)]
+struct Report {
+    cluster_id: ClusterId,
+    generation: Generation,
+    applied_index: u64,
+    taken_at: String,
+    /// An earlier run had restored it; this one only compared.
+    restored_before: bool,
+    warnings: Vec<String>,
+    #[serde(flatten)]
+    comparison: Comparison,
+}
+
+/// The backup's index against the file servers' inventories.
+#[derive(Default, Serialize)]
+struct Comparison {
+    /// File servers whose inventory could not be read, and why.
+    unreachable: BTreeMap<u64, String>,
+    /// File servers whose inventory was read completely.
+    compared_servers: usize,
+    /// Files and old versions with a part of which no inventory has a copy.
+    missing_files: u64,
+    /// The first `MAX_NAMED` of them.
+    missing: Vec<FileFault>,
+    /// Copies that no file of the backup names.
+    unnamed_copies: u64,
+    unnamed_bytes: u64,
+}
+
+/// The node that receives the index.
+struct Target<'a> {
+    path: &'a Path,
+    config: DirectoryConfig,
+    ring: KeyRing,
+}
+
+/// `backup` is the folder and the path of the index in it; `config` is the path of the node's configuration.
+pub(super) async fn run(
+    (folder, backup): (Folder, PathBuf),
+    config: &Path,
+    old: Option<KeyRing>,
+    session: &Session,
+    progress: &Progress,
+) -> Result<(), CliError> {
+    let (path, config) = (config, survey::load(config)?);
+    let target = Target { path, ring: KeyRing::read(&config.cluster.secret_file)?, config };
+    progress.begin(format!("reading {}", backup.display()), 0);
+    let index = Arc::new(blocking(move || Index::open(&backup)).await?);
+    folder.belongs(&index.head)?;
+    let cluster_id =
+        ClusterId::parse(&index.head.cluster_id).ok_or_else(|| CliError::refused("the index names no cluster"))?;
+    let servers = query::servers(&*index).map_err(anyhow::Error::from)?;
+    let dir = target.config.node.data_dir.clone();
+    let standing = recovery::standing(&dir)?;
+    let mut warnings = Vec::new();
+    let generation = match &standing {
+        None => {
+            progress.begin("restoring the index", 0);
+            restore(&target, (&index, cluster_id), &servers, old.as_ref(), session, &mut warnings).await?
+        }
+        Some(found) if found.restored_from == Some(index.sha256.to_string()) && found.superseded_by.is_none() => {
+            if found.unfinished {
+                blocking(move || recovery::finish(&dir)).await?;
+            }
+            found.generation
+        }
+        Some(found) => return Err(occupied(&dir, found.cluster_id, cluster_id)),
+    };
+    progress.begin("comparing the index with the file servers", 0);
+    let report = Report {
+        cluster_id,
+        generation,
+        applied_index: index.head.applied_index,
+        taken_at: api::time(WallTime(index.head.taken_at_wall_ms)),
+        restored_before: standing.is_some_and(|found| !found.unfinished),
+        warnings,
+        comparison: compare(&target, Stamp::new(Some(cluster_id), generation), &index, &servers).await?,
+    };
+    session.out.answer(&report, describe);
+    Ok(())
+}
+
+fn occupied(dir: &Path, found: Option<ClusterId>, wanted: ClusterId) -> CliError {
+    let shown = dir.display();
+    let error = match found {
+        Some(found) if found == wanted => CliError::refused(format!("{shown} still holds an index of this cluster"))
+            .hint(format!("it may be newer than the backup: see `ringmaster cluster recover {shown}`")),
+        Some(found) => {
+            CliError::refused(format!("the backup is of another cluster ({wanted}) than {shown}, which holds {found}"))
+                .hint("a node that starts without its index founds a new cluster")
+        }
+        None => CliError::refused(format!("{shown} belongs to a node that waits for a cluster")),
+    };
+    error.hint("nothing was changed; to restore the backup here, stop the node and move that folder aside")
+}
+
+fn foreign(evidence: &str) -> CliError {
+    CliError::refused(format!("the backup is of another cluster: {evidence}"))
+        .hint("nothing was changed; give the configuration and the secret of the cluster that was backed up")
+}
+
+async fn restore(
+    target: &Target<'_>,
+    (index, cluster_id): (&Arc<Index>, ClusterId),
+    servers: &[Server],
+    old: Option<&KeyRing>,
+    session: &Session,
+    warnings: &mut Vec<String>,
+) -> Result<Generation, CliError> {
+    let Target { path, config, ring } = target;
+    if index.head.cluster_name != config.cluster.name {
+        return Err(foreign(&format!("its name is {:?}, not {:?}", index.head.cluster_name, config.cluster.name)));
+    }
+    let rewrapped = data_key(index, ring, old)?;
+    let surveyed = survey::file_servers(path, ring, servers).await?;
+    let local = survey::local_file_server(path).and_then(|(_, stamp)| stamp.cluster_id);
+    let mut owners = surveyed.iter().filter_map(|server| server.cluster_id).chain(local);
+    if let Some(other) = owners.find(|owner| *owner != cluster_id) {
+        return Err(foreign(&format!("it is of {cluster_id}, and a file server belongs to {other}")));
+    }
+    if rewrapped.is_some() && !surveyed.iter().any(|server| server.cluster_id.is_some()) {
+        return Err(foreign("it has another secret, and none of its file servers accepts the current one")
+            .hint("if the secret was changed since the backup, start the file servers first"));
+    }
+    let peers = config.cluster.members.iter().map(|member| member.peer.as_str());
+    survey::ensure_no_leader(session, ring, cluster_id, &surveyed, peers).await?;
+    let (dir, own, rows) = (config.node.data_dir.clone(), survey::member(config), index.clone());
+    let loading = move || Recovery::of_index(&dir, own.id, &*rows, (rows.head.applied_index, rows.sha256));
+    let mut recovery = blocking(loading).await?;
+    if let Some(key) = rewrapped {
+        recovery.rewrap_data_key(key);
+    }
+    warnings.clone_from(&recovery.summary().warnings);
+    let unknown = surveyed.iter().filter(|server| server.generation.is_none());
+    warnings.extend(unknown.map(Surveyed::line).map(|line| line.trim_end().to_owned()));
+    let generation = survey::next_generation(recovery.summary().counter, cluster_id, &surveyed)?;
+    let (own, now) = (survey::member(config), WallTime(SharedClock::system().wall_ms()));
+    Ok(blocking(move || recovery.commit(generation, own, now)).await?.generation)
+}
+
+/// Checks that the node's secret opens the backup's data key. If only `old` does, returns the key wrapped anew.
+fn data_key(index: &Index, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Option<WrappedKey>, CliError> {
+    let wrapped = query::data_key(index).map_err(anyhow::Error::from)?;
+    let Some(wrapped) = wrapped.filter(|wrapped| unwrap(ring, wrapped).is_none()) else { return Ok(None) };
+    let key = old.and_then(|old| unwrap(old, &wrapped)).ok_or_else(|| {
+        foreign("this node's cluster secret does not open it")
+            .hint("if the secret was changed since the backup, give the earlier one with --old-secret-file")
+    })?;
+    Ok(Some(wrap(ring.first(), &key, SharedClock::system().random())))
+}
+
+/// Reads the file servers' inventories as the restored node, which also moves them to its generation.
+async fn compare(
+    target: &Target<'_>,
+    own: Stamp,
+    index: &Arc<Index>,
+    servers: &[Server],
+) -> Result<Comparison, CliError> {
+    let credentials = survey::credentials(&target.ring, Identity::Directory(target.config.node.node_id()))?;
+    let blobs = HttpBlobs::new(credentials, None, move || own.cluster_id, SharedClock::system());
+    let blobs = blobs.with_generation(move || own);
+    let (mut found, mut absent) = (Comparison::default(), BTreeMap::new());
+    for range in Presence::ranges(index) {
+        let reading = index.clone();
+        let mut presence = blocking(move || Presence::of(&reading, range)).await?;
+        for server in servers {
+            if !found.unreachable.contains_key(&server.server_id.0)
+                && let Err(error) = list(&blobs, server, &mut presence, &mut found).await
+            {
+                found.unreachable.insert(server.server_id.0, error.to_string());
+            }
+        }
+        found.compared_servers = servers.len() - found.unreachable.len();
+        if found.compared_servers == 0 {
+            // Nothing is known, so nothing is reported as missing.
+            return Ok(found);
+        }
+        presence.collect_absent("no copy was found", &mut absent);
+    }
+    let reading = index.clone();
+    (found.missing, found.missing_files) = blocking(move || name_faults(&reading, &absent)).await?;
+    Ok(found)
+}
+
+async fn list(
+    blobs: &HttpBlobs,
+    server: &Server,
+    presence: &mut Presence,
+    found: &mut Comparison,
+) -> Result<(), BlobError> {
+    let at =
+        ServerAddress { server_id: server.server_id, epoch: server.epoch, uuid: server.uuid, url: server.url.clone() };
+    let (mut after, end) = (presence.range.start().0.checked_sub(1).map(BlobId), *presence.range.end());
+    loop {
+        let page = blobs.inventory(&at, after, MAX_INVENTORY_ITEMS).await?;
+        for item in page.items.iter().filter(|item| item.blob_id <= end) {
+            if !presence.see(item.blob_id, item.copy.is_some()) {
+                found.unnamed_copies += 1;
+                found.unnamed_bytes = found.unnamed_bytes.saturating_add(item.size);
+            }
+        }
+        match page.next {
+            Some(next) if next < end && Some(next) > after => after = Some(next),
+            _ => return Ok(()),
+        }
+    }
+}
+
+fn describe(report: &Report) -> String {
+    let Report { cluster_id, generation, applied_index, taken_at, comparison, .. } = report;
+    let verb = if report.restored_before { "Already restored" } else { "Restored" };
+    let mut text = format!(
+        "{verb}: the index of cluster {cluster_id} as of {taken_at} (log entry {applied_index}), in generation {generation}\n"
+    );
+    text.extend(report.warnings.iter().map(|warning| format!("warning: {warning}\n")));
+    if comparison.compared_servers > 0 {
+        text += &format!("files without a copy: {}\n", comparison.missing_files);
+        let missing = lost::lines(&comparison.missing, comparison.missing_files, "--json names them");
+        text.extend(missing.map(|line| format!("  {line}\n")));
+        text += &format!(
+            "copies that no file names: {}, with {} bytes\n",
+            comparison.unnamed_copies, comparison.unnamed_bytes
+        );
+    }
+    text.extend(comparison.unreachable.iter().map(|(id, why)| format!("file server {id} was not compared: {why}\n")));
+    if !comparison.unreachable.is_empty() {
+        text +=
+            "The comparison is incomplete. Run this command again when the node and those file servers are running.\n";
+    }
+    text + "Nothing was deleted. Start the node and check your files. Safe mode is on until you run `ringmaster safe-mode off`.\n"
+}

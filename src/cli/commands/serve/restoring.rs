@@ -1,0 +1,116 @@
+//! `serve --restore`: fills a new folder from a backup before its users' ports open.
+//!
+//! The servers first run with those ports elsewhere, so that nobody sees an empty cluster or signs up in it. Then the
+//! process replaces itself, because a node cannot be started twice in one process.
+
+use std::convert::Infallible;
+use std::fs;
+use std::io::ErrorKind;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use super::folder::Folder;
+use super::{failed, start_directory, start_file_server};
+use crate::commands::server_args::ServeArgs;
+use crate::commands::{restore, secret};
+use crate::error::CliError;
+use crate::output::Output;
+use crate::session::Session;
+use ringmaster_config::{DirectoryConfig, FileServerConfig};
+use ringmaster_platform::local;
+use ringmaster_protocol::join::SignedToken;
+use ringmaster_protocol::key_ring::KeyRing;
+
+/// Exists while a restore is unfinished, and holds the path of its backup.
+const RESTORING: &str = "restoring";
+/// The same file after the restore, so that `--restore` may stay in a service definition.
+const RESTORED: &str = "restored";
+/// How long a new cluster may take to elect its only node and create its data key.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL: Duration = Duration::from_millis(50);
+
+/// Returns the backup that has to be restored before the folder serves users. Changes nothing.
+pub(super) fn pending(args: &ServeArgs, folder: &Folder) -> Result<Option<PathBuf>, CliError> {
+    let shown = folder.path().display();
+    let Some(backup) = &args.restore else {
+        return match marker(folder, RESTORING)? {
+            None => Ok(None),
+            Some(backup) => Err(CliError::refused(format!("the restore into {shown} is unfinished"))
+                .hint(format!("continue it with --restore '{backup}'"))),
+        };
+    };
+    let backup = std::path::absolute(backup).map_err(|error| CliError::local("cannot find the backup", &error))?;
+    if marker(folder, RESTORED)?.is_some_and(|restored| restored == backup.to_string_lossy()) {
+        return Ok(None);
+    }
+    if folder.is_set_up() && !folder.unclaimed().exists() && marker(folder, RESTORING)?.is_none() {
+        return Err(CliError::refused(format!("{shown} is in use, and a restore would replace its files"))
+            .hint("nothing was changed; restore into a new folder"));
+    }
+    restore::open_full(&backup, args.index)?;
+    Ok(Some(backup))
+}
+
+fn marker(folder: &Folder, name: &str) -> Result<Option<String>, CliError> {
+    let path = folder.path().join(name);
+    match fs::read_to_string(&path) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(CliError::local(format!("cannot read {}", path.display()), &error)),
+    }
+}
+
+/// Restores `backup` and starts this command anew. Returns only on failure; running it again continues.
+pub(super) async fn run(
+    backup: &Path,
+    args: &ServeArgs,
+    folder: &Folder,
+    (mut config, file_server, pass): (DirectoryConfig, FileServerConfig, SignedToken),
+    session: &Session,
+) -> Result<Infallible, CliError> {
+    let cannot = |error| CliError::local(format!("cannot write to {}", folder.path().display()), &error);
+    let ring = KeyRing::read(&config.cluster.secret_file)?;
+    let peer = config.node.peer_advertise().as_str().parse().map_err(|error| CliError::usage(format!("{error}")))?;
+    let directory = session.operator(vec![peer], &ring)?;
+    config.node.listen_elsewhere(([127, 0, 0, 1], 0).into());
+    config.s3.listen = None;
+    let node = start_directory(config).await.map_err(|error| failed(&error))?;
+    let servers = node.with(start_file_server(file_server, Some(pass)).await.map_err(|error| failed(&error))?);
+    let (restoring, next) = (folder.path().join(RESTORING), folder.path().join("restoring.next"));
+    drop(fs::remove_file(&next));
+    secret::write(&next, backup.to_string_lossy().as_bytes())?;
+    fs::rename(&next, &restoring).and_then(|()| local::sync_folder(folder.path())).map_err(cannot)?;
+    let restore = async {
+        let started = async {
+            while !directory.restore_status().await.is_ok_and(|status| status.data_key.is_some()) {
+                tokio::time::sleep(POLL).await;
+            }
+        };
+        let started = tokio::time::timeout(START_TIMEOUT, started).await;
+        started.map_err(|_| CliError::unavailable("the new cluster did not start in time"))?;
+        let options = restore::Options::new(backup, args.index, args.old_secret_file.clone(), args.without_damaged);
+        restore::into(&options, &directory, &ring, session).await
+    };
+    let restored = tokio::select! {
+        restored = restore => restored,
+        reason = servers.stopped => Err(failed(&reason)),
+    };
+    let stopped = servers.stop.await;
+    Output::note(restored?.trim_end());
+    stopped.map_err(|error| failed(&error))?;
+    match fs::remove_file(folder.unclaimed()) {
+        Err(error) if error.kind() != ErrorKind::NotFound => return Err(cannot(error)),
+        _ => {}
+    }
+    fs::rename(&restoring, folder.path().join(RESTORED))
+        .and_then(|()| local::sync_folder(folder.path()))
+        .map_err(cannot)?;
+    let error = match std::env::current_exe() {
+        Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
+        Err(error) => error,
+    };
+    Err(CliError::local("the backup is restored, but the server cannot restart", &error)
+        .hint("run the same command again"))
+}

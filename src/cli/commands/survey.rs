@@ -1,0 +1,145 @@
+//! What an offline recovery finds out about the rest of its cluster before it starts a new generation.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde::Serialize;
+
+use crate::error::CliError;
+use crate::session::Session;
+use ringmaster_config::{DirectoryConfig, FileServerConfig, Role};
+use ringmaster_consensus::Member;
+use ringmaster_directory::membership::generation::survey;
+use ringmaster_domain::rows::Server;
+use ringmaster_domain::{ClusterId, Generation};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::generation::Stamp;
+use ringmaster_protocol::key_ring::KeyRing;
+use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
+
+/// How long a directory node may take to show that it has a leader.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Directory nodes that are asked. A cluster has a handful.
+const MAX_NODES: usize = 128;
+
+/// A file server that the index names.
+#[derive(Serialize)]
+pub(super) struct Surveyed {
+    pub(super) server_id: u64,
+    url: String,
+    pub(super) cluster_id: Option<ClusterId>,
+    pub(super) generation: Option<Generation>,
+    /// Why its generation is unknown.
+    problem: Option<String>,
+    /// The directory nodes that it knows.
+    #[serde(skip)]
+    nodes: Vec<String>,
+}
+
+impl Surveyed {
+    fn new(server: &Server, found: Result<Stamp, String>) -> Self {
+        Self {
+            server_id: server.server_id.0,
+            url: server.url.clone(),
+            cluster_id: found.as_ref().ok().and_then(|stamp| stamp.cluster_id),
+            generation: found.as_ref().ok().map(|stamp| stamp.generation),
+            problem: found.err(),
+            nodes: Vec::new(),
+        }
+    }
+
+    /// A file server that cannot be asked without the cluster secret.
+    pub(super) fn unasked(server: &Server) -> Self {
+        Self::new(server, Err("not contacted, because the node's configuration was not found (--config)".to_owned()))
+    }
+
+    pub(super) fn line(&self) -> String {
+        let state = self.generation.map(|generation| format!("generation {generation}"));
+        format!(
+            "file server {} at {}: {}\n",
+            self.server_id,
+            self.url,
+            state.or(self.problem.clone()).unwrap_or_default()
+        )
+    }
+}
+
+pub(super) fn load(path: &Path) -> Result<DirectoryConfig, CliError> {
+    DirectoryConfig::load(path, ringmaster_config::environment_of(Role::Directory), &[])
+        .map_err(|error| CliError::usage(format!("{} is not right:\n  {}", path.display(), error.lines().join("\n  "))))
+}
+
+/// The node of a configuration as a member of its cluster.
+pub(super) fn member(config: &DirectoryConfig) -> Member {
+    let (url, peer) = (config.node.advertise().as_str().to_owned(), config.node.peer_advertise().as_str().to_owned());
+    Member { id: config.node.node_id(), url, peer }
+}
+
+/// A certificate for `identity` that trusts every key of the ring.
+pub(super) fn credentials(ring: &KeyRing, identity: Identity) -> anyhow::Result<Credentials> {
+    let credentials = Credentials::issued(&CertificateAuthority::new(ring.first())?, identity, &SharedClock::system())?;
+    let authorities = ring.keys().iter().map(|key| Ok(CertificateAuthority::new(key)?.public()));
+    credentials.believe(authorities.collect::<anyhow::Result<_>>()?);
+    Ok(credentials)
+}
+
+/// Asks each file server for its generation. `config` is the path of the node's configuration: in a folder of `serve`,
+/// the file server has stopped with the node, so its generation is read from its data directory.
+pub(super) async fn file_servers(config: &Path, ring: &KeyRing, servers: &[Server]) -> Result<Vec<Surveyed>, CliError> {
+    let responses = survey(credentials(ring, Identity::Operator)?, servers).await;
+    let local = local_file_server(config);
+    let surveyed = servers.iter().zip(responses).map(|(server, response)| {
+        let nodes = response.iter().flatten().flat_map(|allegiance| allegiance.nodes.clone()).collect();
+        let response = response.map(|found| found.map(|allegiance| allegiance.stamp));
+        let found = match (response, local.filter(|(uuid, _)| *uuid == server.uuid)) {
+            (Ok(Some(stamp)), _) | (Err(_), Some((_, stamp))) => Ok(stamp),
+            (Ok(None), _) => Err("its release cannot refuse the old directory nodes: upgrade it".to_owned()),
+            (Err(why), None) => Err(format!("unreachable ({why})")),
+        };
+        Surveyed { nodes, ..Surveyed::new(server, found) }
+    });
+    Ok(surveyed.collect())
+}
+
+/// The file server whose configuration lies beside the node's, if its data directory is readable.
+pub(super) fn local_file_server(config: &Path) -> Option<(ringmaster_domain::ServerUuid, Stamp)> {
+    let path = config.with_file_name("fileserver.toml");
+    let config = FileServerConfig::load(&path, ringmaster_config::environment_of(Role::FileServer), &[]).ok()?;
+    let dir = &config.server.data_dir;
+    ringmaster_fileserver::uuid_of(dir).ok()?.zip(ringmaster_fileserver::stamp_of(dir).ok()?)
+}
+
+/// Refuses a recovery while a node that one of `servers` knows, or one at `peers`, has a leader: the recovery would take
+/// the file servers away from a working cluster.
+pub(super) async fn ensure_no_leader<'a>(
+    session: &Session,
+    ring: &KeyRing,
+    cluster_id: ClusterId,
+    servers: &'a [Surveyed],
+    peers: impl Iterator<Item = &'a str>,
+) -> Result<(), CliError> {
+    let known = servers.iter().flat_map(|server| &server.nodes).map(String::as_str);
+    let peers: BTreeSet<&str> = peers.chain(known).collect();
+    let questions = peers.into_iter().take(MAX_NODES).map(async |peer| {
+        let node = session.operator(vec![peer.parse().ok()?], ring).ok()?;
+        // A linearizable read, which needs a quorum.
+        let status = tokio::time::timeout(NODE_TIMEOUT, node.restore_status()).await.ok()?.ok()?;
+        (status.cluster_id == cluster_id.to_string()).then_some(peer)
+    });
+    match join_all(questions.collect::<Vec<_>>()).await.into_iter().flatten().next() {
+        None => Ok(()),
+        Some(peer) => Err(CliError::refused(format!("the cluster is running and has a leader, as {peer} reports"))
+            .hint("nothing was changed; replace single nodes with `ringmaster cluster remove` and `cluster add`")
+            .hint("to abandon the running cluster and its latest changes, stop all of its directory nodes first")),
+    }
+}
+
+/// A generation above `counter` and above that of every file server of the cluster that responded.
+pub(super) fn next_generation(counter: u32, cluster: ClusterId, servers: &[Surveyed]) -> Result<Generation, CliError> {
+    let ours = servers.iter().filter(|server| server.cluster_id == Some(cluster));
+    let highest = ours.filter_map(|server| server.generation).map(Generation::counter).fold(counter, u32::max);
+    Generation::after(highest, SharedClock::system().random_u128())
+        .ok_or_else(|| CliError::refused(format!("no generation is left above {highest}")))
+}

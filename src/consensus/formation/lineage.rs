@@ -1,0 +1,39 @@
+//! What a node has stored about recoveries of its cluster.
+
+use serde::{Deserialize, Serialize};
+
+use ringmaster_types::Generation;
+
+/// The folder, in a data directory, in which a recovery builds the new log and state.
+pub(crate) const STAGING: &str = "recovery.tmp";
+
+/// Part of `node.json`. It is absent there until the node takes part in a recovery or learns of one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lineage {
+    pub generation: Generation,
+    /// The newer or rival generation that this node has met. It no longer starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub superseded_by: Option<Generation>,
+    /// A recovery is committed, and has yet to move its log and state into place.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unfinished: bool,
+    /// The SHA-256 of the backup index from which this generation was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_from: Option<String>,
+}
+
+impl Lineage {
+    pub(crate) fn of(generation: Generation) -> Self {
+        Self { generation, ..Self::default() }
+    }
+}
+
+/// The message of a node of generation `own` that has met generation `other`.
+pub(crate) fn superseded(own: Generation, other: Generation) -> String {
+    format!(
+        "the cluster was recovered without this node: it is of generation {own} and has met generation {other}. It \
+         stops and has deleted nothing. Its data_dir may hold changes that the recovered cluster lacks. To use this \
+         machine again, move its data_dir aside and add it under a new id. To continue from this node's data instead, \
+         stop all other directory nodes and run `ringmaster cluster recover` on it (docs/RECOVERY.md)"
+    )
+}

@@ -1,0 +1,90 @@
+//! Stops a node whose cluster was recovered without it.
+//!
+//! Calls between nodes of different generations are refused (`serve.rs`). A node also asks every peer that it knows, at
+//! its start and periodically, because the recovered cluster has no reason to call it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::super::formation::{Hello, Identity, Lineage, superseded};
+use super::super::transport::{Call, KnownCluster, Target, decode, encode};
+use super::Handle;
+use super::node::Node;
+use ringmaster_domain::NodeId;
+use ringmaster_types::{Generation, Relation};
+
+/// Between two rounds. Until the next one, file servers already refuse an outdated node.
+const INTERVAL: Duration = Duration::from_secs(3);
+
+impl Handle {
+    /// The generation of the cluster that this node belongs to.
+    pub fn generation(&self) -> Generation {
+        self.node.identity.generation()
+    }
+
+    /// This node's cluster and generation, for holders that must not keep the node alive.
+    pub fn known_cluster(&self) -> KnownCluster {
+        self.node.environment.cluster.clone()
+    }
+
+    /// Stops this node, now and at every later start, because generation `other` has taken over its cluster.
+    pub async fn supersede(&self, other: Generation, witness: &str) {
+        supersede(&self.node, other, witness).await;
+    }
+}
+
+async fn supersede(node: &Arc<Node>, other: Generation, witness: &str) {
+    let saver = Arc::clone(node);
+    let save = move || {
+        saver.identity.change(|identity| {
+            let met = identity.lineage.superseded_by.into_iter().chain([other]);
+            let lineage = Lineage { superseded_by: met.max_by_key(|met| met.counter()), ..identity.lineage.clone() };
+            Ok(Identity { lineage, ..identity.clone() })
+        })
+    };
+    // If it cannot be stored, the node meets the same witness again after its next start.
+    if let Ok(Err(error)) = node.environment.tasks.blocking(save).await {
+        tracing::warn!(%error, "cannot store that the cluster was recovered without this node");
+    }
+    node.stopper.stop(format!("according to {witness}, {}", superseded(node.identity.generation(), other)));
+}
+
+/// Stops this node if `peer`, a node of the same cluster, is of a newer generation. A rival does not stop it: the file
+/// servers decide between rivals, so that a stray node cannot take down a working cluster.
+pub(super) async fn meet(node: &Arc<Node>, peer: NodeId, theirs: Generation) {
+    if theirs.relative_to(node.identity.generation()) == Relation::Newer {
+        supersede(node, theirs, &format!("node {peer}")).await;
+    }
+}
+
+/// Asks the peers for their generation, except those that have just accepted a call and so have the same.
+pub(super) async fn ask_peers(node: &Arc<Node>) {
+    let identity = node.identity.get();
+    let Some(formed) = &identity.cluster else { return };
+    let listed = node.settings.members.iter().chain(&formed.members);
+    let mut peers: BTreeSet<(NodeId, String)> = listed.map(|member| (member.id, member.peer.clone())).collect();
+    if let Ok((_, applied)) = node.storage.state.db().applied_state() {
+        peers.extend(applied.membership().nodes().map(|(id, peer)| (NodeId(*id), peer.peer.clone())));
+    }
+    let words = node.words.all();
+    peers.retain(|(id, _)| *id != node.id() && !words.get(id).is_some_and(|word| word.is_fresh()));
+    let cluster_id = formed.id.to_string();
+    let questions = peers.into_iter().map(async |(id, address)| {
+        let timeout = node.settings.tuning.election_max * 2;
+        let response = node.environment.peers.call(&Target { id, address }, Call::Hello, encode(&()), timeout).await;
+        if let Ok(Ok(hello)) = response.map(|body| decode::<Hello>(&body))
+            && hello.cluster_id.as_ref() == Some(&cluster_id)
+        {
+            meet(node, id, hello.generation).await;
+        }
+    });
+    futures_util::future::join_all(questions.collect::<Vec<_>>()).await;
+}
+
+/// Repeats [`ask_peers`] until the node stops.
+pub(super) async fn watch(node: Arc<Node>) {
+    while node.unless_stopped(tokio::time::sleep(INTERVAL)).await.is_ok() {
+        ask_peers(&node).await;
+    }
+}

@@ -1,0 +1,301 @@
+//! Makes the data directory of a stopped node a cluster of one, in a new generation.
+//!
+//! A [`Recovery`] builds a state in a staging folder, from the node's own files or from a backup's index, and leaves the
+//! node's files untouched. [`Recovery::commit`] then rewrites `node.json`, which is the commit point, and swaps the
+//! folders. A node does not start between the two; [`finish`] completes the swap after a crash.
+//!
+//! Everything here blocks. Start with [`Recovery::of_node`].
+
+mod source;
+mod staging;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+use openraft::storage::RaftLogStorage;
+use openraft::vote::RaftLeaderId;
+
+use self::staging::Staging;
+use super::formation::{DataDir, Formed, Home, Identity, Lineage};
+use super::machine::{Machine, Replicated};
+use super::options::Member;
+use super::records::AppliedRecord;
+use super::snapshot::Snapshots;
+use super::state::{Pace, StateStore};
+use super::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
+use ringmaster_domain::rows::{Server, WrappedKey};
+use ringmaster_domain::safe_mode::SafeModeReason;
+use ringmaster_domain::terms::Policy;
+use ringmaster_domain::{ClusterId, NodeId, Overlay, ReadStore, Schema, Sha256, WallTime, check, query, recovery};
+use ringmaster_types::Generation;
+
+/// What `node.json` says about a data directory.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Standing {
+    pub node_id: NodeId,
+    /// `None` if the node never belonged to a cluster.
+    pub cluster_id: Option<ClusterId>,
+    pub generation: Generation,
+    /// The newer or rival generation that stopped the node.
+    pub superseded_by: Option<Generation>,
+    /// A committed recovery was interrupted; see [`finish`].
+    pub unfinished: bool,
+    /// The SHA-256 of the backup index from which this generation was restored.
+    pub restored_from: Option<String>,
+}
+
+/// Reads `node.json`, whether or not the node runs. Returns `None` if there is none.
+///
+/// # Errors
+/// When it cannot be read.
+pub fn standing(dir: &Path) -> anyhow::Result<Option<Standing>> {
+    Ok(DataDir::stored(dir)?.map(|identity| Standing {
+        node_id: identity.node_id,
+        cluster_id: identity.cluster.map(|formed| formed.id),
+        generation: identity.lineage.generation,
+        superseded_by: identity.lineage.superseded_by,
+        unfinished: identity.lineage.unfinished,
+        restored_from: identity.lineage.restored_from,
+    }))
+}
+
+/// What a recovery would continue from.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The term and index of the last log entry in the state. Of two survivors, the greater pair is the newer one.
+    pub last_entry: (u64, u64),
+    /// The highest index that the node knew to be committed. Later entries may never have been acknowledged.
+    pub committed_index: u64,
+    /// Voters and learners.
+    pub members: Vec<Member>,
+    pub servers: Vec<Server>,
+    /// The highest generation counter that the node or its state has seen.
+    pub counter: u32,
+    /// Damage that the recovery works around, and broken invariants, each in a sentence.
+    pub warnings: Vec<String>,
+}
+
+/// A completed recovery.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Recovered {
+    pub generation: Generation,
+    /// The folder with the replaced log, state and identity, if the data directory had any.
+    pub kept: Option<PathBuf>,
+}
+
+/// A prepared recovery. It holds the lock of the data directory; dropping it leaves that directory as it was.
+pub struct Recovery {
+    summary: Summary,
+    identity: Identity,
+    cluster_id: ClusterId,
+    reason: SafeModeReason,
+    /// The highest term that the node has voted in.
+    term: u64,
+    data_key: Option<WrappedKey>,
+    // In this order, so that the database closes before its folder is removed, and the lock goes last.
+    state: StateStore,
+    staging: Staging,
+    data: DataDir,
+}
+
+fn machine() -> Replicated {
+    Replicated { policy: Policy::default() }
+}
+
+impl Recovery {
+    /// Applies a node's whole log to a copy of its state. With `without_log`, an unreadable log is passed over.
+    ///
+    /// # Errors
+    /// When `dir` is not the data directory of a stopped node of a cluster, or no complete state can be built from it.
+    pub fn of_node(dir: &Path, without_log: bool) -> anyhow::Result<Self> {
+        let absent = || format!("{} is not the data directory of a directory node", dir.display());
+        // Before the lock is taken, which would create files in a folder that is not ours.
+        DataDir::stored(dir)?.with_context(absent)?;
+        let data = staging::lock(dir)?;
+        let mut identity = DataDir::stored(dir)?.with_context(absent)?;
+        ensure!(!identity.lineage.unfinished, "an earlier recovery of {} is unfinished", dir.display());
+        let Some(Formed { id: cluster_id, .. }) = identity.cluster else {
+            bail!("node {} never belonged to a cluster, so {} holds no index", identity.node_id, dir.display())
+        };
+        let staging = Staging::create(dir)?;
+        let mut summary = Summary::default();
+        let (state, term) = source::replay(dir, &staging, identity.node_id, without_log, &mut summary)?;
+        if identity.removed {
+            summary.warnings.push("this node was removed from the cluster, and lacks every change since".to_owned());
+        }
+        if let Some(owed) = identity.owed {
+            summary.warnings.push(format!("this node's disk was rolled back: it had acknowledged {owed}"));
+        }
+        let (last, membership) = state.db().applied_state()?;
+        summary.last_entry = last.map_or((0, 0), |id| (id.committed_leader_id().term, id.index));
+        let member =
+            |(id, node): (&u64, &PeerNode)| Member { id: NodeId(*id), url: node.url.clone(), peer: node.peer.clone() };
+        summary.members = membership.nodes().map(member).collect();
+        let met = identity.lineage.superseded_by.unwrap_or_default();
+        summary.counter = identity.lineage.generation.counter().max(met.counter());
+        identity.lineage.restored_from = None;
+        let reason = SafeModeReason::Recovered;
+        Self { summary, identity, cluster_id, reason, term, data_key: None, state, staging, data }.summarized()
+    }
+
+    /// Loads the rows of a backup's index, which was taken at log entry `applied_index` and has the digest `sha256`, for
+    /// a node whose data directory is empty or absent.
+    ///
+    /// # Errors
+    /// When `dir` holds anything, or the rows cannot be read or written.
+    pub fn of_index(
+        dir: &Path,
+        node_id: NodeId,
+        rows: &dyn ReadStore,
+        (applied_index, sha256): (u64, Sha256),
+    ) -> anyhow::Result<Self> {
+        let cluster = query::cluster_info(rows)?.context("the index names no cluster")?;
+        staging::ensure_vacant(dir)?;
+        let data = staging::lock(dir)?;
+        staging::ensure_vacant(dir)?;
+        let staging = Staging::create(dir)?;
+        let state = source::load(rows, &staging, node_id)?;
+        let identity = Identity {
+            node_id,
+            cluster_name: cluster.name,
+            cluster: None,
+            removed: false,
+            promised: Schema::FIRST,
+            owed: None,
+            lineage: Lineage { restored_from: Some(sha256.to_string()), ..Lineage::default() },
+        };
+        let summary = Summary { last_entry: (0, applied_index), committed_index: applied_index, ..Summary::default() };
+        let (cluster_id, reason) = (cluster.cluster_id, SafeModeReason::IndexRestored);
+        Self { summary, identity, cluster_id, reason, term: 0, data_key: None, state, staging, data }.summarized()
+    }
+
+    /// Adds what the state says to the summary.
+    fn summarized(mut self) -> anyhow::Result<Self> {
+        let db = self.state.db();
+        let view = db.view_once();
+        ensure!(
+            query::cluster_info(&view)?.is_some_and(|cluster| cluster.cluster_id == self.cluster_id),
+            "{} holds no index of cluster {}: choose another node, or restore a backup (docs/RECOVERY.md)",
+            self.data.path().display(),
+            self.cluster_id
+        );
+        self.summary.servers = query::servers(&view)?;
+        self.summary.counter = self.summary.counter.max(recovery::generation_counter(&view)?);
+        let violations = check(&view).context("the state cannot be read")?;
+        if let Some(first) = violations.first() {
+            self.summary.warnings.push(format!(
+                "the index has {} broken invariants, so prefer another node or backup; the first is {}: {}",
+                violations.len(),
+                first.invariant,
+                first.detail
+            ));
+        }
+        Ok(self)
+    }
+
+    pub const fn summary(&self) -> &Summary {
+        &self.summary
+    }
+
+    /// Has the recovered state use this wrapping of its data key.
+    pub fn rewrap_data_key(&mut self, key: WrappedKey) {
+        self.data_key = Some(key);
+    }
+
+    /// Makes the node the only member of `generation`, at the addresses of `own`, with safe mode on. `wall` is the
+    /// current time.
+    ///
+    /// # Errors
+    /// When the disk fails. The data directory is then either unchanged or waits for [`finish`].
+    pub fn commit(self, generation: Generation, own: Member, wall: WallTime) -> anyhow::Result<Recovered> {
+        ensure!(
+            own.id == self.identity.node_id,
+            "node {} cannot be recovered as node {}",
+            self.identity.node_id,
+            own.id
+        );
+        ensure!(generation.counter() > self.summary.counter, "generation {generation} is not a new one");
+        let (last, schema) = self.begin_generation(generation, &own, wall)?;
+        // New members receive this snapshot, since the new log has no entries.
+        Snapshots::open(self.staging.join("snapshots"))?.take(&self.state.db())?;
+        let mut log = source::open_log(self.staging.join("raft"), own.id)?;
+        source::block_on(async {
+            log.save_vote(&Vote::new_committed(last.committed_leader_id().term, own.id.0)).await?;
+            Ok(log.purge(last).await?)
+        })?;
+        drop(log);
+        drop(self.state);
+        let lineage = Lineage { generation, superseded_by: None, unfinished: true, ..self.identity.lineage };
+        let identity = Identity {
+            cluster: Some(Formed { id: self.cluster_id, members: vec![own] }),
+            removed: false,
+            promised: self.identity.promised.max(schema),
+            owed: None,
+            lineage,
+            ..self.identity
+        };
+        self.staging.seal(self.data.path())?;
+        self.data.save(&identity)?;
+        swap(&self.data, identity)
+    }
+
+    /// Writes the new generation's rows and membership into the staged state. Returns its last log id and schema.
+    fn begin_generation(
+        &self,
+        generation: Generation,
+        own: &Member,
+        wall: WallTime,
+    ) -> anyhow::Result<(LogId, Schema)> {
+        let (db, machine) = (self.state.db(), machine());
+        let (term, index) = self.summary.last_entry;
+        let latest = db.latest(Pace::Patient);
+        let mut rows = Overlay::new(&latest);
+        if machine.schema(&rows)? < Schema::SECOND {
+            let (raise, at) = (machine.rise(Schema::SECOND), machine.cluster_time(&rows)?);
+            let entry = machine.stamp(at, wall, &mut std::iter::once(&raise[..]), Schema::SECOND)?;
+            machine.apply(&mut rows, index, &entry)?;
+        }
+        let schema = machine.schema(&rows)?;
+        ensure!(schema >= Schema::SECOND, "the state cannot be raised from schema {schema}");
+        let detail = match self.reason {
+            SafeModeReason::IndexRestored => format!("the index was restored from the backup of log entry {index}"),
+            _ => format!("the cluster was recovered from node {} at log entry {index}", own.id),
+        };
+        let distance = recovery::begin_generation(&mut rows, generation.counter(), self.reason, &detail)?;
+        if let Some(key) = &self.data_key {
+            recovery::rewrap_data_key(&mut rows, key)?;
+        }
+        // The log index skips ahead as well: backups are ordered by it, and the lost nodes may have been further.
+        let last = LogId::new(LeaderId::new(self.term.max(term) + 1, own.id.0), index + distance);
+        let node = PeerNode { url: own.url.clone(), peer: own.peer.clone() };
+        let alone = Membership::new(vec![BTreeSet::from([own.id.0])], BTreeMap::from([(own.id.0, node)]))?;
+        let mark = AppliedRecord::new(Some(&last), &StoredMembership::new(Some(last), alone));
+        let mut used = db.roster()?.used;
+        used.insert(own.id.0);
+        db.write(rows.into_changes(), &mark, Some(used), Pace::Patient)?;
+        Ok((last, schema))
+    }
+}
+
+/// Completes a recovery that was interrupted after its commit point.
+///
+/// # Errors
+/// When there is none, the data directory is in use, or the disk fails.
+pub fn finish(dir: &Path) -> anyhow::Result<Recovered> {
+    let data = staging::lock(dir)?;
+    let identity = DataDir::stored(dir)?.filter(|identity| identity.lineage.unfinished);
+    swap(&data, identity.with_context(|| format!("{} has no unfinished recovery", dir.display()))?)
+}
+
+fn swap(data: &DataDir, mut identity: Identity) -> anyhow::Result<Recovered> {
+    let generation = identity.lineage.generation;
+    let kept = staging::swap(data.path(), generation)?;
+    identity.lineage.unfinished = false;
+    data.save(&identity)?;
+    staging::remove(data.path())?;
+    Ok(Recovered { generation, kept })
+}

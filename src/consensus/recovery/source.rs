@@ -1,0 +1,172 @@
+//! Builds the staged state: from a node's state and log, or from the rows of a backup.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+use futures_util::future::BoxFuture;
+use openraft::EntryPayload;
+use openraft::storage::RaftLogReader;
+
+use super::super::files;
+use super::super::log::{LogOptions, LogStore};
+use super::super::machine::Machine;
+use super::super::records::AppliedRecord;
+use super::super::snapshot::Snapshots;
+use super::super::state::{Pace, StateStore};
+use super::super::stopper::Stopper;
+use super::super::tasks::{Executor, Tasks, Work};
+use super::super::types::{Entry, StoredMembership};
+use super::staging::Staging;
+use super::{Summary, machine};
+use ringmaster_domain::{NodeId, Overlay, ReadStore, Table};
+use ringmaster_rocks::Shared;
+
+/// Bytes of log entries that are applied in one write.
+const BATCH_BYTES: usize = 1 << 20;
+/// Rows of a backup that are stored in one write.
+const BATCH_ROWS: usize = 4096;
+
+/// Runs the log's blocking work on the caller's thread. The log starts no tasks.
+struct Inline;
+
+impl Executor for Inline {
+    fn spawn(&self, _: BoxFuture<'static, ()>) {}
+
+    fn spawn_service(&self, _: BoxFuture<'static, ()>) {}
+
+    fn run_blocking(&self, work: Work) {
+        work();
+    }
+
+    fn run_query(&self, work: Work) {
+        work();
+    }
+
+    fn has_ended(&self) -> bool {
+        false
+    }
+
+    fn end(&self) {}
+}
+
+pub(super) fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::runtime::Builder::new_current_thread().enable_time().build()?.block_on(work)
+}
+
+pub(super) fn open_log(dir: PathBuf, node: NodeId) -> anyhow::Result<LogStore> {
+    let (stopper, tasks) = (Stopper::new(), Tasks::new(Inline));
+    let options = LogOptions { dir, node_id: node.0, max_read_bytes: BATCH_BYTES, sync_delay: None, stopper, tasks };
+    LogStore::open(&Shared::new(), options)
+}
+
+fn open_state(staging: &Staging, node: NodeId) -> anyhow::Result<StateStore> {
+    StateStore::open(&Shared::new(), staging.join("state"), node.0, &machine())
+}
+
+/// Stages a copy of the node's state with its whole log applied. Returns it, and the term of the node's last vote.
+pub(super) fn replay(
+    dir: &Path,
+    staging: &Staging,
+    node: NodeId,
+    without_log: bool,
+    summary: &mut Summary,
+) -> anyhow::Result<(StateStore, u64)> {
+    let log = staging.copy(&dir.join("raft"), "old-raft").and_then(|copy| open_log(copy, node)).and_then(|log| {
+        ensure!(!log.is_pristine(), "{} holds no log", dir.join("raft").display());
+        Ok(log)
+    });
+    let log = match log {
+        Ok(log) => Some(log),
+        Err(error) if without_log => {
+            summary
+                .warnings
+                .push(format!("the Raft log is not used, so changes that only it holds are lost: {error:#}"));
+            None
+        }
+        Err(error) => bail!(
+            "the Raft log cannot be read ({error:#}). Check that its disk is mounted, or choose another node. As a last \
+             resort, --without-log recovers from the state alone"
+        ),
+    };
+    let purged = log.as_ref().and_then(LogStore::purged_index);
+    let copied = staging.copy(&dir.join("state"), "state").and_then(|_| open_state(staging, node)).and_then(|state| {
+        let applied = state.applied().index;
+        ensure!(applied.is_some() && applied >= purged, "it is empty, or older than the start of the log");
+        Ok(state)
+    });
+    let state = match copied {
+        Ok(state) => state,
+        Err(error) => {
+            let state = rebuild(dir, staging, node, purged);
+            let state = state.with_context(|| format!("the state is unusable ({error:#}) and cannot be rebuilt"))?;
+            summary.warnings.push(format!("the state is rebuilt from the snapshot and the log: {error:#}"));
+            state
+        }
+    };
+    let applied = state.applied().index;
+    summary.committed_index = applied.max(log.as_ref().and_then(|log| Some(log.committed()?.index))).unwrap_or(0);
+    let Some(mut log) = log else { return Ok((state, 0)) };
+    let (mut next, end) = (applied.map_or(0, |index| index + 1), log.last_index().map_or(0, |index| index + 1));
+    block_on(async {
+        while next < end {
+            let entries = log.limited_get_log_entries(next, end).await?;
+            let is_next = entries.first().is_some_and(|entry| entry.log_id.index == next);
+            ensure!(is_next, "the log lacks entry {next}");
+            apply(&state, &entries)?;
+            next += entries.len() as u64;
+        }
+        Ok(())
+    })?;
+    Ok((state, log.held().term))
+}
+
+/// Stages the node's newest snapshot as its state, or an empty state if the log is complete.
+fn rebuild(dir: &Path, staging: &Staging, node: NodeId, purged: Option<u64>) -> anyhow::Result<StateStore> {
+    files::remove_dir(&staging.join("state"))?;
+    let state = open_state(staging, node)?;
+    let snapshots = dir.join("snapshots");
+    if snapshots.is_dir()
+        && let Some(newest) = Snapshots::open(staging.copy(&snapshots, "old-snapshots")?)?.current()
+    {
+        let mark = AppliedRecord::new(newest.meta.last_log_id.as_ref(), &newest.meta.last_membership);
+        state.replace(&newest.snapshot.database(), &mark, &machine())?;
+    }
+    ensure!(state.applied().index >= purged, "no snapshot reaches the start of the log: choose another node");
+    Ok(state)
+}
+
+fn apply(state: &StateStore, entries: &[Entry]) -> anyhow::Result<()> {
+    let (db, machine) = (state.db(), machine());
+    let latest = db.latest(Pace::Patient);
+    let (mut last, mut membership) = db.applied_state()?;
+    let mut used = db.roster()?.used;
+    let mut rows = Overlay::new(&latest);
+    for entry in entries {
+        match &entry.payload {
+            EntryPayload::Blank => {}
+            EntryPayload::Normal(proposals) => drop(machine.apply(&mut rows, entry.log_id.index, &proposals.0)?),
+            EntryPayload::Membership(change) => {
+                used.extend(change.nodes().map(|(id, _)| *id));
+                membership = StoredMembership::new(Some(entry.log_id), change.clone());
+            }
+        }
+        last = Some(entry.log_id);
+    }
+    Ok(db.write(rows.into_changes(), &AppliedRecord::new(last.as_ref(), &membership), Some(used), Pace::Patient)?)
+}
+
+/// Stages a state with all of `rows`.
+pub(super) fn load(rows: &dyn ReadStore, staging: &Staging, node: NodeId) -> anyhow::Result<StateStore> {
+    let state = open_state(staging, node)?;
+    for table in Table::ALL {
+        let mut from = Vec::new();
+        loop {
+            let page = rows.scan(table, &from, None, BATCH_ROWS)?;
+            let Some((last, _)) = page.last() else { break };
+            from = [&last[..], &[0]].concat();
+            let changes = page.into_iter().map(|(key, value)| (table, key, Some(value)));
+            state.db().write(changes, &AppliedRecord::default(), None, Pace::Patient)?;
+        }
+    }
+    Ok(state)
+}

@@ -1,0 +1,79 @@
+//! Keeps this file server with one generation of its cluster.
+//!
+//! Every message from a directory node passes [`GenerationGuard::check`], whether it is a request or a response. A newer
+//! generation is written to disk before the message takes effect; an older or rival one is refused.
+
+use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
+
+use http::HeaderMap;
+
+use super::identity::{Identity, held};
+use super::store::Store;
+use super::transfer::blocking;
+use ringmaster_protocol::generation::Stamp;
+use ringmaster_types::{ClusterId, Generation, Relation};
+
+pub(super) struct GenerationGuard {
+    /// Weak, so that a lingering connection does not keep the data directory locked.
+    identity: Weak<Mutex<Identity>>,
+    store: Arc<Store>,
+    /// A copy of what is on disk, which requests can read without waiting for a write.
+    own: RwLock<Stamp>,
+}
+
+impl GenerationGuard {
+    pub(super) fn new(identity: &Arc<Mutex<Identity>>, store: Arc<Store>) -> Arc<Self> {
+        let own = RwLock::new(held(identity).stamp());
+        Arc::new(Self { identity: Arc::downgrade(identity), store, own })
+    }
+
+    pub(super) fn own(&self) -> Stamp {
+        *self.own.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records the cluster that has admitted this server.
+    pub(super) fn bind(&self, cluster_id: ClusterId) {
+        self.own.write().unwrap_or_else(PoisonError::into_inner).cluster_id = Some(cluster_id);
+    }
+
+    /// Checks the headers of a message from a directory node, and adopts the node's generation if it is newer. Messages
+    /// from another cluster pass, because the checks of the cluster id refuse them with a better explanation.
+    ///
+    /// # Errors
+    /// A sentence that says why the message must be ignored.
+    pub(super) async fn check(self: &Arc<Self>, headers: &HeaderMap) -> Result<(), String> {
+        let theirs = Stamp::read(|name| headers.get(name).map(|value| value.as_bytes()))?.unwrap_or_default();
+        let own = self.own();
+        if theirs.is_foreign_to(own) {
+            return Ok(());
+        }
+        let (theirs, mut own) = (theirs.generation, own.generation);
+        if theirs.relative_to(own) == Relation::Newer {
+            let this = Arc::clone(self);
+            let adopted = blocking(move || this.adopt(theirs)).await.unwrap_or_else(|error| Err(error.into()));
+            own = adopted.map_err(|error| format!("cannot store generation {theirs}: {error:#}"))?;
+        }
+        if theirs == own {
+            return Ok(());
+        }
+        Err(format!(
+            "the directory node is of generation {theirs}, but a recovery has moved this file server to generation \
+             {own}: stop that node, and list the recovered nodes in the file server's `cluster.directory` \
+             (docs/RECOVERY.md)"
+        ))
+    }
+
+    /// Returns the generation that this server has afterwards. Of two rivals that arrive together, the first one wins.
+    fn adopt(&self, newer: Generation) -> anyhow::Result<Generation> {
+        let identity = self.identity.upgrade().ok_or_else(|| anyhow::anyhow!("the file server is stopping"))?;
+        self.store.insisting(|| {
+            let mut identity = held(&identity);
+            if newer.relative_to(identity.stamp().generation) == Relation::Newer {
+                identity.enter_generation(newer)?;
+                self.own.write().unwrap_or_else(PoisonError::into_inner).generation = newer;
+                tracing::warn!(generation = %newer, "the cluster was recovered: earlier directory nodes are refused");
+            }
+            Ok(identity.stamp().generation)
+        })
+    }
+}
