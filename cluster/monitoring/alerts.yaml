@@ -61,6 +61,19 @@ groups:
         annotations:
           summary: "The disk of a directory node is older than what it has acknowledged: it takes no part"
 
+      - alert: RingmasterReplicasDisagree
+        expr: max(ringmaster_replicas_disagree) > 0 or max(increase(ringmaster_replica_disagreements_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Directory nodes have, or recently had, different states at the same log entry"
+
+      - alert: RingmasterStateIsDamaged
+        expr: ringmaster_state_damaged > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} serves no requests until its state is rebuilt from another node"
+
       - alert: RingmasterNodeLags
         expr: ringmaster_raft_lag_entries > 10000
         for: 5m

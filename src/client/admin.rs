@@ -202,6 +202,22 @@ impl Directory {
         self.call_json(&Request::change("/admin/members/address", self.next_key(), member)?).await
     }
 
+    /// Starts a full check of the directory's replicas. Follow it with [`Self::replica_check`].
+    ///
+    /// # Errors
+    /// Refused with `invalid_request` until every directory node runs a release that supports it.
+    pub async fn start_replica_check(&self) -> Result<admin::ReplicaCheck, ClientError> {
+        self.call_json(&Request::change("/admin/check", self.next_key(), &serde_json::json!({}))?).await
+    }
+
+    /// The results of the most recent full check.
+    ///
+    /// # Errors
+    /// Refused with `forbidden` unless the caller is an admin.
+    pub async fn replica_check(&self) -> Result<admin::ReplicaCheck, ClientError> {
+        self.call_json(&Request::get("/admin/check")).await
+    }
+
     /// Has another directory node lead.
     ///
     /// # Errors

@@ -16,17 +16,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures_util::{Stream, StreamExt, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
+use tokio::sync::oneshot;
 
 use super::damage;
 use super::deferral::Deferral;
 use super::machine::Machine;
 use super::records::AppliedRecord;
 use super::snapshot::{Snapshot, SnapshotFiles, Snapshots};
-use super::state::{Applied, Pace, StateStore};
+use super::state::running_hash::{self, Hashing};
+use super::state::{Applied, Pace, StateDb, StateStore};
 use super::stopper::Stopper;
 use super::tasks::Tasks;
 use super::types::{Blob, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
-use ringmaster_domain::{Fault, Overlay};
+use ringmaster_domain::{Fault, Overlay, Schema};
 
 /// The state machine as openraft drives it: one task owns it.
 pub(crate) struct StateMachine {
@@ -124,7 +126,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let work = move || -> anyhow::Result<()> {
             // Opened before it is kept: a damaged one must not be what the next start begins with. After a crash in between
             // the state is newer than the snapshot, as it is most of the time.
-            store.replace(&snapshot.database(), &mark, &*machine)?;
+            store.install(&snapshot.database(), &mark, snapshot.sender(), &*machine)?;
             snapshots.adopt(&snapshot, &mark)?;
             Ok(())
         };
@@ -140,6 +142,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 impl Drop for StateMachine {
     /// openraft does not notice a panic of the task that owns this; the node would stand still in silence.
     fn drop(&mut self) {
+        self.store.db().set_running_check(None);
         if std::thread::panicking() {
             self.stopper.stop("the state machine panicked: this is a bug, see the log for where");
         }
@@ -147,21 +150,49 @@ impl Drop for StateMachine {
 }
 
 impl StateMachine {
+    /// Applies a batch. An entry that asks for a full check ends a write, so that the check sees the state at that entry.
+    async fn apply_batch(&mut self, mut batch: Vec<Entry>) -> io::Result<Vec<Vec<Blob>>> {
+        let mut answers = Vec::with_capacity(batch.len());
+        while !batch.is_empty() {
+            let (step, db) = self.apply_step(&mut batch).await?;
+            batch.drain(..step.answers.len());
+            answers.extend(step.answers);
+            if let Some(index) = step.check {
+                self.begin_check(db, index).await;
+            }
+        }
+        Ok(answers)
+    }
+
     /// A small entry is applied here where all that it needs is in memory: to have another thread do it, and to be woken when it
     /// is done, takes as long again. Several at a time come to followers, where nobody waits for them and the next append would.
-    async fn apply_batch(&mut self, batch: Vec<Entry>) -> io::Result<Vec<Vec<Blob>>> {
-        let here = || apply_batch(&self.store, &*self.machine, &self.commits, &batch, Pace::AtOnce).ok();
+    async fn apply_step(&mut self, batch: &mut Vec<Entry>) -> io::Result<(Step, Arc<StateDb>)> {
+        let here = || apply_step(&self.store, &*self.machine, &self.commits, batch, Pace::AtOnce).ok();
         if let [entry] = &batch[..]
             && size(entry) <= self.apply_here_bytes
-            && let Some(answers) = self.backoff.attempt(here)
+            && let Some(applied) = self.backoff.attempt(here)
         {
-            return Ok(answers);
+            return Ok(applied);
         }
         let (store, machine) = (Arc::clone(&self.store), Arc::clone(&self.machine));
-        let commits = Arc::clone(&self.commits);
-        let answers =
-            blocking(&self.tasks, move || apply_batch(&store, &*machine, &commits, &batch, Pace::Patient)).await?;
-        answers.map_err(|fault| self.fatal(&fault))
+        let (commits, entries) = (Arc::clone(&self.commits), std::mem::take(batch));
+        let work = move || (apply_step(&store, &*machine, &commits, &entries, Pace::Patient), entries);
+        let applied;
+        (applied, *batch) = blocking(&self.tasks, work).await?;
+        applied.map_err(|fault| self.fatal(&fault))
+    }
+
+    /// Starts a full check on another thread, and returns once that has its own view of the state.
+    async fn begin_check(&self, db: Arc<StateDb>, index: u64) {
+        let (machine, tasks, stopper) = (Arc::clone(&self.machine), self.tasks.clone(), self.stopper.clone());
+        let (pinned, is_pinned) = oneshot::channel::<()>();
+        self.tasks.spawn(async move {
+            if let Ok(Err(error)) = tasks.blocking(move || db.run_check(index, &*machine, || drop(pinned))).await {
+                failed(&stopper, &error);
+            }
+        });
+        // Dropping the sender is the signal, so a check that never starts does not block apply.
+        let _ = is_pinned.await;
     }
 
     /// As many entries as one write holds, and who waits for their answers. Empty at the end of the stream.
@@ -186,7 +217,9 @@ impl StateMachine {
         self.stopper.stop(if message == text {
             format!(
                 "{fault}. This node stops, because going on without that change would part it from the others. Nothing \
-                 acknowledged is lost: look at the disk, or start the version that the other nodes run"
+                 acknowledged is lost: look at the disk, or start the version that the other nodes run. If the state is \
+                 damaged and there are other nodes, move this node's folders `state` and `snapshots` aside and start it: it \
+                 rebuilds them"
             )
         } else {
             message
@@ -211,25 +244,55 @@ fn size(entry: &Entry) -> usize {
     if let EntryPayload::Normal(proposals) = &entry.payload { proposals.0.len() } else { 0 }
 }
 
-/// Applies a batch and writes it, or does nothing. Gives the answers of each entry.
-fn apply_batch(
+/// The entries that one write has applied.
+pub(crate) struct Step {
+    /// The answers of each of them.
+    pub answers: Vec<Vec<Blob>>,
+    applied: Applied,
+    /// The index of the last one, if it asks for a full check.
+    check: Option<u64>,
+}
+
+/// [`apply_to`] on the current generation, which it returns too.
+fn apply_step(
     store: &StateStore,
     machine: &dyn Machine,
     commits: &AtomicU64,
     batch: &[Entry],
     pace: Pace,
-) -> Result<Vec<Vec<Blob>>, Fault> {
+) -> Result<(Step, Arc<StateDb>), Fault> {
+    let _writer = store.lock_writer(pace).ok_or_else(|| Fault("the state is being replaced".to_owned()))?;
     let db = store.db();
+    let step = apply_to(&db, machine, batch, pace)?;
+    if step.check.is_some() {
+        db.set_running_check(step.check);
+    }
+    // Counted before those who wait for it are woken.
+    commits.fetch_add(step.answers.iter().map(Vec::len).sum::<usize>() as u64, Ordering::Relaxed);
+    store.set_applied(step.applied);
+    Ok((step, db))
+}
+
+/// Applies entries up to the first that asks for a full check and writes their changes, or does nothing.
+pub(crate) fn apply_to(db: &StateDb, machine: &dyn Machine, batch: &[Entry], pace: Pace) -> Result<Step, Fault> {
     let latest = db.latest(pace);
     let (_, mut membership) = db.applied_state()?;
     let mut overlay = Overlay::new(&latest);
-    let mut answers = Vec::with_capacity(batch.len());
-    let (mut last, mut used) = (None, None);
+    let (mut answers, mut hashes) = (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
+    let (mut last, mut used, mut check) = (None, None, None);
+    let mut hash = running_hash::stored(&latest)?;
     for entry in batch {
+        let index = entry.log_id.index;
         let answer = match &entry.payload {
             EntryPayload::Blank => Vec::new(),
             EntryPayload::Normal(proposals) => {
-                let answers = machine.apply(&mut overlay, entry.log_id.index, &proposals.0)?;
+                let mut hashing = Hashing::new(&mut overlay, machine);
+                let answers = machine.apply(&mut hashing, index, &proposals.0)?;
+                if hash.is_some() || machine.schema(&hashing)? >= Schema::SECOND {
+                    // The entry that forms the cluster records a check without asking for one.
+                    check = (hash.is_some() && hashing.changed_check).then_some(index);
+                    hash = Some(hashing.after(hash.unwrap_or(0)));
+                }
                 answers.into_iter().map(Blob::from).collect()
             }
             EntryPayload::Membership(change) => {
@@ -243,14 +306,18 @@ fn apply_batch(
             }
         };
         answers.push(answer);
+        hashes.extend(hash.map(|hash| (index, hash)));
         last = Some(entry.log_id);
+        if check.is_some() {
+            break;
+        }
     }
     let (time, schema) = (machine.cluster_time(&overlay)?, machine.schema(&overlay)?);
-    db.write(overlay.into_changes(), &AppliedRecord::new(last.as_ref(), &membership), used, pace)?;
-    // Counted before those who wait for it are woken.
-    commits.fetch_add(answers.iter().map(Vec::len).sum::<usize>() as u64, Ordering::Relaxed);
-    store.set_applied(Applied { index: last.map(|id| id.index), time, schema });
-    Ok(answers)
+    let changes = overlay.into_changes().chain(hash.map(running_hash::row));
+    db.write(changes, &AppliedRecord::new(last.as_ref(), &membership), used, pace)?;
+    let mut recent = db.hashes();
+    hashes.into_iter().for_each(|(index, hash)| recent.push(index, hash));
+    Ok(Step { answers, applied: Applied { index: last.map(|id| id.index), time, schema }, check })
 }
 
 /// Takes one snapshot, in a task of its own.

@@ -1,13 +1,117 @@
-//! The words for a store that is damaged, and for a disk that refuses.
+//! Damaged stores: telling damage from a failing disk, moving damaged files aside, and the advice for the operator.
 
-use std::path::Path;
+use std::fmt::Display;
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+
+use super::files;
+use ringmaster_platform::local;
+
+/// The prefix of folders that hold what was moved aside. Nothing reads or deletes them.
+pub(crate) const ASIDE: &str = "damaged-";
+
+/// The file in a database's folder that names its manifest and the manifest's size at the last open.
+const OPENED: &str = "OPENED";
+
+/// Stored data is wrong or missing, as opposed to unreadable for now.
+#[derive(Debug, thiserror::Error)]
+#[error("{} is damaged: {what}", place.display())]
+pub(crate) struct Damaged {
+    pub place: PathBuf,
+    pub what: String,
+    /// The state opens, but a quorum of the other nodes had a different one.
+    pub disagreed: bool,
+}
+
+impl Damaged {
+    pub(crate) fn at(place: &Path, what: impl Display) -> anyhow::Error {
+        Self { place: place.to_owned(), what: what.to_string(), disagreed: false }.into()
+    }
+}
+
+/// Classifies an error of RocksDB about the database in `dir`. Only its text tells a missing file from an unreadable one,
+/// and it reports some errors of the operating system as corruption.
+pub(crate) fn classify(dir: &Path, error: &str) -> anyhow::Error {
+    let is_missing = error.contains("No such file or directory");
+    if is_missing || (error.contains("Corruption") && !error.contains("IO error")) {
+        Damaged::at(dir, error)
+    } else {
+        anyhow::anyhow!("cannot open the database in {}: {error}", dir.display())
+    }
+}
+
+/// The name and size of the current manifest of the database in `dir`, if they can be read.
+pub(crate) fn manifest(dir: &Path) -> Option<(String, u64)> {
+    let name = fs::read_to_string(dir.join("CURRENT")).ok()?.trim().to_owned();
+    manifest_number(&name)?;
+    let size = fs::metadata(dir.join(&name)).ok()?.len();
+    Some((name, size))
+}
+
+fn manifest_number(name: &str) -> Option<u64> {
+    name.strip_prefix("MANIFEST-")?.parse().ok()
+}
+
+/// Records the manifest of a database that was just opened, for [`check_manifest`]. RocksDB has synced the manifest. The
+/// record needs no sync, because an older or incomplete one only weakens the check.
+pub(crate) fn record_manifest(dir: &Path) {
+    let Some((name, size)) = manifest(dir) else { return };
+    let file = local::private().create(true).truncate(true).open(dir.join(OPENED));
+    if let Err(error) = file.and_then(|mut file| file.write_all(format!("{name} {size}\n").as_bytes())) {
+        tracing::warn!(%error, "cannot write {}", dir.join(OPENED).display());
+    }
+}
+
+/// Checks that the manifest has not lost records since the last open. RocksDB accepts a truncated manifest, opens some
+/// tables at an earlier point than others, and deletes the table files that the lost records named.
+///
+/// # Errors
+/// [`Damaged`], if it has.
+pub(crate) fn check_manifest(dir: &Path) -> anyhow::Result<()> {
+    let recorded = || {
+        let text = fs::read_to_string(dir.join(OPENED)).ok()?;
+        let (name, size) = text.strip_suffix('\n')?.split_once(' ')?;
+        Some((manifest_number(name)?, size.parse::<u64>().ok()?))
+    };
+    match (manifest(dir), recorded()) {
+        (Some((name, size)), Some((number, before))) if (manifest_number(&name), size) < (Some(number), before) => {
+            Err(Damaged::at(dir, format!("{name} is shorter or older than the manifest of the last start")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Moves the entries `names` of `root` into a new folder there, in this order, and returns that folder.
+///
+/// # Errors
+/// When the disk fails.
+pub(crate) fn move_aside(root: &Path, names: &[String]) -> anyhow::Result<PathBuf> {
+    let used = files::list_names(root)?.into_iter().filter_map(|name| name.strip_prefix(ASIDE)?.parse::<u32>().ok());
+    let aside = root.join(format!("{ASIDE}{}", used.max().map_or(1, |last| u64::from(last) + 1)));
+    if names.is_empty() {
+        return Ok(aside);
+    }
+    files::make_dir(&aside)?;
+    for name in names {
+        let from = root.join(name);
+        fs::rename(&from, aside.join(name))
+            .with_context(|| format!("cannot move {} to {}", from.display(), aside.display()))?;
+    }
+    files::sync_dir(&aside)?;
+    files::sync_dir(root)?;
+    Ok(aside)
+}
 
 /// The message about a damaged store in `dir`.
 pub(crate) fn explain(store: &str, dir: &Path, node: u64, what: &str) -> String {
     format!(
         "the {store} in {} is damaged: {what}. Nothing was deleted. A node must not go on without what it has \
-         acknowledged, so restore this node from the others: remove it (`ringmaster cluster remove {node}`) and add it \
-         under a new id with an empty data directory. In a cluster of one node, restore a backup",
+         acknowledged, so replace this node: move its data directory aside, remove it (`ringmaster cluster remove \
+         {node}`) and add it under a new id. If the cluster has lost its quorum, run `ringmaster cluster recover DIR --yes` \
+         on an undamaged node. In a cluster of one node, restore a backup",
         dir.display()
     )
 }
@@ -29,7 +133,16 @@ pub(crate) fn with_remedy(failure: impl Into<String>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::with_remedy;
+    use super::*;
+
+    #[test]
+    fn an_unreadable_file_is_not_damage() {
+        let is_damage = |error| classify(Path::new("/d"), error).is::<Damaged>();
+        assert!(is_damage("Corruption: checksum mismatch"));
+        assert!(is_damage("IO error: No such file or directory: While opening a file: /d/MANIFEST-000005"));
+        assert!(!is_damage("IO error: While pread offset 0 len 53: /d/000008.sst: Input/output error"));
+        assert!(!is_damage("Corruption: IO error: While open a file for random read: /d/8.sst: Permission denied"));
+    }
 
     #[test]
     fn a_full_disk_and_a_failing_one_are_told_apart() {

@@ -42,6 +42,7 @@ pub use membership::{MembershipChange, MembershipError, MembershipProgress, Stag
 pub use offline::{Inspection, inspect};
 pub use options::{Member, Options, Tuning};
 pub use status::{
-    AskError, MemberStatus, Metrics, PeerService, ProposeError, ReadError, Role, Room, Status, StepDownReason,
+    AskError, MemberCheck, MemberStatus, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck, Role, Room,
+    Status, StepDownReason,
 };
 pub use transport::{AnswerBody, KnownCluster, MemberCalls};

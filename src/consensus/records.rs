@@ -157,6 +157,26 @@ record! {
     }
 }
 
+record! {
+    /// The running hash of all row changes.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub(crate) struct HashRecord as "running hash" {
+        pub hash: u64 = 1,
+    }
+}
+
+record! {
+    /// The last full check that the log asked for.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub(crate) struct CheckRecord as "last full check" {
+        /// Its log entry; 0 in a new cluster, whose first check is due a day after it formed.
+        pub index: u64 = 1,
+        /// The cluster time of that entry, in milliseconds.
+        pub time: u64 = 2,
+        pub schema: u64 = 3,
+    }
+}
+
 impl From<&LogId> for LogIdRecord {
     fn from(id: &LogId) -> Self {
         let leader = id.committed_leader_id();

@@ -85,8 +85,30 @@ pub struct MemberStatus {
     pub sync: Option<Duration>,
     /// The release that it runs. Empty where it has not said.
     pub version: String,
-    /// Why it does not take part and never will as it is: its disk went back in time. The sentence says what to do.
+    /// A fault and what to do about it: its disk was rolled back, or its state is damaged or disagrees with this node's.
     pub trouble: Option<String>,
+}
+
+/// The most recent full check of the replicas, as far as one node knows the results.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReplicaCheck {
+    /// The log entry at which the states are hashed; `None` before the first check.
+    pub index: Option<u64>,
+    pub members: Vec<MemberCheck>,
+}
+
+/// One member's part of a [`ReplicaCheck`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberCheck {
+    pub id: NodeId,
+    pub reachable: bool,
+    /// Its state is unreadable or is being rebuilt.
+    pub damaged: bool,
+    /// SHA-256 of its replicated rows in hexadecimal, once it has finished.
+    pub digest: Option<String>,
+    pub rows: Option<u64>,
 }
 
 /// Why a node leads no more.
@@ -104,6 +126,8 @@ pub enum StepDownReason {
     Overtaken,
     /// It hears no majority.
     NoMajority,
+    /// Its state disagrees with a quorum. [`Metrics::disagreements`] counts that, so it is not in [`Self::ALL`].
+    StateDamaged,
 }
 
 impl StepDownReason {
@@ -124,6 +148,7 @@ impl StepDownReason {
             Self::Shutdown => "shutdown",
             Self::Overtaken => "overtaken",
             Self::NoMajority => "no_majority",
+            Self::StateDamaged => "state_damaged",
         }
     }
 
@@ -143,6 +168,7 @@ impl StepDownReason {
             Self::NoMajority => {
                 "it hears no majority of the nodes: they are down, overloaded or cut off. See ringmaster cluster status"
             }
+            Self::StateDamaged => "its state disagrees with a quorum and is being rebuilt",
         }
     }
 }
@@ -189,6 +215,12 @@ pub struct Metrics {
     pub unreachable: u64,
     /// Those that this node knows to have gone back in time: they do not take part.
     pub in_trouble: u64,
+    /// How often this node found that its state differs from another node's.
+    pub disagreements: u64,
+    /// Its state differs from another node's now.
+    pub disagrees: bool,
+    /// Its state is damaged, and it serves no requests until that is rebuilt.
+    pub is_damaged: bool,
     /// Rounds that asked a majority whether the leader still leads.
     pub read_rounds: u64,
     /// Linearizable reads that those rounds served.

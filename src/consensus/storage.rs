@@ -12,7 +12,7 @@ use super::log::{LogOptions, LogStore};
 use super::machine::Machine;
 use super::media::Media;
 use super::options::Settings;
-use super::snapshot::{Receiver, Snapshots};
+use super::snapshot::{Receiver, Snapshots, recovery};
 use super::state::StateStore;
 use super::stopper::Stopper;
 use super::tasks::Tasks;
@@ -75,7 +75,8 @@ pub(crate) fn open(data_dir: &Path, media: &dyn Media, opening: Opening<'_>) -> 
     ensure!(
         identity.cluster.is_none() || media.has_log(&within("raft")),
         "the Raft log of node {node_id} is gone: {} is missing or empty. Bring it back (is a volume not mounted?). If it is \
-         lost, remove node {node_id} from the cluster and add a new one under another id",
+         lost, remove node {node_id} from the cluster (`ringmaster cluster remove {node_id}`) and add a new one under \
+         another id",
         within("raft").display()
     );
     let log = media.open_log(LogOptions {
@@ -86,14 +87,16 @@ pub(crate) fn open(data_dir: &Path, media: &dyn Media, opening: Opening<'_>) -> 
         stopper,
         tasks,
     })?;
-    let state = media.open_state(within("state"), node_id, machine)?;
-    let snapshots = Snapshots::open(within("snapshots"))?;
+    let open_state = || media.open_state(within("state"), node_id, machine);
+    let (state, snapshots) =
+        recovery::open((&within("state"), &within("snapshots")), open_state, log.purged_index(), machine)?;
     // A crash within the installation of a snapshot, or a power cut that took entries which were applied, leaves a state
     // that is ahead of the log. The log is purged up to the state then, and followers that lack those entries need a
-    // snapshot that has them.
+    // snapshot that has them. They also need a new one if the last snapshot was lost or replaced by an older one.
     let (applied, covered) =
         (state.applied().index, snapshots.current().and_then(|snapshot| snapshot.meta.last_log_id));
-    if applied > log.last_index() && applied > covered.map(|id| id.index) {
+    let covered = covered.map(|id| id.index);
+    if !state.is_damaged() && applied > covered && (applied > log.last_index() || covered < log.purged_index()) {
         snapshots.take(&state.db())?;
     }
     ensure!(

@@ -167,6 +167,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
     switchboard.open(handle.clone());
 
     observe(&metrics, &handle);
+    metrics::gauges::observe_replicas(&metrics, &handle);
     let cluster_id = {
         let handle = handle.clone();
         move || handle.cluster_id()

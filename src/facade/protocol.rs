@@ -13,7 +13,7 @@ pub mod accounts {
 pub mod admin {
     pub use ringmaster_protocol::admin::{
         AddMember, BlobOfBackup, Drain, FullPolicy, FullPolicyChange, Hold, JoinTokenAsked, JoinTokenMade, Machine,
-        MemberProgress, MemberStage, Members, Policy, PolicyChange, Rebalance, Release, Remove, RemoveMember, Restart,
+        MemberProgress, MemberStage, Members, NodeCheck, ReplicaCheck, Policy, PolicyChange, Rebalance, Release, Remove, RemoveMember, Restart,
         RingPlan, RingPlanQuery, RingStatus, Scrub, ScrubFailure, Scrubbing, SetAddress, Transfer,
     };
 }

@@ -355,6 +355,45 @@ pub struct Transfer {
     pub node_id: Option<u64>,
 }
 
+/// `GET /admin/check`, and the response to `POST /admin/check`: the most recent full check of the directory's replicas.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ReplicaCheck {
+    /// The log entry at which every node hashes its state; `None` before the first check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub index: Option<u64>,
+    /// Every reachable node has a result or is damaged.
+    pub done: bool,
+    /// Every node has a result, and all results are equal.
+    pub agree: bool,
+    pub nodes: Vec<NodeCheck>,
+}
+
+impl ReplicaCheck {
+    /// Derives `done` and `agree` from the nodes' results.
+    pub fn new(index: Option<u64>, nodes: Vec<NodeCheck>) -> Self {
+        let done = index.is_some() && nodes.iter().all(|node| node.digest.is_some() || node.damaged || !node.reachable);
+        let agree =
+            done && nodes.iter().all(|node| !node.damaged && node.digest.is_some() && node.digest == nodes[0].digest);
+        Self { index, done, agree, nodes }
+    }
+}
+
+/// One directory node's part of a [`ReplicaCheck`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeCheck {
+    pub node_id: u64,
+    pub reachable: bool,
+    /// Its state is unreadable or is being rebuilt.
+    pub damaged: bool,
+    /// SHA-256 of its replicated rows in hexadecimal, once it has finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rows: Option<u64>,
+}
+
 /// How far a change of the directory nodes is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberProgress {

@@ -46,6 +46,9 @@ pub enum InjectedBug {
     /// A file server acknowledges a packed copy without syncing its segment.
     #[doc(hidden)]
     NoPackSync,
+    /// A directory node loses one row while it applies a log entry.
+    #[doc(hidden)]
+    ApplyDropsRow,
 }
 
 impl InjectedBug {
@@ -66,7 +69,7 @@ impl InjectedBug {
     ];
 
     /// The bugs that are not in [`Self::ALL`].
-    const ADDITIONAL: &[Self] = &[Self::NoBlobSync, Self::NoBlobDirectorySync, Self::NoPackSync];
+    const ADDITIONAL: &[Self] = &[Self::NoBlobSync, Self::NoBlobDirectorySync, Self::NoPackSync, Self::ApplyDropsRow];
 
     /// Every bug that can be injected.
     #[doc(hidden)]
@@ -91,6 +94,7 @@ impl InjectedBug {
             Self::NoBlobSync => "no_blob_sync",
             Self::NoBlobDirectorySync => "no_blob_directory_sync",
             Self::NoPackSync => "no_pack_sync",
+            Self::ApplyDropsRow => "apply_drops_row",
         }
     }
 

@@ -27,6 +27,11 @@ pub(crate) async fn expect_same_state(cluster: &mut Cluster) {
         })
         .await;
         cluster.kill_all();
+        // The nodes may have found and repaired a difference themselves.
+        for node in &cluster.nodes {
+            let log = node.log_text();
+            assert!(!log.contains(" disagree: "), "the nodes have parted at one index, as {} found:\n{log}", node.name);
+        }
         let states: Vec<Value> = nodes.iter().map(|node| verify(&cluster.nodes[*node].data)).collect();
         let first = &states[0];
         if states.iter().all(|state| state["applied_index"] == first["applied_index"]) {

@@ -16,7 +16,8 @@ const FROZEN: Duration = Duration::from_secs(3);
 #[test]
 fn wall_clock_in_apply() {
     let test = "agreement::equal_logs_leave_equal_bytes_on_every_node";
-    expect_caught(Plant::WallClockInApply, test, &["the nodes have parted at one index"]);
+    // The nodes may notice first: one that is outvoted refuses the next request.
+    expect_caught(Plant::WallClockInApply, test, &["the nodes have parted at one index", "the running hashes differ"]);
 }
 
 #[test]

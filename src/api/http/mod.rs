@@ -153,6 +153,7 @@ fn routes() -> Vec<Route> {
         Route::post("/admin/members/address", nodes::set_address).of(Class::Cluster),
         Route::post("/admin/members/remove", nodes::remove).of(Class::Cluster),
         Route::post("/admin/transfer", nodes::transfer).of(Class::Cluster),
+        Route::get_and_post("/admin/check", nodes::replica_check, nodes::start_replica_check).of(Class::Cluster),
         Route::post("/admin/join-token", admin::make_join_token).of(Class::Cluster),
         Route::get_and_post("/admin/secret", admin::secret_change, admin::change_secret).of(Class::Cluster),
         Route::get("/healthz", cluster::healthz).of(Class::Cluster),

@@ -1,4 +1,4 @@
-//! `/admin/members…` and `/admin/transfer`: who takes part in the directory, and who leads.
+//! `/admin/members…`, `/admin/transfer` and `/admin/check`: the directory's members, its leader and its replicas.
 
 use axum::Json as Body;
 use axum::http::StatusCode;
@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use super::request::Json;
 use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_protocol::admin::{AddMember, MemberProgress, RemoveMember, SetAddress, Transfer};
+use ringmaster_protocol::admin::{AddMember, MemberProgress, RemoveMember, ReplicaCheck, SetAddress, Transfer};
 
 pub(crate) type Answer = HttpResult<(StatusCode, Body<MemberProgress>)>;
 
@@ -24,6 +24,14 @@ pub(crate) async fn remove(caller: Caller, Json(asked): Json<RemoveMember>) -> A
 
 pub(crate) async fn transfer(caller: Caller, Json(asked): Json<Transfer>) -> Answer {
     Ok(shown(caller.transfer_leadership(asked.node_id).await?))
+}
+
+pub(crate) async fn replica_check(caller: Caller) -> HttpResult<Body<ReplicaCheck>> {
+    Ok(Body(caller.replica_check().await?))
+}
+
+pub(crate) async fn start_replica_check(caller: Caller) -> HttpResult<Body<ReplicaCheck>> {
+    Ok(Body(caller.start_replica_check().await?))
 }
 
 pub(crate) fn shown(progress: MemberProgress) -> (StatusCode, Body<MemberProgress>) {

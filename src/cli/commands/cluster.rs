@@ -5,7 +5,7 @@ use crate::output::Output;
 use crate::session::Session;
 use crate::table::{Table, human_size, or_dash};
 use ringmaster_client::ClientError;
-use ringmaster_protocol::admin::{AddMember, MemberProgress, MemberStage, RemoveMember, SetAddress};
+use ringmaster_protocol::admin::{AddMember, MemberProgress, MemberStage, RemoveMember, ReplicaCheck, SetAddress};
 use ringmaster_protocol::api::{Cluster, NodeInfo, NodeRole, NodeRoom, SecretChange};
 
 /// What a node says in its log, too.
@@ -55,9 +55,12 @@ pub(crate) enum Command {
         peer: String,
     },
     /// Have another node lead: the one named, or the most caught-up one
-    Transfer {
-        node: Option<u64>,
-    },
+    Transfer { node: Option<u64> },
+    /// Compare the complete state of all directory nodes
+    ///
+    /// Every node hashes its state at the same log entry while it keeps serving, at up to 32 MiB a second. The command waits
+    /// for the results, and fails unless all nodes agree. The cluster also runs this check once a day.
+    Check,
     Recover(super::recover::Args),
 }
 
@@ -76,6 +79,15 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
             session.out.answer(&cluster, |cluster| describe(cluster) + &health);
             return Ok(());
         }
+        Command::Check => {
+            let mut check = directory.start_replica_check().await?;
+            while !check.done {
+                tokio::time::sleep(PAUSE).await;
+                check = directory.replica_check().await?;
+            }
+            session.out.answer(&check, describe_check);
+            return judge_check(&check);
+        }
         Command::Add { node, url, peer } => {
             let member = AddMember { node_id: node, url, peer };
             follow(session, node, async || directory.add_member(&member).await).await?
@@ -93,6 +105,36 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
     };
     session.out.done(&done, |done| sentence(done) + "\n");
     Ok(())
+}
+
+fn describe_check(check: &ReplicaCheck) -> String {
+    let mut table = Table::with_titles(&[true, true], &["NODE", "ROWS", "SHA-256"]);
+    for node in &check.nodes {
+        let result = match (&node.digest, node.damaged) {
+            (Some(digest), false) => digest.clone(),
+            (Some(digest), true) => format!("{digest} (damaged)"),
+            (None, true) => "damaged".to_owned(),
+            (None, false) => "unreachable".to_owned(),
+        };
+        table.row(vec![node.node_id.to_string(), or_dash(node.rows), result]);
+    }
+    let verdict = if check.agree { ": all nodes agree" } else { "" };
+    format!("full check at log entry {}{verdict}\n{}", or_dash(check.index), table.render())
+}
+
+fn judge_check(check: &ReplicaCheck) -> Result<(), CliError> {
+    let digests: std::collections::BTreeSet<_> = check.nodes.iter().filter_map(|node| node.digest.as_ref()).collect();
+    if check.agree {
+        Ok(())
+    } else if digests.len() > 1 || check.nodes.iter().any(|node| node.damaged) {
+        Err(CliError::refused("the directory nodes do not have the same state")
+            .hint("a node that a quorum contradicts rebuilds its state: run this command again in a moment")
+            .hint("without such a quorum, stop the wrong node, move its folders `state` and `snapshots` aside, and start it")
+            .hint("see `ringmaster safe-mode status` for whether deletions are stopped"))
+    } else {
+        Err(CliError::unavailable("not every directory node could be checked")
+            .hint("start the unreachable nodes, and run this command again"))
+    }
 }
 
 /// Asks again until the change is done, and says what is new.

@@ -52,6 +52,7 @@ impl Node {
             leads_up_to: self.storage.log.leads_up_to(self.id()),
             you_acknowledged: None,
             you_were_removed: false,
+            replica: self.replica_report(),
         }
     }
 
@@ -74,6 +75,7 @@ impl Node {
         let doubts = metrics.as_ref().is_some_and(|metrics| self.leaders.doubts_its_majority(metrics));
         let in_charge = leader != Some(self.id()) || (self.submissions.leads() && !doubts);
         let members = self.member_statuses(&own);
+        let serves = self.stopped_message().is_none() && !own.replica.damaged;
         Status {
             node_id: self.id(),
             cluster_id: self.identity.cluster_id(),
@@ -82,7 +84,7 @@ impl Node {
             schema: self.storage.state.applied().schema,
             leader,
             role,
-            ready: leader.is_some() && recovered && lag <= MAX_LAG && in_charge && self.stopped_message().is_none(),
+            ready: leader.is_some() && recovered && lag <= MAX_LAG && in_charge && serves,
             last_log_index: own.last_log_index,
             applied_index: own.applied_index,
             lag,
@@ -118,7 +120,7 @@ impl Node {
                 room: word.map(|word| word.room).unwrap_or_default(),
                 sync: word.and_then(|word| word.sync_us).map(Duration::from_micros),
                 version: word.map(|word| word.version.clone()).unwrap_or_default(),
-                trouble: self.words.trouble(id),
+                trouble: self.words.trouble(id).or_else(|| self.replica_trouble(id, word.map(|word| &word.replica))),
             }
         };
         let membership = self.raft_metrics().map(|metrics| metrics.membership_config);
@@ -159,6 +161,10 @@ impl Node {
         let members = self.member_statuses(&own);
         let (read_rounds, reads) = self.reads.counted();
         let counts = self.journal.counts();
+        let (disagreements, disagrees) = {
+            let (_, comparison) = self.comparison();
+            (comparison.disagreements, comparison.alarm.is_some() || comparison.verdicts.any_mismatch())
+        };
         Metrics {
             log_syncs: self.storage.log.syncs(),
             commits: self.storage.commits.load(Ordering::Relaxed),
@@ -181,7 +187,10 @@ impl Node {
             full_changes: self.board.full_changes.load(Ordering::Relaxed),
             members: members.len() as u64,
             unreachable: members.iter().filter(|member| !member.reachable).count() as u64,
-            in_trouble: members.iter().filter(|member| member.trouble.is_some()).count() as u64,
+            in_trouble: members.iter().filter(|member| self.words.trouble(member.id).is_some()).count() as u64,
+            disagreements,
+            disagrees,
+            is_damaged: own.replica.damaged,
             read_rounds,
             reads,
             reads_waiting: self.reads.waiting(),
@@ -256,6 +265,8 @@ impl Maintenance {
         ask_all(node);
         node.settle_membership(raft);
         node.settle_schema(raft);
+        node.settle_replicas();
+        node.settle_rebuild(raft);
         node.learn_addresses(raft);
         node.announce_address(raft);
         node.remind(&mut self.reminded);
@@ -264,7 +275,11 @@ impl Maintenance {
         node.environment.tasks.spawn(async move {
             let storage = Arc::clone(&forgetful);
             // It may wait for a piece that is just being synced, and delete files.
-            let forget = move || storage.storage.receiver.forget(STALE_TRANSFER, storage.storage.state.applied().index);
+            let forget = move || {
+                let state = &storage.storage.state;
+                // A damaged state needs a snapshot of entries that it has applied.
+                storage.storage.receiver.forget(STALE_TRANSFER, state.applied().index.filter(|_| !state.is_damaged()));
+            };
             // The node has ended where it does not run.
             let _ = forgetful.environment.tasks.blocking(forget).await;
         });
@@ -285,6 +300,10 @@ impl Maintenance {
 
     /// Purges what of the log is covered by the last snapshot and is not to be kept any longer.
     async fn purge(&self, node: &Node, raft: &RaftNode, snapshot: Option<LogId>) {
+        if node.storage.state.is_damaged() {
+            // The rebuild applies the entries after another node's snapshot again.
+            return;
+        }
         let keep = if self.disk == Room::Ample { node.settings.tuning.keep_log } else { KeepLog::NOTHING };
         let outlived = node.storage.log.outlived(keep);
         let upto = outlived.min(snapshot.map(|id| id.index));
@@ -325,6 +344,8 @@ fn ask(node: &Arc<Node>, id: NodeId) {
                 return;
             }
             node.leaders.hear_of_majority(id, word.hears_no_majority);
+            node.compare_replica(id, &word.replica);
+            node.send_if_wanted(id, &word.replica);
             node.words.hear(id, word);
         }
     });

@@ -3,6 +3,7 @@
 mod address;
 mod batches;
 mod changes;
+mod comparison;
 mod free_space;
 mod generation;
 mod gossip;
@@ -18,6 +19,8 @@ mod peer_status;
 mod propose;
 mod read;
 mod read_rounds;
+mod rebuild;
+mod replicas;
 mod rollback;
 mod schema;
 mod serve;
@@ -27,6 +30,7 @@ mod step_down;
 mod submission;
 mod succession;
 mod transfer;
+mod verdicts;
 
 use std::sync::Arc;
 
@@ -48,7 +52,7 @@ use super::membership::{MembershipChange, MembershipError, MembershipProgress};
 use super::options::Options;
 use super::production;
 use super::state::StateDb;
-use super::status::{AskError, Metrics, PeerService, ProposeError, ReadError, Status};
+use super::status::{AskError, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck, Status};
 use super::tasks::Tasks;
 use super::types::TypeConfig;
 use ringmaster_domain::{ClusterId, ClusterTime, CommandResult, Fault, NodeId, Proposal, ReadStore, decode_answer};
@@ -133,7 +137,28 @@ impl Handle {
     }
 
     pub(crate) async fn propose_bytes(&self, proposal: Bytes, repeatable: bool) -> Result<Bytes, ProposeError> {
+        if let Some(refusal) = self.node.refusal() {
+            return Err(ProposeError::NoLeader(refusal));
+        }
         self.node.propose(proposal, repeatable).await
+    }
+
+    /// The state for a query, unless it is damaged. The error sends clients to another node.
+    fn sound_state(&self) -> Result<Arc<StateDb>, ReadError> {
+        let db = self.node.storage.state.db();
+        if db.is_damaged() { Err(ReadError::NoLeader(self.node.refusal().unwrap_or_default())) } else { Ok(db) }
+    }
+
+    /// Whether this node's state may count as evidence for deleting data. It may not while it is damaged, while it
+    /// disagrees with another node's and no quorum has decided for it, and after a snapshot was installed until a full
+    /// check has matched a node other than the sender, where there is one.
+    pub fn is_witness(&self) -> bool {
+        self.node.is_witness()
+    }
+
+    /// The results of the most recent full check. Proposing `CheckState` starts a new one.
+    pub fn replica_check(&self) -> ReplicaCheck {
+        self.node.replica_check()
     }
 
     /// A linearizable read on this node: what it sees includes all that was acknowledged anywhere before the call. The
@@ -184,7 +209,7 @@ impl Handle {
     ) -> BoxFuture<'_, Result<Option<T>, ReadError>> {
         async move {
             let index = self.node.catch_up().await?;
-            if seen.0 >= Some(index) {
+            if seen.0 >= Some(index) && !self.node.storage.state.is_damaged() {
                 return Ok(None);
             }
             self.read_local(query).await.map(Some)
@@ -221,7 +246,7 @@ impl Handle {
     /// Answers a query on the thread that asks, as long as all that it needs is in memory: to have another thread do it takes
     /// several times as long as to do it. Nothing where it is not, and where the query fails.
     fn at_once<T>(&self, query: impl FnOnce(&StateDb) -> Result<T, Fault>) -> Option<T> {
-        let db = self.node.storage.state.db();
+        let db = self.sound_state().ok()?;
         let answer = query(&db).ok();
         if Arc::strong_count(&db) == 1 {
             // A snapshot has taken its place meanwhile, and to close it takes its time.
@@ -246,7 +271,7 @@ impl Handle {
                 return Ok(answer);
             }
             let place = self.slots.take(kind).await;
-            let db = self.node.storage.state.db();
+            let db = self.sound_state()?;
             let run = move || {
                 let _place = place;
                 let answer = query(&db.view());
@@ -272,7 +297,7 @@ impl Handle {
         query: impl FnOnce(&dyn ReadStore, u64) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, ReadError> {
         self.node.catch_up().await?;
-        let db = self.node.storage.state.db();
+        let db = self.sound_state()?;
         let run = move || {
             // It comes to each row once, and must not drive out what others read again and again.
             let view = db.view_once();

@@ -1,7 +1,7 @@
 //! What a running node is made of.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use openraft::RaftMetrics;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -18,6 +18,7 @@ use super::super::transport::{Distances, KnownAddresses, Pacing, Target};
 use super::super::types::TypeConfig;
 use super::RaftNode;
 use super::changes::MembershipChanges;
+use super::comparison::Comparison;
 use super::introductions::Introductions;
 use super::journal::Journal;
 use super::leaders::LeaderView;
@@ -43,6 +44,7 @@ pub(crate) struct Node {
     pub reads: ReadRounds,
     pub changes: MembershipChanges,
     pub words: Words,
+    pub comparison: Mutex<Comparison>,
     pub journal: Journal,
     pub addresses: Arc<KnownAddresses>,
     pub pacing: Arc<Pacing>,

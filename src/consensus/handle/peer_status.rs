@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::super::acknowledged::Acknowledged;
 use super::super::status::Room;
+use super::verdicts::Report;
 use ringmaster_domain::{ClusterTime, NodeId};
 
 /// A node that answered this long ago counts as reachable: two rounds of questions may be lost.
@@ -39,6 +40,8 @@ pub(crate) struct PeerStatus {
     pub you_acknowledged: Option<Acknowledged>,
     /// Not about itself: it has applied that whoever asks is no member any more.
     pub you_were_removed: bool,
+    /// What the comparison of replicas needs to know about its state.
+    pub replica: Report,
 }
 
 /// A word, and when it came.

@@ -30,6 +30,7 @@ use super::leaders::LeaderView;
 use super::node::{Board, Node};
 use super::peer_status::Words;
 use super::read_rounds::{ReadRounds, ReadWaiter};
+use super::rebuild::RebuildGate;
 use super::serve::Gate;
 use super::submission::{Submission, Submissions};
 use super::{Handle, RaftNode, batches, gossip, leadership, read, rollback};
@@ -103,6 +104,7 @@ pub(crate) async fn start(start: Start) -> anyhow::Result<Handle> {
         reads,
         changes: MembershipChanges::default(),
         words: Words::default(),
+        comparison: Default::default(),
         journal: Journal::default(),
         addresses: Arc::default(),
         pacing: Arc::new(Pacing::new(move || log.committed())),
@@ -113,7 +115,7 @@ pub(crate) async fn start(start: Start) -> anyhow::Result<Handle> {
     let task = Arc::clone(&node);
     node.environment.tasks.spawn(async move {
         let result = async {
-            listen(Arc::new(Gate(Arc::clone(&task))))?;
+            listen(Arc::new(RebuildGate { node: Arc::clone(&task), next: Gate(Arc::clone(&task)) }))?;
             run(Arc::clone(&task), Queues { proposals, reads: waiting }).await
         };
         if let Err(error) = result.await {
@@ -173,6 +175,7 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
     if !rollback::may_take_part(&node).await {
         return Ok(());
     }
+    node.wait_for_state().await?;
     let raft = open_raft(&node).await?;
     // Set once, here.
     drop(node.raft.set(raft.clone()));
@@ -206,7 +209,7 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
                         // It must not form that one a second time.
                         Some(formed) => Err(format!(
                             "node {} was told of cluster {} while it formed its own: write the same [[cluster.members]] in \
-                             the configurations of all members, empty its data_dir and start it again",
+                             the configurations of all members, move its data_dir aside and start it again",
                             identity.node_id, formed.id
                         )),
                         None => {

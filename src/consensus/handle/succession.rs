@@ -63,7 +63,9 @@ impl Node {
             _ if by_its_own_word => StepDownReason::NoMajority,
             _ => StepDownReason::Overtaken,
         };
-        pages.counts.step_downs[reason.number()] += 1;
+        if let Some(count) = pages.counts.step_downs.get_mut(reason.number()) {
+            *count += 1;
+        }
         pages.former = Some((self.id(), reason.text().to_owned()));
         let sync = self.storage.log.sync_pace().map(|pace| pace.median);
         let (term, label) = (led_in, reason.label());
@@ -71,7 +73,10 @@ impl Node {
             StepDownReason::Asked | StepDownReason::Removal | StepDownReason::Shutdown => {
                 tracing::info!(term, label, "this node leads no more: {}", reason.text());
             }
-            StepDownReason::SlowDisk | StepDownReason::Overtaken | StepDownReason::NoMajority => {
+            StepDownReason::SlowDisk
+            | StepDownReason::Overtaken
+            | StepDownReason::NoMajority
+            | StepDownReason::StateDamaged => {
                 tracing::warn!(term, label, ?sync, "this node leads no more: {}", reason.text());
             }
         }

@@ -17,6 +17,7 @@ mod reader;
 mod recent;
 #[cfg(test)]
 mod tests;
+mod torn_tail;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -418,11 +419,10 @@ impl Damage {
         damage::explain("Raft log", &self.dir, self.node_id, what)
     }
 
-    fn explain_open(&self, error: &rocksdb::Error) -> String {
-        if error.kind() == rocksdb::ErrorKind::Corruption {
-            self.explain(error.as_ref())
-        } else {
-            format!("cannot open the Raft log in {}: {error}", self.dir.display())
+    fn explain_open(&self, error: &anyhow::Error) -> String {
+        match error.downcast_ref::<damage::Damaged>() {
+            Some(damaged) => self.explain(&damaged.what),
+            None => format!("cannot open the Raft log: {error:#}"),
         }
     }
 

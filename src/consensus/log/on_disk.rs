@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
+use super::super::damage::{self, Damaged};
 use super::medium::{Batch, Look, Mark, Medium, Step, Syncs};
+use super::torn_tail::{self, Removed};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 const ENTRIES: &str = "entries";
@@ -22,14 +24,47 @@ const WRITE_BUFFERS: usize = 32 << 20;
 pub(super) struct OnDisk(DB);
 
 impl OnDisk {
-    pub(super) fn open(shared: &ringmaster_rocks::Shared, dir: &Path) -> Result<Self, rocksdb::Error> {
+    /// Opens the log, and removes a torn tail if that is its only damage.
+    ///
+    /// # Errors
+    /// [`Damaged`], or the reason why the files cannot be read.
+    pub(super) fn open(shared: &ringmaster_rocks::Shared, dir: &Path) -> anyhow::Result<Self> {
+        let damaged = match Self::open_as_it_is(shared, dir) {
+            Err(error) if error.is::<Damaged>() => error,
+            opened => return opened,
+        };
+        let removed = torn_tail::remove(dir)?;
+        if removed.is_empty() {
+            return Err(damaged);
+        }
+        let opened = Self::open_as_it_is(shared, dir);
+        if opened.is_err() {
+            removed.iter().try_for_each(Removed::put_back)?;
+            return opened;
+        }
+        for Removed { file, saved, bytes } in removed {
+            tracing::warn!(
+                "{} ended in an incomplete write, as after a power cut: {} bytes were moved to {}",
+                file.display(),
+                bytes.len(),
+                saved.display()
+            );
+        }
+        opened
+    }
+
+    fn open_as_it_is(shared: &ringmaster_rocks::Shared, dir: &Path) -> anyhow::Result<Self> {
+        damage::check_manifest(dir)?;
         let mut database = shared.database(WRITE_BUFFERS);
         ringmaster_rocks::refuse_damaged_wal(&mut database);
         let mut families = vec![ColumnFamilyDescriptor::new("default", shared.column_family(1 << 20))];
         for (name, write_buffer) in [(ENTRIES, WRITE_BUFFERS / 4), (MARKS, 1 << 20)] {
             families.push(ColumnFamilyDescriptor::new(name, shared.column_family(write_buffer)));
         }
-        DB::open_cf_descriptors(&database, dir, families).map(Self)
+        let db = DB::open_cf_descriptors(&database, dir, families);
+        let db = db.map_err(|error| damage::classify(dir, error.as_ref()))?;
+        damage::record_manifest(dir);
+        Ok(Self(db))
     }
 
     fn entries(&self) -> &ColumnFamily {

@@ -86,6 +86,11 @@ impl LogStore {
         read.unwrap_or_else(|ended| Err(io::Error::other(ended)))
     }
 
+    /// The first entries of `start..end` that the log has, as many as one append carries. Blocks.
+    pub(crate) fn read_batch(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        self.read(start, end, self.0.max_read_bytes)
+    }
+
     /// The entries of `start..end` that there are, up to about `max_bytes` of them but at least one. All that should be
     /// there are: a hole is damage, and this node must neither apply nor send what is behind it.
     fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {

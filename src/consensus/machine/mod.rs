@@ -6,9 +6,14 @@ mod replicated;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::borrow::Cow;
+
 pub(crate) use self::replicated::Replicated;
 
-use ringmaster_domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, WallTime};
+use ringmaster_domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
+
+/// The key in `Table::Meta` of the last full check. [`Machine::apply`] writes it for an entry that asks for one.
+pub(crate) const CHECK_KEY: &[u8] = b"raft.check";
 
 /// A replicated state machine. Every node that applies the same entries comes to the same rows and answers.
 pub(crate) trait Machine: Send + Sync + 'static {
@@ -46,6 +51,11 @@ pub(crate) trait Machine: Send + Sync + 'static {
     /// Applies the proposals of one log entry, one after the other, and gives the encoded answer of each. A fault stops this
     /// node.
     fn apply(&self, store: &mut dyn Store, index: u64, entry: &[u8]) -> Result<Vec<Vec<u8>>, Fault>;
+
+    /// The part of a row's value that must be equal on all nodes, whichever release they run.
+    fn comparable<'a>(&self, _: Table, value: &'a [u8]) -> Cow<'a, [u8]> {
+        Cow::Borrowed(value)
+    }
 
     /// # Errors
     /// When the rows are of a version that this program does not know, and would spoil.

@@ -1,13 +1,19 @@
 //! The state machine of `domain` behind the bytes that consensus carries.
 
-use super::Machine;
+use std::borrow::Cow;
+use std::sync::OnceLock;
+
+use super::super::records::{self, CheckRecord};
+use super::{CHECK_KEY, Machine};
+use ringmaster_domain::rows::{Done, Kept};
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{
-    Admitted, ClusterId, ClusterTime, Command, Fault, LogEntry, Proposal, ReadStore, Schema, Store, WallTime, apply,
-    command, encode_answer, query,
+    Admitted, ClusterId, ClusterTime, Command, Fault, LogEntry, Overlay, Proposal, ReadStore, Schema, Stamped, Store,
+    Table, WallTime, apply, command, encode_answer, query,
 };
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
+use ringmaster_types::record::Record;
 
 pub(crate) struct Replicated {
     /// The policy of a cluster that is set up by this node.
@@ -51,7 +57,36 @@ impl Machine for Replicated {
         if is_injected(InjectedBug::WallClockInApply) {
             entry.wall = WallTime(SharedClock::system().wall_ms());
         }
-        entry.into_stamped().map(|stamped| Ok(encode_answer(&apply(store, index, &stamped)?))).collect()
+        let check = entry.proposals.iter().find_map(|proposal| match proposal.command {
+            Command::CheckState(_) => Some(index),
+            Command::Bootstrap(_) => Some(0),
+            _ => None,
+        });
+        let apply = if is_injected(InjectedBug::ApplyDropsRow) { apply_and_drop_a_row } else { apply };
+        let answers = entry.into_stamped().map(|stamped| Ok(encode_answer(&apply(store, index, &stamped)?)));
+        let answers = answers.collect::<Result<_, Fault>>()?;
+        if let Some(index) = check
+            && let schema = self.schema(store)?
+            && schema >= Schema::SECOND
+        {
+            let record = CheckRecord { index, time: self.cluster_time(store)?.0, schema: schema.0 };
+            store.put(Table::Meta, CHECK_KEY, &records::seal(CHECK_KEY, &record))?;
+        }
+        Ok(answers)
+    }
+
+    /// Idempotency records keep the text of a rejection, which releases may word differently.
+    fn comparable<'a>(&self, table: Table, value: &'a [u8]) -> Cow<'a, [u8]> {
+        if matches!(table, Table::Operations | Table::Expiries)
+            // Most rows of `Expiries` are an envelope without fields.
+            && value.len() > 1
+            && let Ok(mut done) = Done::from_bytes(value)
+            && let Kept::Whole(Err(rejection)) = &mut done.kept
+        {
+            rejection.detail.clear();
+            return Cow::Owned(done.to_bytes());
+        }
+        Cow::Borrowed(value)
     }
 
     fn knows(&self, store: &dyn ReadStore) -> Result<(), Fault> {
@@ -73,5 +108,49 @@ impl Machine for Replicated {
             policy: self.policy.clone(),
         });
         Ok(Some(Proposal { operation: None, key: None, session: None, command }.encode()))
+    }
+}
+
+/// [`InjectedBug::ApplyDropsRow`]: loses the first placement that this process writes.
+fn apply_and_drop_a_row(
+    store: &mut dyn Store,
+    index: u64,
+    stamped: &Stamped,
+) -> Result<ringmaster_domain::CommandResult, Fault> {
+    // The index, because an entry is applied again when its first attempt would have to wait for the disk.
+    static DROPPED_AT: OnceLock<u64> = OnceLock::new();
+    let mut overlay = Overlay::new(&*store);
+    let result = apply(&mut overlay, index, stamped)?;
+    let mut dropped = false;
+    for (table, key, value) in overlay.into_changes() {
+        match value {
+            Some(_) if table == Table::Placements && !dropped && *DROPPED_AT.get_or_init(|| index) == index => {
+                dropped = true;
+            }
+            Some(value) => store.put(table, &key, &value)?,
+            None => store.delete(table, &key)?,
+        }
+    }
+    Ok(result)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ringmaster_domain::{Rejection, RejectionKind, Sha256};
+
+    #[test]
+    fn the_text_of_a_stored_rejection_is_not_compared_but_its_kind_is() {
+        let machine = Replicated { policy: Policy::default() };
+        for table in [Table::Operations, Table::Expiries] {
+            let comparable = |kind, detail: &str| {
+                let kept = Kept::Whole(Err(Rejection { kind, detail: detail.to_owned() }));
+                let row = Done { fingerprint: Sha256([7; 32]), expires_at: ClusterTime(9), kept }.to_bytes();
+                machine.comparable(table, &row).into_owned()
+            };
+            let first = comparable(RejectionKind::InvalidRequest, "one wording");
+            assert_eq!(first, comparable(RejectionKind::InvalidRequest, "another wording"));
+            assert_ne!(first, comparable(RejectionKind::StaleState, "one wording"));
+        }
     }
 }

@@ -7,6 +7,7 @@
 //! which outlives a crash, see `receive`.
 
 mod receive;
+pub(crate) mod recovery;
 mod send;
 #[cfg(test)]
 mod tests;
@@ -19,10 +20,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context;
 
-use super::files;
 use super::records::{self, AppliedRecord};
 use super::state::StateDb;
 use super::types::{SnapshotMeta, TypeConfig};
+use super::{damage, files};
 
 pub(crate) use self::receive::{Offer, Piece, Receiver};
 pub(crate) use self::send::{Destination, Pieces, send};
@@ -52,11 +53,22 @@ pub(crate) struct SnapshotFiles(Arc<Files>);
 struct Files {
     dir: PathBuf,
     obsolete: AtomicBool,
+    /// The node that it has just been received from.
+    sender: Option<u64>,
 }
 
 impl SnapshotFiles {
     fn new(dir: PathBuf) -> Self {
-        Self(Arc::new(Files { dir, obsolete: AtomicBool::new(false) }))
+        Self(Arc::new(Files { dir, obsolete: AtomicBool::new(false), sender: None }))
+    }
+
+    /// Files that are removed with their last holder, unless they are adopted.
+    fn received(dir: PathBuf, sender: u64) -> Self {
+        Self(Arc::new(Files { dir, obsolete: AtomicBool::new(true), sender: Some(sender) }))
+    }
+
+    pub(crate) fn sender(&self) -> Option<u64> {
+        self.0.sender
     }
 
     /// Where the database is.
@@ -92,7 +104,8 @@ impl Snapshots {
     pub(crate) fn open(root: PathBuf) -> anyhow::Result<Self> {
         files::make_dir(&root)?;
         let mut newest: Option<Snapshot> = None;
-        for name in files::list_names(&root)?.into_iter().filter(|name| name != INCOMING) {
+        let is_kept = |name: &String| name == INCOMING || name.starts_with(damage::ASIDE);
+        for name in files::list_names(&root)?.into_iter().filter(|name| !is_kept(name)) {
             let dir = root.join(&name);
             let whole = if name.starts_with(TEMPORARY) { None } else { read_snapshot(&dir) };
             let Some(snapshot) = whole else {
@@ -140,6 +153,16 @@ impl Snapshots {
         Ok(snapshot)
     }
 
+    /// Takes a snapshot of a rebuilt state. It replaces the current one even if that covers as much.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub(crate) fn retake(&self, db: &StateDb) -> anyhow::Result<()> {
+        let dir = self.temporary_dir()?;
+        let mark = db.checkpoint(&dir.join(DATABASE))?;
+        self.finish_unless(&dir, &mark, |_| false).map(drop)
+    }
+
     /// Makes a snapshot that was received here, or that another node keeps, one of this node's.
     ///
     /// # Errors
@@ -169,11 +192,20 @@ impl Snapshots {
 
     /// Gives a complete snapshot its final name, and makes it the current one, unless that covers as much.
     fn finish(&self, dir: &Path, mark: &AppliedRecord) -> anyhow::Result<Snapshot> {
+        let last = mark.last.as_ref().map(Into::into);
+        self.finish_unless(dir, mark, |current| current.meta.last_log_id >= last)
+    }
+
+    fn finish_unless(
+        &self,
+        dir: &Path,
+        mark: &AppliedRecord,
+        stays: impl FnOnce(&Snapshot) -> bool,
+    ) -> anyhow::Result<Snapshot> {
         files::write_atomically(&dir.join(MARK), |file| file.write_all(&records::seal(MARK.as_bytes(), mark)))?;
         files::sync_dir(&dir.join(DATABASE))?;
         let _finishing = self.finishing.lock().unwrap_or_else(PoisonError::into_inner);
-        let last = mark.last.as_ref().map(Into::into);
-        if let Some(current) = self.current().filter(|current| current.meta.last_log_id >= last) {
+        if let Some(current) = self.current().filter(stays) {
             files::remove_dir(dir)?;
             return Ok(current);
         }
@@ -183,7 +215,7 @@ impl Snapshots {
         files::sync_dir(&self.root)?;
         let snapshot = snapshot_at(target, mark.clone())?;
         let old = self.current.lock().unwrap_or_else(PoisonError::into_inner).replace(snapshot.clone());
-        if let Some(old) = old {
+        if let Some(old) = old.filter(|old| old.snapshot.0.dir != snapshot.snapshot.0.dir) {
             old.snapshot.retire();
         }
         Ok(snapshot)

@@ -174,8 +174,7 @@ impl Receiver {
             .and_then(|()| fs::rename(&incoming.dir, &dir))
             .with_context(|| format!("cannot rename {} to {}", incoming.dir.display(), dir.display()))?;
         *slot = None;
-        let files = SnapshotFiles::new(dir);
-        files.retire();
+        let files = SnapshotFiles::received(dir, from);
         // It says what arrived, and this has arrived.
         fs::remove_file(files.0.dir.join(OFFER)).context("cannot remove a snapshot's offer")?;
         Ok(files)

@@ -39,6 +39,7 @@ struct Generation {
     unsynced: Vec<Vec<Change>>,
     /// What is read: `durable` with `unsynced` over it. Shared with the views that look at it.
     now: Arc<MemoryStore>,
+    notes: BTreeMap<String, Vec<u8>>,
 }
 
 impl MemoryTables {
@@ -92,6 +93,18 @@ fn write(store: &mut MemoryStore, changes: &[Change]) {
     }
 }
 
+fn load(checkpoint: &Path) -> anyhow::Result<MemoryStore> {
+    let path = checkpoint.join(FILE);
+    let bytes = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+    let rows: Vec<(String, Vec<u8>, Vec<u8>)> = rmp_serde::from_slice(&bytes).context("a checkpoint is damaged")?;
+    let mut store = MemoryStore::new();
+    for (table, key, value) in rows {
+        let table = Table::named(&table).with_context(|| format!("a checkpoint has a table {table}"))?;
+        store.put(table, &key, &value)?;
+    }
+    Ok(store)
+}
+
 struct InMemory {
     tables: MemoryTables,
     opened_at: u64,
@@ -111,24 +124,25 @@ impl InMemory {
 
 impl Medium for InMemory {
     fn open(&self) -> anyhow::Result<Box<dyn Rows>> {
+        Ok(self.generation(self.tables.lock().current))
+    }
+
+    fn sweep(&self) -> anyhow::Result<()> {
         let mut kept = self.tables.lock();
         let current = kept.current;
         kept.generations.retain(|number, _| *number == current);
-        Ok(self.generation(current))
+        Ok(())
+    }
+
+    fn read(&self, checkpoint: &Path) -> anyhow::Result<Box<dyn ReadStore>> {
+        Ok(Box::new(load(checkpoint)?))
     }
 
     fn build(&self, checkpoint: &Path) -> anyhow::Result<Box<dyn Rows>> {
-        let path = checkpoint.join(FILE);
-        let bytes = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        let rows: Vec<(String, Vec<u8>, Vec<u8>)> = rmp_serde::from_slice(&bytes).context("a checkpoint is damaged")?;
-        let mut store = MemoryStore::new();
-        for (table, key, value) in rows {
-            let table = Table::named(&table).with_context(|| format!("a checkpoint has a table {table}"))?;
-            store.put(table, &key, &value)?;
-        }
+        let store = load(checkpoint)?;
         let mut kept = self.tables.lock();
         let number = kept.current + 1;
-        let generation = Generation { durable: store.clone(), unsynced: Vec::new(), now: Arc::new(store) };
+        let generation = Generation { durable: store.clone(), now: Arc::new(store), ..Generation::default() };
         kept.generations.insert(number, generation);
         Ok(self.generation(number))
     }
@@ -199,6 +213,14 @@ impl Rows for Opened {
 
     fn place(&self) -> &Path {
         &self.place
+    }
+
+    fn note(&self, name: &str) -> anyhow::Result<Option<Vec<u8>>> {
+        Ok(self.with(|generation| generation.notes.get(name).cloned())?)
+    }
+
+    fn set_note(&self, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
+        Ok(self.with(|generation| drop(generation.notes.insert(name.to_owned(), bytes.to_vec())))?)
     }
 
     fn retire(&self) {

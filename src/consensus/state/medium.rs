@@ -10,7 +10,11 @@ use ringmaster_domain::{Fault, ReadStore, Table};
 use ringmaster_rocks::Backlog;
 
 /// A row to be put, or deleted where there is no value.
-pub(super) type Change = (Table, Vec<u8>, Option<Vec<u8>>);
+pub(crate) type Change = (Table, Vec<u8>, Option<Vec<u8>>);
+
+/// The note of a generation that disagrees with a quorum. It holds the reason. Such a generation is never opened again,
+/// and is moved aside instead of deleted.
+pub(super) const DISAGREES: &str = "DISAGREES";
 
 /// Where a query goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +57,12 @@ pub(super) trait Rows: Send + Sync + 'static {
     /// Where they are, for messages.
     fn place(&self) -> &Path;
 
+    /// Reads a note: a small file that belongs to this generation and is not part of its checkpoints.
+    fn note(&self, name: &str) -> anyhow::Result<Option<Vec<u8>>>;
+
+    /// Writes a note, atomically and durably.
+    fn set_note(&self, name: &str, bytes: &[u8]) -> anyhow::Result<()>;
+
     /// Has them removed with the last who holds them.
     fn retire(&self);
 
@@ -69,8 +79,14 @@ pub(super) trait Rows: Send + Sync + 'static {
 
 /// Where the generations of one state are.
 pub(super) trait Medium: Send + Sync + 'static {
-    /// Opens the current generation, or makes an empty one. What was built and did not become current is removed.
+    /// Opens the current generation, or makes an empty one.
     fn open(&self) -> anyhow::Result<Box<dyn Rows>>;
+
+    /// Removes the other generations. To be called once the current one is known to be sound.
+    fn sweep(&self) -> anyhow::Result<()>;
+
+    /// Opens a checkpoint without changing it. Only `Table::Meta` may be read.
+    fn read(&self, checkpoint: &Path) -> anyhow::Result<Box<dyn ReadStore>>;
 
     /// Builds the generation after the current one from a checkpoint, which stays as it is.
     fn build(&self, checkpoint: &Path) -> anyhow::Result<Box<dyn Rows>>;

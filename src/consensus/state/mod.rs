@@ -1,25 +1,36 @@
 //! Stores the replicated state, and replaces it when a snapshot is installed. `medium` abstracts the storage engine.
 
 mod cache;
+mod continuity;
+mod full_check;
 #[cfg(test)]
 pub(crate) mod in_memory;
 mod medium;
 mod on_disk;
+pub(crate) mod running_hash;
 #[cfg(test)]
 mod tests;
 mod view;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+use anyhow::Context;
 
 use self::cache::{BesideHeld, Held};
+use self::full_check::Checks;
+pub(crate) use self::full_check::{CheckResult, Verification};
 pub(crate) use self::medium::Pace;
-use self::medium::{Change, Medium, Rows, Walk};
+use self::medium::{Change, DISAGREES, Medium, Rows, Walk};
 use self::on_disk::OnDisk;
-use super::machine::Machine;
+pub(crate) use self::on_disk::move_aside;
+use self::running_hash::Recent;
+use super::damage::{self, Damaged};
+use super::machine::{CHECK_KEY, Machine};
 use super::published::Published;
-use super::records::{self, AppliedRecord, UsedRecord};
+use super::records::{self, AppliedRecord, CheckRecord, UsedRecord};
 use super::types::{LogId, StoredMembership};
 use ringmaster_domain::store::Row;
 use ringmaster_domain::{ClusterTime, Fault, ReadStore, Schema, Scope, Table};
@@ -31,6 +42,11 @@ use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 const APPLIED_KEY: &[u8] = b"raft.applied";
 /// Written with each membership entry that is applied, and so the same on all nodes, and part of every snapshot.
 const USED_KEY: &[u8] = b"raft.used";
+
+/// Whether a row belongs to consensus and not to the state machine. Such rows are never compared.
+fn is_local(table: Table, key: &[u8]) -> bool {
+    table == Table::Meta && key.starts_with(b"raft.")
+}
 
 /// How far this node has applied the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,12 +78,20 @@ pub(crate) struct StateStore {
     medium: Box<dyn Medium>,
     current: RwLock<Arc<StateDb>>,
     applied: Published<Applied>,
+    /// Held while entries are applied or the generation is replaced.
+    writer: Mutex<()>,
 }
 
 /// One generation of the state.
 pub(crate) struct StateDb {
     rows: Box<dyn Rows>,
     held: Held,
+    number: u64,
+    /// The continuity token of the last write.
+    token: AtomicU64,
+    hashes: Mutex<Recent>,
+    checks: Checks,
+    damaged: AtomicBool,
 }
 
 /// Reads of a generation.
@@ -98,7 +122,8 @@ impl StateStore {
         node_id: u64,
         machine: &dyn Machine,
     ) -> anyhow::Result<Self> {
-        Self::on(Box::new(OnDisk::new(shared, root, node_id)), machine)
+        Self::on(Box::new(OnDisk::new(shared, root)), machine)
+            .with_context(|| format!("cannot open the state database of node {node_id}"))
     }
 
     /// Takes up the state on a medium.
@@ -108,7 +133,9 @@ impl StateStore {
     fn on(medium: Box<dyn Medium>, machine: &dyn Machine) -> anyhow::Result<Self> {
         let db = StateDb::of(medium.open()?)?;
         let applied = db.progress(machine)?;
-        Ok(Self { medium, current: RwLock::new(Arc::new(db)), applied: Published::new(applied) })
+        medium.sweep()?;
+        let current = RwLock::new(Arc::new(db));
+        Ok(Self { medium, current, applied: Published::new(applied), writer: Mutex::default() })
     }
 
     /// Opens the state in the directory `root` to be looked at: nothing is made, swept away or written.
@@ -116,7 +143,7 @@ impl StateStore {
     /// # Errors
     /// When there is none, or it cannot be read.
     pub(crate) fn look(shared: &ringmaster_rocks::Shared, root: &Path) -> anyhow::Result<StateDb> {
-        Ok(StateDb::of(on_disk::look(shared, root)?)?)
+        StateDb::of(on_disk::look(shared, root)?)
     }
 
     /// The generation of now. A caller keeps it for one query or one batch.
@@ -145,29 +172,97 @@ impl StateStore {
         self.db().rows.backlog()
     }
 
-    /// Goes over to the checkpoint in `source`, which stays as it is.
+    /// Whether the state must not be served, and waits for a snapshot from another node.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).is_damaged()
+    }
+
+    /// Excludes other writers. `None` if the pace is [`Pace::AtOnce`] and there is one.
+    pub(crate) fn lock_writer(&self, pace: Pace) -> Option<MutexGuard<'_, ()>> {
+        match pace {
+            Pace::AtOnce => self.writer.try_lock().ok(),
+            Pace::Patient => Some(self.writer.lock().unwrap_or_else(PoisonError::into_inner)),
+        }
+    }
+
+    /// Checks that a checkpoint opens and holds what `expected` says.
+    ///
+    /// # Errors
+    /// [`Damaged`], or the reason why it cannot be read.
+    pub(crate) fn verify_checkpoint(&self, dir: &Path, expected: &AppliedRecord) -> anyhow::Result<()> {
+        let copy = self.medium.read(dir)?;
+        let classify = |fault: Fault| damage::classify(dir, &fault.0);
+        let mark = copy.get(Table::Meta, APPLIED_KEY).map_err(classify)?;
+        let mark = mark.map_or(Ok(AppliedRecord::default()), |bytes| records::open(APPLIED_KEY, &bytes));
+        if mark.is_ok_and(|mark| mark == *expected) && continuity::last(&*copy).map_err(classify)?.is_some() {
+            return Ok(());
+        }
+        Err(Damaged::at(dir, "it does not hold what its mark says"))
+    }
+
+    /// Goes over to this node's own checkpoint in `source`, which stays as it is.
+    ///
+    /// # Errors
+    /// As [`Self::install`].
+    pub(crate) fn replace(&self, source: &Path, expected: &AppliedRecord, machine: &dyn Machine) -> anyhow::Result<()> {
+        self.install(source, expected, None, machine)
+    }
+
+    /// Goes over to the checkpoint in `source`, which came from the node `sender` and stays as it is.
     ///
     /// # Errors
     /// When the next generation cannot be built or opened, or does not hold what `expected` says. The old one stays then.
-    pub(crate) fn replace(&self, source: &Path, expected: &AppliedRecord, machine: &dyn Machine) -> anyhow::Result<()> {
+    pub(crate) fn install(
+        &self,
+        source: &Path,
+        expected: &AppliedRecord,
+        sender: Option<u64>,
+        machine: &dyn Machine,
+    ) -> anyhow::Result<()> {
+        let _writer = self.lock_writer(Pace::Patient);
+        let db = self.build(source, expected, sender)?;
+        if is_injected(InjectedBug::TornSnapshotInstall) {
+            // As if it went row by row into the old database, the mark first, and were cut short there.
+            self.db().write(std::iter::empty(), expected, None, Pace::Patient)?;
+            self.set_applied(db.progress(machine)?);
+            return Ok(());
+        }
+        self.switch(db, machine)
+    }
+
+    /// Builds the next generation from a checkpoint. The caller holds [`Self::lock_writer`] until [`Self::switch`].
+    ///
+    /// # Errors
+    /// As [`Self::install`].
+    pub(crate) fn build(
+        &self,
+        source: &Path,
+        expected: &AppliedRecord,
+        sender: Option<u64>,
+    ) -> anyhow::Result<StateDb> {
         let db = StateDb::of(self.medium.build(source)?)?;
         anyhow::ensure!(
             db.applied_record()? == *expected,
             "the snapshot in {} does not hold what its mark says: it is not installed",
             source.display()
         );
+        db.change_verification(|it| *it = Verification { unverified: true, sender, result: None })?;
+        Ok(db)
+    }
+
+    /// Makes the generation that was built last the current one.
+    ///
+    /// # Errors
+    /// When its schema is unknown, or the disk fails.
+    pub(crate) fn switch(&self, mut db: StateDb, machine: &dyn Machine) -> anyhow::Result<()> {
         let applied = db.progress(machine)?;
-        if is_injected(InjectedBug::TornSnapshotInstall) {
-            // As if it went row by row into the old database, the mark first, and were cut short there.
-            self.db().write(std::iter::empty(), expected, None, Pace::Patient)?;
-            self.set_applied(applied);
-            return Ok(());
-        }
+        db.number = self.db().number + 1;
         self.medium.switch()?;
         let old = {
             let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
             std::mem::replace(&mut *current, Arc::new(db))
         };
+        old.set_running_check(None);
         old.rows.retire();
         drop(old);
         self.set_applied(applied);
@@ -176,9 +271,57 @@ impl StateStore {
 }
 
 impl StateDb {
-    fn of(rows: Box<dyn Rows>) -> Result<Self, Fault> {
-        let held = Held::load(&*rows.latest(Pace::Patient))?;
-        Ok(Self { rows, held })
+    fn of(rows: Box<dyn Rows>) -> anyhow::Result<Self> {
+        let classify = |fault: Fault| damage::classify(rows.place(), &fault.0);
+        let held = Held::load(&*rows.latest(Pace::Patient)).map_err(classify)?;
+        let Some(token) = continuity::last(&*rows.latest(Pace::Patient)).map_err(classify)? else {
+            return Err(Damaged::at(
+                rows.place(),
+                "writes are missing, as when a write-ahead log is lost or truncated",
+            ));
+        };
+        let (checks, token) = (Checks::load(&*rows), AtomicU64::new(token));
+        let db = Self { rows, held, token, checks, number: 0, hashes: Mutex::default(), damaged: false.into() };
+        let hash = running_hash::stored(&db.latest(Pace::Patient))?;
+        if let (Some(last), Some(hash)) = (db.applied_record()?.last, hash) {
+            db.hashes().push(last.index, hash);
+        }
+        Ok(db)
+    }
+
+    /// How many generations this process had before this one.
+    pub(crate) const fn number(&self) -> u64 {
+        self.number
+    }
+
+    /// The running hashes of the entries that were applied last.
+    pub(crate) fn hashes(&self) -> MutexGuard<'_, Recent> {
+        self.hashes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The last full check that the log asked for.
+    pub(crate) fn last_check(&self) -> Result<Option<CheckRecord>, Fault> {
+        let bytes = self.changing().get(Table::Meta, CHECK_KEY)?;
+        let record = bytes.map(|bytes| records::open(CHECK_KEY, &bytes)).transpose();
+        record.map_err(|error| Fault(format!("the last full check in {}: {error}", self.rows.place().display())))
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.damaged.load(Ordering::Acquire)
+    }
+
+    /// Marks this generation as damaged for as long as it is open.
+    pub(crate) fn set_incomplete(&self) {
+        self.damaged.store(true, Ordering::Release);
+    }
+
+    /// Marks this generation as damaged permanently, because it disagrees with a quorum.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub(crate) fn set_disagrees(&self, reason: &str) -> anyhow::Result<()> {
+        self.set_incomplete();
+        self.rows.set_note(DISAGREES, reason.as_bytes())
     }
 
     /// One consistent state to run a query on.
@@ -221,13 +364,16 @@ impl StateDb {
         });
         let mark = (Table::Meta, APPLIED_KEY.to_vec(), Some(records::seal(APPLIED_KEY, mark)));
         let mut held = Vec::new();
+        let token = self.token.load(Ordering::Relaxed);
         let changes = changes.chain([mark]).chain(used);
-        let mut changes = changes.inspect(|change| {
+        let changes = changes.inspect(|change| {
             if Held::follows(change.0) {
                 held.push(change.clone());
             }
         });
-        self.rows.write(&mut changes, pace)?;
+        // Tokens are read only when a generation is opened, so the cache does not follow them.
+        self.rows.write(&mut changes.chain(continuity::next(token)), pace)?;
+        self.token.store(token + 1, Ordering::Relaxed);
         self.held.follow(held);
         Ok(())
     }
@@ -316,8 +462,7 @@ pub(crate) fn digest(store: &dyn ReadStore) -> Result<(String, u64), Fault> {
         let mut from = Vec::new();
         loop {
             let page = store.scan(table, &from, None, PAGE)?;
-            let ours = |key: &[u8]| table == Table::Meta && key.starts_with(b"raft.");
-            for (key, value) in page.iter().filter(|(key, _)| !ours(key)) {
+            for (key, value) in page.iter().filter(|(key, _)| !is_local(table, key)) {
                 add(key);
                 add(value);
                 rows += 1;

@@ -8,6 +8,8 @@
 //! Renaming the database's own directory would look simpler, but RocksDB opens its files by path whenever it needs
 //! them, so every reader would have to be stopped first. This way running queries finish on the old generation, which
 //! is deleted when the last of them lets go of it.
+//!
+//! A damaged generation is never deleted. It is moved to a folder `damaged-N` beside the others.
 
 use std::fs;
 use std::io::Write;
@@ -16,10 +18,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use anyhow::Context;
 use rocksdb::checkpoint::Checkpoint;
-use rocksdb::{ColumnFamilyDescriptor, DB, Options, WriteBatch};
+use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, WriteBatch};
 
-use super::super::{damage, files};
-use super::medium::{Change, Medium, Pace, Rows, Walk};
+use super::super::damage::{self, Damaged};
+use super::super::files;
+use super::medium::{Change, DISAGREES, Medium, Pace, Rows, Walk};
 use super::view::{Families, Latest, View};
 use ringmaster_domain::store::Row;
 use ringmaster_domain::{Fault, ReadStore, Scope, Table};
@@ -39,7 +42,6 @@ const CURRENT: &str = "current";
 /// A directory with generations.
 pub(super) struct OnDisk {
     root: PathBuf,
-    node_id: u64,
     shared: ringmaster_rocks::Shared,
     /// The current generation.
     generation: AtomicU64,
@@ -54,21 +56,17 @@ struct Generation {
 }
 
 impl OnDisk {
-    pub(super) fn new(shared: &ringmaster_rocks::Shared, root: PathBuf, node_id: u64) -> Self {
-        Self { root, node_id, shared: shared.clone(), generation: AtomicU64::new(0) }
+    pub(super) fn new(shared: &ringmaster_rocks::Shared, root: PathBuf) -> Self {
+        Self { root, shared: shared.clone(), generation: AtomicU64::new(0) }
     }
 
     fn open_generation(&self, generation: u64) -> anyhow::Result<Box<dyn Rows>> {
         let dir = self.root.join(generation.to_string());
-        let options = self.shared.state(WRITE_BUFFERS, descriptors::allowed());
+        damage::check_manifest(&dir)?;
         let families = families(&self.shared).chain(strangers(&self.shared, &dir));
-        let db = DB::open_cf_descriptors(&options, &dir, families).map_err(|error| {
-            if error.kind() == rocksdb::ErrorKind::Corruption {
-                anyhow::anyhow!(damage::explain("state database", &dir, self.node_id, error.as_ref()))
-            } else {
-                anyhow::anyhow!("cannot open the state database in {}: {error}", dir.display())
-            }
-        })?;
+        let db = DB::open_cf_descriptors(&options(&self.shared), &dir, families);
+        let db = db.map_err(|error| damage::classify(&dir, error.as_ref()))?;
+        damage::record_manifest(&dir);
         Ok(Box::new(Generation::of(&self.shared, dir, db)))
     }
 
@@ -81,19 +79,50 @@ impl Medium for OnDisk {
     fn open(&self) -> anyhow::Result<Box<dyn Rows>> {
         let root = &self.root;
         files::make_dir(root)?;
-        let generation = match fs::read_to_string(root.join(CURRENT)) {
-            Ok(text) => text.trim().parse().with_context(|| {
-                damage::explain("state database", root, self.node_id, &format!("its file {CURRENT} holds no number"))
-            })?,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+        let present = generations(root)?;
+        let generation = match read_file(&root.join(CURRENT))? {
+            Some(bytes) => String::from_utf8_lossy(&bytes)
+                .trim()
+                .parse()
+                .map_err(|_| Damaged::at(root, format!("its file {CURRENT} holds no number")))?,
+            None if present.is_empty() => {
                 point_to(root, 1)?;
                 1
             }
-            Err(error) => return Err(error).with_context(|| format!("cannot read {}", root.join(CURRENT).display())),
+            None => return Err(Damaged::at(root, format!("its file {CURRENT} is missing"))),
         };
-        sweep(root, generation)?;
+        let dir = root.join(generation.to_string());
+        if let Some(reason) = read_file(&dir.join(DISAGREES))? {
+            let what = String::from_utf8_lossy(&reason).into_owned();
+            return Err(Damaged { place: dir, what, disagreed: true }.into());
+        }
+        // RocksDB would create an empty database over what is left of the old one.
+        if read_file(&dir.join("CURRENT"))?.is_none() {
+            let is_data = |name: &String| name.ends_with(".sst") || name.ends_with(".log");
+            let has_data = dir.is_dir() && files::list_names(&dir)?.iter().any(is_data);
+            if has_data || present.iter().any(|other| *other != generation) {
+                return Err(Damaged::at(&dir, "its file CURRENT is missing"));
+            }
+        }
         self.generation.store(generation, Ordering::Relaxed);
         self.open_generation(generation)
+    }
+
+    fn sweep(&self) -> anyhow::Result<()> {
+        let current = self.generation.load(Ordering::Relaxed);
+        let mut others = generations(&self.root)?.into_iter().filter(|generation| *generation != current);
+        others.try_for_each(|generation| discard(&self.root.join(generation.to_string())))
+    }
+
+    fn read(&self, checkpoint: &Path) -> anyhow::Result<Box<dyn ReadStore>> {
+        // A snapshot of an earlier release lacks the newer tables, and a read-only open cannot add them.
+        let names = DB::list_cf(&Options::default(), checkpoint).unwrap_or_default();
+        let names = names.iter().map(String::as_str).filter(|name| *name != Table::Meta.name());
+        let families = names.chain([Table::Meta.name()]);
+        let families = families.map(|name| ColumnFamilyDescriptor::new(name, self.shared.column_family(WRITE_BUFFER)));
+        let db = DB::open_cf_descriptors_read_only(&options(&self.shared), checkpoint, families, false)
+            .map_err(|error| damage::classify(checkpoint, error.as_ref()))?;
+        Ok(Box::new(Copied(Generation::of(&self.shared, checkpoint.to_owned(), db))))
     }
 
     fn build(&self, checkpoint: &Path) -> anyhow::Result<Box<dyn Rows>> {
@@ -149,10 +178,10 @@ impl Generation {
 
     /// Opens a database without changing anything in its directory.
     fn to_be_read(shared: &ringmaster_rocks::Shared, dir: PathBuf) -> anyhow::Result<Self> {
-        let (options, families) =
-            (shared.state(WRITE_BUFFERS, descriptors::allowed()), families(shared).chain(strangers(shared, &dir)));
-        let db = DB::open_cf_descriptors_read_only(&options, &dir, families, false)
-            .with_context(|| format!("cannot open the state database in {}", dir.display()))?;
+        damage::check_manifest(&dir)?;
+        let families = families(shared).chain(strangers(shared, &dir));
+        let db = DB::open_cf_descriptors_read_only(&options(shared), &dir, families, false)
+            .map_err(|error| damage::classify(&dir, error.as_ref()))?;
         Ok(Self::of(shared, dir, db))
     }
 
@@ -212,6 +241,14 @@ impl Rows for Generation {
         &self.dir
     }
 
+    fn note(&self, name: &str) -> anyhow::Result<Option<Vec<u8>>> {
+        read_file(&self.dir.join(name))
+    }
+
+    fn set_note(&self, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
+        files::write_atomically(&self.dir.join(name), |file| file.write_all(bytes))
+    }
+
     fn retire(&self) {
         self.obsolete.store(true, Ordering::Release);
     }
@@ -234,7 +271,7 @@ impl Drop for Generation {
     fn drop(&mut self) {
         drop(self.db.take());
         if self.obsolete.load(Ordering::Acquire)
-            && let Err(error) = files::remove_dir(&self.dir)
+            && let Err(error) = discard(&self.dir)
         {
             tracing::warn!(%error, "an old state database stays on the disk until the next start");
         }
@@ -292,12 +329,45 @@ fn point_to(root: &Path, generation: u64) -> anyhow::Result<()> {
     files::write_atomically(&root.join(CURRENT), |file| writeln!(file, "{generation}"))
 }
 
-/// Removes generations that a crash left beside the current one.
-fn sweep(root: &Path, current: u64) -> anyhow::Result<()> {
-    for name in files::list_names(root)? {
-        if name.parse::<u64>().is_ok_and(|generation| generation != current) {
-            files::remove_dir(&root.join(&name))?;
-        }
+/// The write-ahead log is not synced, so a power cut may tear it anywhere. Recovery stops at the first bad record, and the
+/// Raft log supplies the rest. Closed logs are synced before a flush; the manifest tracks their sizes from then on.
+fn options(shared: &ringmaster_rocks::Shared) -> Options {
+    let mut options = shared.state(WRITE_BUFFERS, descriptors::allowed());
+    options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+    options.set_track_and_verify_wals_in_manifest(true);
+    options
+}
+
+fn read_file(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
+    match fs::read(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).with_context(|| format!("cannot read {}", path.display())),
     }
-    Ok(())
+}
+
+fn generations(root: &Path) -> anyhow::Result<Vec<u64>> {
+    Ok(files::list_names(root)?.iter().filter_map(|name| name.parse().ok()).collect())
+}
+
+/// Removes a closed generation that is not current, or moves it aside if it disagreed with a quorum.
+fn discard(dir: &Path) -> anyhow::Result<()> {
+    match (read_file(&dir.join(DISAGREES))?, dir.parent(), dir.file_name()) {
+        (Some(_), Some(root), Some(name)) => {
+            let aside = damage::move_aside(root, &[name.to_string_lossy().into_owned()])?;
+            tracing::warn!("the state that disagreed with the other nodes was moved to {}", aside.display());
+            Ok(())
+        }
+        _ => files::remove_dir(dir),
+    }
+}
+
+/// Moves the closed state in `root` to a new folder there, and returns that folder.
+///
+/// # Errors
+/// When the disk fails.
+pub(crate) fn move_aside(root: &Path) -> anyhow::Result<PathBuf> {
+    // The pointer goes first: generations without it are damage, so the next start finishes an interrupted move.
+    let pointer = read_file(&root.join(CURRENT))?.map(|_| CURRENT.to_owned());
+    let names: Vec<String> = pointer.into_iter().chain(generations(root)?.iter().map(u64::to_string)).collect();
+    damage::move_aside(root, &names)
 }

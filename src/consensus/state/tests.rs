@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use rocksdb::{DB, Options};
 
+use super::super::damage::Damaged;
 use super::super::files;
 use super::super::machine::tests::Registers;
 use super::super::records::AppliedRecord;
@@ -285,7 +286,7 @@ fn a_damaged_state_database_is_named_and_nothing_is_deleted() {
     std::fs::write(dir.path().join("current"), "first").unwrap();
     let error = StateStore::open(&ringmaster_rocks::Shared::new(), dir.path().to_owned(), 3, &Registers).err().unwrap();
     let text = format!("{error:#}");
-    assert!(text.contains(dir.path().to_str().unwrap()) && text.contains("cluster remove 3"), "{text}");
+    assert!(text.contains(dir.path().to_str().unwrap()) && error.is::<Damaged>(), "{text}");
     assert!(dir.path().join("1/CURRENT").exists());
 }
 
@@ -375,4 +376,83 @@ fn what_reads_many_rows_is_not_applied_at_once() {
             assert_eq!([all_got, all_scanned], [pace == Pace::Patient; 2], "{value:?}");
         }
     }
+}
+
+/// The files of generation 1 whose names contain `part`.
+fn files_named(root: &Path, part: &str) -> Vec<std::path::PathBuf> {
+    let names = files::list_names(&root.join("1")).unwrap().into_iter().filter(|name| name.contains(part));
+    names.map(|name| root.join("1").join(name)).collect()
+}
+
+fn cut_to(path: &Path, length: u64) {
+    std::fs::File::options().write(true).open(path).unwrap().set_len(length).unwrap();
+}
+
+#[test]
+fn lost_files_are_reported_as_damage() {
+    type Damage = fn(&Path);
+    let cases: [(&str, Damage); 8] = [
+        ("the older log is missing", |root| std::fs::remove_file(&files_named(root, ".log")[0]).unwrap()),
+        ("the older log is empty", |root| cut_to(&files_named(root, ".log")[0], 0)),
+        ("the older log is truncated", |root| cut_to(&files_named(root, ".log")[0], 50)),
+        ("a table file is missing", |root| std::fs::remove_file(&files_named(root, ".sst")[0]).unwrap()),
+        ("CURRENT is missing", |root| std::fs::remove_file(root.join("1/CURRENT")).unwrap()),
+        ("the pointer is missing", |root| std::fs::remove_file(root.join("current")).unwrap()),
+        ("the pointer names a missing generation", |root| std::fs::write(root.join("current"), "7").unwrap()),
+        ("the manifest is truncated", |root| {
+            let opened = std::fs::read_to_string(root.join("1/OPENED")).unwrap();
+            let (name, size) = opened.trim().split_once(' ').unwrap();
+            cut_to(&root.join("1").join(name), size.parse::<u64>().unwrap() - 1);
+        }),
+    ];
+    for (what, damage) in cases {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open(dir.path());
+        let row = (Table::Garbage, b"row".to_vec(), Some(Vec::new()));
+        put(&store, b"early", 1);
+        store.db().write(std::iter::once(row), &mark(2), None, Pace::Patient).unwrap();
+        store.db().flush(Table::Garbage);
+        put(&store, b"late", 3);
+        drop(store);
+        assert_eq!(files_named(dir.path(), ".log").len(), 2);
+        damage(dir.path());
+        let logs = files_named(dir.path(), ".log");
+        let opened = StateStore::open(&ringmaster_rocks::Shared::new(), dir.path().to_owned(), 1, &Registers);
+        let error = opened.err().unwrap_or_else(|| panic!("not detected: {what}"));
+        assert!(error.is::<Damaged>(), "{what}: {error:#}");
+        assert_eq!(files_named(dir.path(), ".log"), logs, "{what}");
+    }
+}
+
+/// A power cut can take the end of a closed write-ahead log before it is synced, and so before the manifest tracks it.
+#[test]
+fn writes_that_are_missing_from_an_untracked_log_are_reported_as_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    let log = files_named(dir.path(), ".log").remove(0);
+    let ends = [1, 2, 3].map(|index| {
+        put(&store, &[index], index.into());
+        log.metadata().unwrap().len() as usize
+    });
+    drop(store);
+    let bytes = std::fs::read(&log).unwrap();
+    std::fs::write(&log, &bytes[..ends[0]]).unwrap();
+    std::fs::write(dir.path().join("1/000999.log"), &bytes[ends[1]..]).unwrap();
+    let opened = StateStore::open(&ringmaster_rocks::Shared::new(), dir.path().to_owned(), 1, &Registers);
+    assert!(opened.err().unwrap().is::<Damaged>());
+}
+
+#[test]
+fn a_torn_write_ahead_log_leaves_an_earlier_state() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    (0..50).for_each(|index| put(&store, &[index], index.into()));
+    drop(store);
+    let log = files_named(dir.path(), ".log").remove(0);
+    let mut bytes = std::fs::read(&log).unwrap();
+    bytes[2_048..].fill(0);
+    std::fs::write(&log, bytes).unwrap();
+    let store = open(dir.path());
+    let applied = store.applied().index.unwrap();
+    assert!(applied < 49 && (0..50).all(|index| has(&store, &[index]) == (u64::from(index) <= applied)));
 }

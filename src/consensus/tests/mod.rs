@@ -10,6 +10,7 @@ mod membership;
 mod memory;
 mod messages;
 mod reads;
+mod replicas;
 mod rollback;
 pub(crate) mod simulated;
 mod slots;

@@ -2,13 +2,33 @@
 
 use std::collections::BTreeMap;
 
-use ringmaster_consensus::StepDownReason;
+use ringmaster_consensus::{Handle, StepDownReason};
 use ringmaster_domain::query::Maintenance;
 use ringmaster_domain::{ClusterTime, ServerId};
 use ringmaster_protocol::cluster_health::ClusterHealth;
 use ringmaster_telemetry::{Counter, Family, Gauge, Metrics};
 
 type Labels = Vec<(String, String)>;
+
+/// Registers the results of comparing replicas.
+pub(crate) fn observe_replicas(metrics: &Metrics, handle: &Handle) {
+    let gauge = |name: &str, help: &str, read: fn(ringmaster_consensus::Metrics) -> bool| {
+        let handle = handle.clone();
+        metrics.observe_gauge(name, help, move || i64::from(read(handle.metrics())));
+    };
+    gauge("ringmaster_replicas_disagree", "1 while this node's state differs from another node's", |raft| {
+        raft.disagrees
+    });
+    gauge("ringmaster_state_damaged", "1 while this node waits for a snapshot to rebuild its state", |raft| {
+        raft.is_damaged
+    });
+    let handle = handle.clone();
+    metrics.observe_counter(
+        "ringmaster_replica_disagreements_total",
+        "Times that this node found its state to differ from another node's",
+        move || handle.metrics().disagreements,
+    );
+}
 
 /// How often this node stopped leading, by why.
 pub(crate) struct StepDowns(Family<Labels, Counter>);

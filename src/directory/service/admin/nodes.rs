@@ -6,7 +6,9 @@ use crate::node::App;
 use crate::service::caller::Caller;
 use ringmaster_config::{BaseUrl, MemberUrl};
 use ringmaster_consensus::{MembershipChange, MembershipError, MembershipProgress, Stage};
-use ringmaster_protocol::admin::{MemberProgress, MemberStage};
+use ringmaster_domain::command::CheckState;
+use ringmaster_domain::{Proposal, Schema};
+use ringmaster_protocol::admin::{MemberProgress, MemberStage, NodeCheck, ReplicaCheck};
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
@@ -45,6 +47,39 @@ impl Caller {
     pub async fn transfer_leadership(&self, to: Option<u64>) -> ApiResult<MemberProgress> {
         self.admin().await?;
         self.change_nodes(MembershipChange::Transfer { to }).await
+    }
+
+    /// Starts a full check of the replicas, which replaces one in progress.
+    ///
+    /// # Errors
+    /// When the caller is no admin, or the cluster is still at schema 1.
+    pub async fn start_replica_check(&self) -> ApiResult<ReplicaCheck> {
+        self.admin().await?;
+        let handle = self.node().handle();
+        if handle.schema() < Schema::SECOND {
+            return Err(ApiError::invalid(
+                "the cluster cannot check its replicas yet: upgrade every directory node first",
+            ));
+        }
+        handle.propose(Proposal { operation: None, key: None, session: None, command: CheckState {}.into() }).await??;
+        self.replica_check().await
+    }
+
+    /// The results of the most recent full check.
+    ///
+    /// # Errors
+    /// When the caller is no admin.
+    pub async fn replica_check(&self) -> ApiResult<ReplicaCheck> {
+        // A linearizable read, so this node has applied every check that was started before.
+        self.admin().await?;
+        let check = self.node().handle().replica_check();
+        let nodes = check.members.into_iter().map(|member| {
+            let mut node = NodeCheck::default();
+            (node.node_id, node.reachable, node.damaged) = (member.id.0, member.reachable, member.damaged);
+            (node.digest, node.rows) = (member.digest, member.rows);
+            node
+        });
+        Ok(ReplicaCheck::new(check.index, nodes.collect()))
     }
 
     async fn change_nodes(&self, change: MembershipChange) -> ApiResult<MemberProgress> {

@@ -212,6 +212,10 @@ fn of_admins(shapes: &mut Shapes<'_>) {
     };
     shapes.answer("MemberProgress", &progress(Some(1)), &progress(None));
     shapes.words::<admin::MemberStage>("MemberStage");
+    let mut checked = admin::NodeCheck::default();
+    (checked.digest, checked.rows) = (Some(text()), Some(1));
+    shapes.answer("NodeCheck", &checked, &admin::NodeCheck::default());
+    shapes.answer("ReplicaCheck", &admin::ReplicaCheck::new(Some(1), vec![checked]), &admin::ReplicaCheck::default());
     let came = restore::Came {
         entries: 1,
         users: 1,

@@ -1,0 +1,296 @@
+//! Replaces a damaged state with another node's snapshot. The Raft log and the vote stay.
+//!
+//! Raft sends a snapshot only to a follower that lacks log entries, and ignores one that is older than the commit index. So
+//! this transfer bypasses Raft. The damaged node names a source in its status report. That node sends the files as Raft
+//! would and ends with [`Finish`]. The receiver applies the later entries of its own log, and switches to the result.
+//!
+//! A node that was outvoted keeps replicating and voting meanwhile, so the cluster keeps its quorum. A node that starts
+//! without a usable state waits for the snapshot before it starts Raft.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use openraft::storage::RaftLogStorage;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::super::apply::apply_to;
+use super::super::records::AppliedRecord;
+use super::super::snapshot::{self, Destination, Offer, Piece, Pieces, SnapshotFiles};
+use super::super::state::Pace;
+use super::super::status::StepDownReason;
+use super::super::transport::{Arrived, Call, Inbound, SNAPSHOT_FILES_AT_ONCE, Target, decode, encode};
+use super::super::types::{LogId, SnapshotMeta};
+use super::node::Node;
+use super::peer_status::PeerStatus;
+use super::verdicts::Report;
+use super::{RaftNode, transfer};
+use ringmaster_domain::NodeId;
+
+/// The next source is asked when nothing has arrived for this long. Taking a snapshot takes seconds at most.
+const STALLED: Duration = Duration::from_secs(20);
+/// Attempts to send one snapshot. Each resumes the previous one.
+const ATTEMPTS: usize = 5;
+const PAUSE: Duration = Duration::from_millis(200);
+/// The limit of one call. The last one includes the installation.
+const CALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a node whose configuration lists no other member waits for one. Members call once a second.
+const ALONE: Duration = Duration::from_secs(5);
+
+/// The body of the last call of a transfer. Raft's own has no field `rebuild`.
+#[derive(Serialize, Deserialize)]
+struct Finish {
+    name: String,
+    rebuild: SnapshotMeta,
+}
+
+/// Answers the calls of a rebuild, and passes all others on.
+pub(super) struct RebuildGate<G> {
+    pub node: Arc<Node>,
+    pub next: G,
+}
+
+impl<G: Inbound> Inbound for RebuildGate<G> {
+    fn serve(&self, arrived: Arrived) -> BoxFuture<'static, Result<Bytes, String>> {
+        let is_ours = || arrived.cluster.is_some() && arrived.cluster == self.node.identity.cluster_id();
+        let Some(refusal) = self.node.refusal().filter(|_| is_ours()) else { return self.next.serve(arrived) };
+        let (node, from) = (Arc::clone(&self.node), arrived.from);
+        let before_raft = node.raft.get().is_none();
+        match arrived.call {
+            // As leader, this node would compute the response from its damaged state.
+            Call::Propose => Box::pin(async { Err(refusal) }),
+            Call::Status if before_raft => {
+                node.comparison().1.rebuild.sources.insert(from.0);
+                node.choose_source();
+                Box::pin(async move { Ok(encode(&PeerStatus { leads_up_to: None, ..node.own_status() })) })
+            }
+            Call::SnapshotBegin if before_raft => Box::pin(receive(node, move |node| {
+                ensure!(node.is_source(from), "node {} has asked another node for a snapshot", node.id());
+                node.storage.receiver.begin(from.0, decode(&arrived.body).map_err(anyhow::Error::msg)?)
+            })),
+            Call::SnapshotPiece if before_raft => Box::pin(receive(node, move |node| {
+                node.storage.receiver.write(from.0, &decode(&arrived.body).map_err(anyhow::Error::msg)?)
+            })),
+            Call::SnapshotFinish => match decode::<Finish>(&arrived.body) {
+                Ok(finish) => Box::pin(async move {
+                    node.finish_rebuild(from, finish).await.map(|()| encode(&())).map_err(|error| format!("{error:#}"))
+                }),
+                Err(_) => self.next.serve(arrived),
+            },
+            _ => self.next.serve(arrived),
+        }
+    }
+}
+
+async fn receive<T: Serialize + Send + 'static>(
+    node: Arc<Node>,
+    work: impl FnOnce(&Node) -> anyhow::Result<T> + Send + 'static,
+) -> Result<Bytes, String> {
+    node.blocking(work).await.map(|response| encode(&response)).map_err(|error| format!("{error:#}"))
+}
+
+impl Node {
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> anyhow::Result<T> + Send + 'static,
+    ) -> anyhow::Result<T> {
+        let node = Arc::clone(self);
+        self.environment.tasks.blocking(move || work(&node)).await?
+    }
+
+    /// Returns once this node has a state that its log continues. To be called before Raft starts.
+    ///
+    /// # Errors
+    /// When there is no node that could send one.
+    pub(super) async fn wait_for_state(self: &Arc<Self>) -> anyhow::Result<()> {
+        if !self.storage.state.is_damaged() {
+            return Ok(());
+        }
+        let problem = format!(
+            "the state in {} is damaged or missing, and this node's snapshot and Raft log cannot rebuild it",
+            self.identity.path().display()
+        );
+        let advice = "Nothing was deleted. If the folder `state` or `snapshots` is on a volume that is not mounted, mount it. \
+                      Otherwise run `ringmaster cluster recover DIR --yes` on an undamaged node, or restore a backup";
+        let waiting =
+            format!("a snapshot from another node: {problem}. Start the other nodes, if there are any. {advice}");
+        tracing::error!("waiting for {waiting}");
+        self.leaders.set_waiting_for(Some(waiting));
+        self.publish_status();
+        let alone = !self.settings.join && self.settings.members.len() == 1;
+        let began = Instant::now();
+        while self.storage.state.is_damaged() {
+            if alone && began.elapsed() > ALONE && self.comparison().1.rebuild.sources.is_empty() {
+                bail!("{problem}, and there is no other node. {advice}");
+            }
+            self.unless_stopped(sleep(PAUSE)).await.map_err(anyhow::Error::msg)?;
+        }
+        let (applied, _) = self.storage.state.db().applied_state()?;
+        if let Some(applied) = applied.filter(|applied| Some(applied.index) > self.storage.log.last_index()) {
+            self.storage.log.clone().purge(applied).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives up leadership and keeps a request for a snapshot open, while the state is damaged. To be called once a second.
+    pub(super) fn settle_rebuild(self: &Arc<Self>, raft: &RaftNode) {
+        if !self.storage.state.is_damaged() {
+            return;
+        }
+        self.choose_source();
+        if self.submissions.leads() {
+            let (node, raft) = (Arc::clone(self), raft.clone());
+            self.environment.tasks.spawn(async move {
+                if let Err(error) = transfer::hand_over(&node, &raft, None, StepDownReason::StateDamaged).await {
+                    tracing::warn!("the state of this node is damaged, and leadership was not transferred: {error:#}");
+                }
+            });
+        }
+    }
+
+    /// Keeps the source while bytes arrive, and otherwise asks the next one.
+    fn choose_source(&self) {
+        let (words, leader) = (self.words.all(), self.leaders.known());
+        let leader_purged = leader.and_then(|leader| words.get(&leader)?.status.replica.purged_index);
+        let received = self.storage.receiver.received();
+        let (_, mut comparison) = self.comparison();
+        let rebuild = &mut comparison.rebuild;
+        if leader_purged > self.storage.log.last_index() {
+            // Raft sends a snapshot itself, and two transfers would displace each other.
+            rebuild.source = None;
+            return;
+        }
+        match rebuild.progress.filter(|_| rebuild.source.is_some()) {
+            Some((at, before)) if before == received && at.elapsed() < STALLED => return,
+            Some((_, before)) if before != received => {}
+            _ => {
+                let later = rebuild.sources.iter().find(|id| Some(**id) > rebuild.source);
+                rebuild.source = later.or(rebuild.sources.first()).copied();
+            }
+        }
+        rebuild.progress = Some((Instant::now(), received));
+    }
+
+    fn is_source(&self, node: NodeId) -> bool {
+        self.comparison().1.rebuild.source == Some(node.0)
+    }
+
+    async fn finish_rebuild(self: &Arc<Self>, from: NodeId, finish: Finish) -> anyhow::Result<()> {
+        ensure!(self.is_source(from), "node {} has asked another node for a snapshot", self.id());
+        let Finish { name, rebuild: meta } = finish;
+        let last = meta.last_log_id.context("the snapshot is empty")?;
+        ensure!(Some(last.index) >= self.storage.log.purged_index(), "the snapshot is older than the Raft log");
+        if self.raft.get().is_some() {
+            // Raft must not see the applied index jump ahead.
+            let applied = timeout(STALLED, self.storage.state.wait_for_applied(last.index)).await;
+            applied.with_context(|| format!("node {} has not applied entry {} yet", self.id(), last.index))?;
+        } else {
+            self.truncate_conflict(last).await?;
+        }
+        let mark = AppliedRecord::new(Some(&last), &meta.last_membership);
+        self.blocking(move |node| node.install_rebuilt(&node.storage.receiver.finish(from.0, &name)?, &mark)).await?;
+        tracing::warn!("the state of this node was rebuilt from a snapshot of node {from}");
+        Ok(())
+    }
+
+    /// Truncates the log at the committed entry `last` if it has another one there, as Raft does for a snapshot.
+    async fn truncate_conflict(self: &Arc<Self>, last: LogId) -> anyhow::Result<()> {
+        let ids = move |node: &Self| {
+            let id_at =
+                |index: u64| anyhow::Ok(node.storage.log.read_batch(index, index + 1)?.pop().map(|it| it.log_id));
+            Ok((id_at(last.index.saturating_sub(1))?, id_at(last.index)?))
+        };
+        let (previous, ours) = self.blocking(ids).await?;
+        if ours.is_some_and(|ours| ours != last) {
+            self.storage.log.clone().truncate_after(previous).await?;
+        }
+        Ok(())
+    }
+
+    /// Builds a generation from a snapshot and the entries that were applied after it, and switches to it. Blocks apply.
+    fn install_rebuilt(&self, files: &SnapshotFiles, mark: &AppliedRecord) -> anyhow::Result<()> {
+        let state = &self.storage.state;
+        let _writer = state.lock_writer(Pace::Patient);
+        ensure!(state.is_damaged(), "the state of node {} is already rebuilt", self.id());
+        let db = state.build(&files.database(), mark, files.sender())?;
+        let mut next = mark.last.as_ref().map_or(0, |last| last.index + 1);
+        let end = state.applied().index.map_or(0, |applied| applied + 1);
+        while next < end {
+            let entries = self.storage.log.read_batch(next, end)?;
+            ensure!(entries.first().is_some_and(|first| first.log_id.index == next), "entry {next} is purged");
+            next += apply_to(&db, &*self.machine, &entries, Pace::Patient)?.answers.len() as u64;
+        }
+        // Before the switch, so that no crash leaves a sound state beside a snapshot of the damaged one.
+        self.storage.snapshots.retake(&db)?;
+        state.switch(db, &*self.machine)
+    }
+
+    /// Starts to send a snapshot if a member's report asks this node for one.
+    pub(super) fn send_if_wanted(self: &Arc<Self>, to: NodeId, report: &Report) {
+        let Some(target) = self.target(to).filter(|_| self.can_supply(report)) else { return };
+        if !self.comparison().1.sending_to.insert(to.0) {
+            return;
+        }
+        let node = Arc::clone(self);
+        self.environment.tasks.spawn(async move {
+            if let Err(error) = (Sender { node: &node, target }).send().await {
+                tracing::warn!("cannot send node {to} the snapshot that it needs to rebuild its state: {error:#}");
+            }
+            // A report from before the installation may still be on its way.
+            sleep(Duration::from_secs(1)).await;
+            node.comparison().1.sending_to.remove(&to.0);
+        });
+    }
+
+    fn can_supply(&self, report: &Report) -> bool {
+        let state = &self.storage.state;
+        let is_asked =
+            report.wants.is_some_and(|want| want.from == self.id().0 && state.applied().index >= want.at_least);
+        is_asked && !state.is_damaged()
+    }
+}
+
+/// The sending side of a transfer.
+struct Sender<'a> {
+    node: &'a Arc<Node>,
+    target: Target,
+}
+
+impl Sender<'_> {
+    async fn send(&self) -> anyhow::Result<()> {
+        let node = self.node;
+        let taken = node.blocking(|node| node.storage.snapshots.take(&node.storage.state.db())).await?;
+        let pieces = Pieces { bytes: node.settings.tuning.snapshot_chunk_bytes, at_once: SNAPSHOT_FILES_AT_ONCE };
+        let mut attempts = 0;
+        let name = loop {
+            attempts += 1;
+            let sent = snapshot::send(&taken.snapshot, pieces, &node.environment.tasks, self).await;
+            let is_wanted =
+                node.words.all().get(&self.target.id).is_some_and(|word| node.can_supply(&word.status.replica));
+            if sent.is_ok() || attempts == ATTEMPTS || !is_wanted {
+                break sent?;
+            }
+            sleep(PAUSE).await;
+        };
+        self.call(Call::SnapshotFinish, encode(&Finish { name, rebuild: taken.meta })).await
+    }
+
+    fn call<T: DeserializeOwned + 'static>(&self, call: Call, body: Bytes) -> BoxFuture<'static, anyhow::Result<T>> {
+        let response = self.node.environment.peers.call(&self.target, call, body, CALL_TIMEOUT);
+        Box::pin(async move { decode(&response.await?).map_err(anyhow::Error::msg) })
+    }
+}
+
+impl Destination for Sender<'_> {
+    fn begin(&self, offer: &Offer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>> {
+        self.call(Call::SnapshotBegin, encode(offer))
+    }
+
+    fn write(&self, piece: &Piece) -> BoxFuture<'_, anyhow::Result<()>> {
+        self.call(Call::SnapshotPiece, encode(piece))
+    }
+}

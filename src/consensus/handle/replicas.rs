@@ -1,0 +1,235 @@
+//! Compares this node's state with the other nodes' in the status exchange, and acts on the verdicts: it enters safe mode,
+//! gives up a state that a quorum contradicts, and schedules full checks.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::super::damage;
+use super::super::state::StateDb;
+use super::super::status::{MemberCheck, ReplicaCheck};
+use super::comparison::{Comparison, Rebuild};
+use super::node::Node;
+use super::verdicts::{Own, Report, Verdicts, Want};
+use ringmaster_domain::command::{CheckState, SetSafeMode};
+use ringmaster_domain::safe_mode::SafeModeReason;
+use ringmaster_domain::{ClusterTime, Command, NodeId, Proposal, Schema};
+
+/// Cluster time between two routine full checks.
+const CHECK_INTERVAL_MS: u64 = 24 * 60 * 60 * 1000;
+/// The least time between two automatic full checks: longer than the reports about the first one take to arrive.
+const CHECK_PAUSE: Duration = Duration::from_secs(3);
+/// A process that is outvoted more often has a lasting fault, and would fill its disk with the states that it moves aside.
+const MOST_REBUILDS: u32 = 3;
+
+impl Node {
+    /// The current generation of the state, and the comparison for it.
+    pub(super) fn comparison(&self) -> (Arc<StateDb>, MutexGuard<'_, Comparison>) {
+        let mut comparison = self.comparison.lock().unwrap_or_else(PoisonError::into_inner);
+        let db = self.storage.state.db();
+        if comparison.generation != db.number() {
+            comparison.generation = db.number();
+            (comparison.verdicts, comparison.rebuild) = (Verdicts::default(), Rebuild::default());
+        }
+        (db, comparison)
+    }
+
+    pub(super) fn replica_report(&self) -> Report {
+        let (db, comparison) = self.comparison();
+        // Read before the result, which is stored before the check stops running.
+        let checking = db.running_check();
+        let verification = db.verification();
+        let hash = db.hashes().newest();
+        let last = db.last_check().ok().flatten().map_or(0, |check| check.index);
+        let lacks = match &verification.result {
+            Some(result) => result.index < last,
+            None => last > 0 || verification.unverified,
+        };
+        let purged_index = self.storage.log.purged_index();
+        Report {
+            lineage: self.process.wrapping_add(db.number()),
+            hash,
+            agrees: comparison.verdicts.agreements(),
+            check: verification.result,
+            checking,
+            lacks_check: (lacks && hash.is_some() && checking.is_none() && !db.is_damaged()).then_some(last),
+            unverified: verification.unverified,
+            damaged: db.is_damaged(),
+            wants: comparison.rebuild.source.map(|from| Want { from, at_least: purged_index }),
+            purged_index,
+        }
+    }
+
+    /// Compares a member's report with this node's state.
+    pub(super) fn compare_replica(&self, id: NodeId, report: &Report) {
+        let (db, mut comparison) = self.comparison();
+        let check = db.verification().result;
+        let applied = db.hashes().newest().map(|(index, _)| index);
+        let own = Own { applied, hash_at: &|index| db.hashes().at(index), check: check.as_ref() };
+        if let Some(mismatch) = comparison.verdicts.hear(id.0, report.clone(), &own) {
+            raise(&mut comparison, format!("the states of nodes {} and {id} disagree: {mismatch}", self.id()));
+        }
+    }
+
+    /// The sets of voters (two while the membership changes), and all members except this node.
+    fn electorate(&self) -> (Vec<BTreeSet<u64>>, BTreeSet<u64>) {
+        let Some(metrics) = self.raft_metrics() else { return Default::default() };
+        let membership = metrics.membership_config.membership();
+        let others = membership.nodes().map(|(id, _)| *id).filter(|id| *id != self.id().0).collect();
+        (membership.get_joint_config().clone(), others)
+    }
+
+    /// See [`super::Handle::is_witness`].
+    pub(super) fn is_witness(&self) -> bool {
+        let (voters, _) = self.electorate();
+        let (db, comparison) = self.comparison();
+        let verification = db.verification();
+        // No full check can verify a snapshot before schema 2.
+        let unverified = verification.unverified && self.storage.state.applied().schema >= Schema::SECOND;
+        let unreadable = verification.result.is_some_and(|result| result.digest.is_none());
+        let disputed = comparison.alarm.is_some() || comparison.verdicts.is_disputed(self.id().0, &voters);
+        !(db.is_damaged() || unverified || unreadable || disputed)
+    }
+
+    /// Why this node serves no requests, while its state is damaged.
+    pub(super) fn refusal(&self) -> Option<String> {
+        let text = || format!("the state of node {} is damaged and is being rebuilt from another node", self.id());
+        self.storage.state.is_damaged().then(text)
+    }
+
+    /// A sentence for the operator about a member whose state is in doubt.
+    pub(super) fn replica_trouble(&self, id: NodeId, report: Option<&Report>) -> Option<String> {
+        if report.is_some_and(|report| report.damaged) {
+            return Some(
+                "its state is damaged, and it serves no requests until it is rebuilt from another node".into(),
+            );
+        }
+        let mismatch = self.comparison().1.verdicts.mismatch(id.0)?;
+        Some(format!("its state disagrees with that of node {}: {mismatch}. Run `ringmaster cluster check`", self.id()))
+    }
+
+    /// Acts on the verdicts. To be called once a second.
+    pub(super) fn settle_replicas(self: &Arc<Self>) {
+        let (voters, others) = self.electorate();
+        let (db, mut comparison) = self.comparison();
+        comparison.verdicts.retain(&others);
+        let verification = db.verification();
+        if let Some(result) = &verification.result {
+            if result.digest.is_none() {
+                if comparison.unreadable_at.replace(result.index) != Some(result.index) {
+                    raise(&mut comparison, format!("a full check cannot read the state of node {}", self.id()));
+                }
+            } else if verification.unverified && comparison.verdicts.verifies(&others, verification.sender) {
+                let db = Arc::clone(&db);
+                self.persist(move || db.change_verification(|verification| verification.unverified = false));
+            }
+        }
+        if !db.is_damaged()
+            && let Some((quorum, mismatch)) = comparison.verdicts.outvoted_by(&voters)
+        {
+            let reason = format!("the state of node {} disagrees with that of nodes {quorum:?}: {mismatch}", self.id());
+            tracing::error!("{reason}. This node stops serving, moves its state aside and fetches a snapshot");
+            db.set_incomplete();
+            comparison.rebuild.sources = quorum;
+            comparison.outvoted += 1;
+            let (db, again) = (Arc::clone(&db), comparison.outvoted > MOST_REBUILDS);
+            self.persist(move || {
+                db.set_disagrees(&reason)?;
+                anyhow::ensure!(
+                    !again,
+                    "{reason}, after it was rebuilt {MOST_REBUILDS} times. Check this machine's memory and disk, and that \
+                     it runs the same release as the other nodes, before you start it again"
+                );
+                Ok(())
+            });
+        }
+        let alarm = comparison.alarm.clone();
+        drop(comparison);
+        if let Some(detail) = alarm {
+            self.enter_safe_mode(detail);
+        }
+        if self.submissions.leads() && !db.is_damaged() && self.is_check_due(&db) {
+            self.comparison().1.proposed_check = Some(Instant::now());
+            let node = Arc::clone(self);
+            // If it fails, the check is still due at the next call.
+            self.environment.tasks.spawn(async move {
+                node.commit(CheckState {}.into()).await;
+            });
+        }
+    }
+
+    /// Runs a write to the disk in the background. Its failure stops the node.
+    fn persist(self: &Arc<Self>, write: impl FnOnce() -> anyhow::Result<()> + Send + 'static) {
+        let node = Arc::clone(self);
+        self.environment.tasks.spawn(async move {
+            if let Ok(Err(error)) = node.environment.tasks.blocking(write).await {
+                node.stopper.stop(damage::with_remedy(format!("{error:#}")));
+            }
+        });
+    }
+
+    fn enter_safe_mode(self: &Arc<Self>, detail: String) {
+        let node = Arc::clone(self);
+        self.environment.tasks.spawn(async move {
+            if node.commit(SetSafeMode::on(SafeModeReason::ReplicasDisagree, &*detail).into()).await {
+                node.comparison().1.alarm.take_if(|alarm| *alarm == detail);
+            }
+        });
+    }
+
+    /// Proposes a repeatable command, and returns whether it was committed.
+    async fn commit(&self, command: Command) -> bool {
+        let proposal = Proposal { operation: None, key: None, session: None, command };
+        self.propose(proposal.encode().into(), true).await.is_ok()
+    }
+
+    /// A full check is due daily, after a schema raise, and when a member has no result for the last one.
+    fn is_check_due(&self, db: &StateDb) -> bool {
+        let schema = self.storage.state.applied().schema;
+        if schema < Schema::SECOND || self.comparison().1.proposed_check.is_some_and(|at| at.elapsed() < CHECK_PAUSE) {
+            return false;
+        }
+        let words = self.words.all().into_values().filter(|word| word.is_fresh());
+        let reports: Vec<Report> = words.map(|word| word.status.replica).chain([self.replica_report()]).collect();
+        // A new check would cancel those in progress.
+        if reports.iter().any(|report| report.checking.is_some()) {
+            return false;
+        }
+        let Ok(Some(last)) = db.last_check() else { return true };
+        last.schema < schema.0
+            || self.cluster_time() >= ClusterTime(last.time).plus_ms(CHECK_INTERVAL_MS)
+            || reports.iter().any(|report| report.lacks_check >= Some(last.index))
+    }
+
+    /// See [`super::Handle::replica_check`].
+    pub(super) fn replica_check(&self) -> ReplicaCheck {
+        let index = self.storage.state.db().last_check().ok().flatten().map(|check| check.index).filter(|at| *at > 0);
+        let (mut words, (_, mut members)) = (self.words.all(), self.electorate());
+        members.insert(self.id().0);
+        let member = |id: NodeId| {
+            let (reachable, report) = match words.remove(&id) {
+                _ if id == self.id() => (true, self.replica_report()),
+                Some(word) => (word.is_fresh(), word.status.replica),
+                None => (false, Report::default()),
+            };
+            let result = report.check.filter(|result| Some(result.index) == index);
+            MemberCheck {
+                id,
+                reachable,
+                damaged: report.damaged || result.as_ref().is_some_and(|result| result.digest.is_none()),
+                rows: result.as_ref().filter(|result| result.digest.is_some()).map(|result| result.rows),
+                digest: result.and_then(|result| result.digest),
+            }
+        };
+        ReplicaCheck { index, members: members.into_iter().map(NodeId).map(member).collect() }
+    }
+}
+
+/// Logs a disagreement, and has safe mode entered for it.
+fn raise(comparison: &mut Comparison, detail: String) {
+    tracing::error!("{detail}. Safe mode stops all deletions: see `ringmaster safe-mode status`");
+    comparison.disagreements += 1;
+    comparison.alarm.get_or_insert(detail);
+}

@@ -1,0 +1,197 @@
+//! What comparing this node's state with the other nodes' has shown. It does no I/O; `replicas.rs` acts on it.
+//!
+//! Only equal log indexes are compared, so lag and silence are never a disagreement. A verdict holds until either node
+//! replaces its state.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::super::state::CheckResult;
+
+/// What a node reports about its state in the status exchange.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Report {
+    /// Changes when the process restarts or replaces its state.
+    pub lineage: u64,
+    /// The index of its last applied entry and the running hash there; `None` before schema 2.
+    pub hash: Option<(u64, u64)>,
+    /// The nodes that it agrees with, each with the last index at which their running hashes were equal.
+    pub agrees: Vec<(u64, u64)>,
+    pub check: Option<CheckResult>,
+    /// The index of the full check in progress.
+    pub checking: Option<u64>,
+    /// It has no result for the full check at this index (0 if there was none), and asks for a new one.
+    pub lacks_check: Option<u64>,
+    /// Its state came from a snapshot and may have inherited the sender's damage.
+    pub unverified: bool,
+    /// It does not serve, and waits for a snapshot.
+    pub damaged: bool,
+    pub wants: Option<Want>,
+    pub purged_index: Option<u64>,
+}
+
+/// A request for a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Want {
+    pub from: u64,
+    /// The snapshot must cover this entry, because the requester's log begins after it.
+    pub at_least: Option<u64>,
+}
+
+/// Where two states were found to differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mismatch {
+    RunningHash(u64),
+    FullCheck(u64),
+}
+
+impl fmt::Display for Mismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::RunningHash(index) => write!(f, "the running hashes differ at log entry {index}"),
+            Self::FullCheck(index) => write!(f, "the full check at log entry {index} gave different results"),
+        }
+    }
+}
+
+/// This node's side of a comparison.
+pub(crate) struct Own<'a> {
+    pub applied: Option<u64>,
+    pub hash_at: &'a dyn Fn(u64) -> Option<u64>,
+    pub check: Option<&'a CheckResult>,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    report: Report,
+    /// A hash of an entry that this node has not applied yet.
+    pending: Option<(u64, u64)>,
+    equal_at: Option<u64>,
+    differs_at: Option<u64>,
+    /// The last full check that both have a result for, and whether the results match.
+    checked: Option<(u64, bool)>,
+}
+
+impl Peer {
+    fn mismatch(&self) -> Option<Mismatch> {
+        let check = self.checked.filter(|(_, matches)| !matches).map(|(index, _)| Mismatch::FullCheck(index));
+        self.differs_at.map(Mismatch::RunningHash).or(check)
+    }
+
+    const fn is_witness(&self) -> bool {
+        !self.report.unverified && !self.report.damaged
+    }
+
+    /// Whether it is known to have had this node's state where another node did not.
+    fn confirms(&self, mismatch: Mismatch) -> bool {
+        let equal = match mismatch {
+            Mismatch::RunningHash(index) => self.equal_at >= Some(index),
+            Mismatch::FullCheck(index) => self.checked.is_some_and(|(at, _)| at >= index),
+        };
+        equal && self.mismatch().is_none()
+    }
+
+    /// Whether it is known to have had the state of node `id` where this node did not.
+    fn sides_with(&self, (id, other): (u64, &Self), mismatch: Mismatch) -> bool {
+        match (mismatch, &self.report.check, &other.report.check) {
+            (Mismatch::RunningHash(index), ..) => {
+                self.report.agrees.iter().any(|(with, at)| *with == id && *at >= index)
+            }
+            (Mismatch::FullCheck(index), Some(one), Some(other)) => one.index == index && one.matches(other),
+            (Mismatch::FullCheck(_), ..) => false,
+        }
+    }
+}
+
+/// The verdicts on the other members, for one generation of this node's state.
+#[derive(Debug, Default)]
+pub(crate) struct Verdicts {
+    peers: BTreeMap<u64, Peer>,
+}
+
+impl Verdicts {
+    /// Compares a member's report with this node's state. Returns a mismatch when it is first found.
+    pub(crate) fn hear(&mut self, id: u64, report: Report, own: &Own<'_>) -> Option<Mismatch> {
+        let peer = self.peers.entry(id).or_default();
+        if peer.report.lineage != report.lineage {
+            *peer = Peer::default();
+        }
+        let before = peer.mismatch();
+        for (index, hash) in [peer.pending.take(), report.hash].into_iter().flatten() {
+            match (own.hash_at)(index) {
+                Some(ours) if ours == hash => peer.equal_at = peer.equal_at.max(Some(index)),
+                Some(_) => peer.differs_at = peer.differs_at.or(Some(index)),
+                // The oldest one is kept: a node that always lags would never reach the newest.
+                None if Some(index) > own.applied => peer.pending = peer.pending.or(Some((index, hash))),
+                None => {}
+            }
+        }
+        if let (Some(ours), Some(theirs)) = (own.check, &report.check)
+            && ours.index == theirs.index
+        {
+            peer.checked = Some((ours.index, ours.matches(theirs)));
+        }
+        peer.report = report;
+        peer.mismatch().filter(|now| Some(*now) != before)
+    }
+
+    /// Forgets nodes that have left the cluster.
+    pub(crate) fn retain(&mut self, members: &BTreeSet<u64>) {
+        self.peers.retain(|id, _| members.contains(id));
+    }
+
+    /// For [`Report::agrees`].
+    pub(crate) fn agreements(&self) -> Vec<(u64, u64)> {
+        let agreeing = self.peers.iter().filter(|(_, peer)| peer.mismatch().is_none());
+        agreeing.filter_map(|(id, peer)| Some((*id, peer.equal_at?))).collect()
+    }
+
+    pub(crate) fn mismatch(&self, id: u64) -> Option<Mismatch> {
+        self.peers.get(&id)?.mismatch()
+    }
+
+    pub(crate) fn any_mismatch(&self) -> bool {
+        self.peers.values().any(|peer| peer.mismatch().is_some())
+    }
+
+    /// A quorum of witnesses that agree with one another and not with this node. `voters` has two sets while the
+    /// membership changes.
+    pub(crate) fn outvoted_by(&self, voters: &[BTreeSet<u64>]) -> Option<(BTreeSet<u64>, Mismatch)> {
+        let witnesses = || self.peers.iter().filter(|(_, peer)| peer.is_witness());
+        witnesses().find_map(|(id, peer)| {
+            let mismatch = peer.mismatch()?;
+            let others = witnesses().filter(|(other, its)| peer.sides_with((**other, its), mismatch));
+            let side = others.map(|(other, _)| *other).chain([*id]).collect();
+            decides(&side, voters).then_some((side, mismatch))
+        })
+    }
+
+    /// Whether this node, `own`, disagrees with a member that has not given up its state, and has no quorum on its side.
+    pub(crate) fn is_disputed(&self, own: u64, voters: &[BTreeSet<u64>]) -> bool {
+        let mut open = self.peers.values().filter(|peer| !peer.report.damaged).filter_map(Peer::mismatch);
+        open.any(|mismatch| {
+            let others = self.peers.iter().filter(|(_, peer)| peer.is_witness() && peer.confirms(mismatch));
+            !decides(&others.map(|(id, _)| *id).chain([own]).collect(), voters)
+        })
+    }
+
+    /// Whether a full check has matched a member other than the snapshot's `sender`. Where there is no such member among
+    /// `others`, the sender counts.
+    pub(crate) fn verifies(&self, others: &BTreeSet<u64>, sender: Option<u64>) -> bool {
+        let has_third = others.iter().any(|id| Some(*id) != sender);
+        let matched = |id: &u64| self.peers.get(id).is_some_and(|peer| matches!(peer.checked, Some((_, true))));
+        others.is_empty() || others.iter().filter(|id| !has_third || Some(**id) != sender).any(matched)
+    }
+}
+
+/// Whether these nodes decide a disagreement. One node never does, even if it is the only voter.
+fn decides(side: &BTreeSet<u64>, voters: &[BTreeSet<u64>]) -> bool {
+    let is_quorum = |voters: &BTreeSet<u64>| 2 * voters.intersection(side).count() > voters.len();
+    side.len() > 1 && !voters.is_empty() && voters.iter().all(is_quorum)
+}

@@ -1,0 +1,225 @@
+//! Repairs the one kind of damage that a power cut causes in a sound Raft log: a torn tail.
+//!
+//! A file system may extend a file before the new sectors are written, so that they read as zeros after a power cut.
+//! RocksDB accepts a last record that is cut short, but reports one that ends in zeros as corruption. Such a record was
+//! never synced, and therefore never acknowledged. If a disk zeroed synced sectors instead, the rollback check against
+//! the other nodes (`handle/rollback.rs`) finds that entries are missing.
+//!
+//! Write-ahead logs and the manifest share a format (RocksDB's `db/log_format.h`): blocks of 32 KiB, filled with
+//! fragments that each have a checksum, a length and a type. A record is one fragment or several.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+
+use super::super::files;
+
+const BLOCK: usize = 32 << 10;
+/// Masked CRC-32C (4 bytes), length (2) and type (1).
+const HEADER: usize = 7;
+/// The smallest unit that a disk writes.
+const SECTOR: usize = 512;
+/// The types of the fragments that do not end a record.
+const FIRST: u8 = 2;
+const MIDDLE: u8 = 3;
+
+/// A tail that was cut off a file and saved beside it.
+pub(super) struct Removed {
+    pub file: PathBuf,
+    pub saved: PathBuf,
+    pub bytes: Vec<u8>,
+}
+
+impl Removed {
+    /// Restores the file, because the tail was not the only damage.
+    pub(super) fn put_back(&self) -> anyhow::Result<()> {
+        let append = || {
+            let mut file = File::options().append(true).open(&self.file)?;
+            file.write_all(&self.bytes)?;
+            file.sync_all()?;
+            fs::remove_file(&self.saved)
+        };
+        append().with_context(|| format!("cannot append {} to {}", self.saved.display(), self.file.display()))
+    }
+}
+
+/// Removes the torn tails of the manifest and the newest write-ahead log of the closed database in `dir`.
+///
+/// # Errors
+/// When a file cannot be read or written.
+pub(super) fn remove(dir: &Path) -> anyhow::Result<Vec<Removed>> {
+    let read = |path: &Path| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
+    let names = files::list_names(dir)?.into_iter();
+    let mut logs: Vec<(u64, String)> =
+        names.filter_map(|name| Some((name.strip_suffix(".log")?.parse().ok()?, name))).collect();
+    logs.sort_unstable();
+    let mut removed = Vec::new();
+    for (_, name) in logs.iter().rev() {
+        let bytes = read(&dir.join(name))?;
+        // RocksDB starts a new log before it syncs the previous one, so logs without data may follow the torn one.
+        if bytes.iter().any(|byte| *byte != 0) {
+            removed.extend(cut(dir, name, bytes)?);
+            break;
+        }
+    }
+    if let Some((name, _)) = super::super::damage::manifest(dir) {
+        removed.extend(cut(dir, &name, read(&dir.join(&name))?)?);
+    }
+    Ok(removed)
+}
+
+fn cut(dir: &Path, name: &str, mut bytes: Vec<u8>) -> anyhow::Result<Option<Removed>> {
+    let Some(keep) = torn_from(&bytes) else { return Ok(None) };
+    let (file, saved) = (dir.join(name), dir.join(format!("torn-{name}-from-{keep}.bytes")));
+    let bytes = bytes.split_off(keep);
+    files::write_atomically(&saved, |out| out.write_all(&bytes))?;
+    let truncate = || {
+        let file = File::options().write(true).open(&file)?;
+        file.set_len(keep as u64)?;
+        file.sync_all()
+    };
+    truncate().with_context(|| format!("cannot truncate {}", file.display()))?;
+    Ok(Some(Removed { file, saved, bytes }))
+}
+
+/// The offset of the first invalid record, if zeros run from a sector boundary inside it to the end of the file.
+fn torn_from(file: &[u8]) -> Option<usize> {
+    let zeros = file.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1).next_multiple_of(SECTOR);
+    let (mut at, mut record) = (0, 0);
+    loop {
+        let left = BLOCK - at % BLOCK;
+        if left < HEADER {
+            at += left;
+            continue;
+        }
+        let header = file.get(at..at + HEADER)?;
+        let length = HEADER + usize::from(u16::from_le_bytes([header[4], header[5]]));
+        if length > left {
+            return None;
+        }
+        let end = at + length;
+        let stored = u32::from_le_bytes([header[0], header[1], header[2], header[3]]);
+        if file.get(at + HEADER - 1..end).is_none_or(|covered| checksum(covered) != stored) {
+            return (zeros < end.min(file.len())).then_some(record);
+        }
+        at = end;
+        if !matches!(header[6], FIRST | MIDDLE) {
+            record = end;
+        }
+    }
+}
+
+/// The checksum of a fragment's type and payload, masked as in RocksDB's `util/crc32c.h`.
+fn checksum(covered: &[u8]) -> u32 {
+    crc32c::crc32c(covered).rotate_right(15).wrapping_add(0xA282_EAD8)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::medium::{Batch, Medium};
+    use super::super::on_disk::OnDisk;
+    use super::*;
+
+    fn open(dir: &Path) -> anyhow::Result<OnDisk> {
+        OnDisk::open(&ringmaster_rocks::Shared::new(), dir)
+    }
+
+    /// Writes one record of each size. Returns the write-ahead log and the offset at which each record ends.
+    fn write(dir: &Path, sizes: &[usize]) -> (PathBuf, Vec<usize>) {
+        let medium = open(dir).unwrap();
+        let log = dir.join(files::list_names(dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap());
+        let ends = sizes.iter().zip(0..).map(|(size, index)| {
+            let mut batch = Batch::default();
+            batch.put(index, vec![0xAB; *size]);
+            medium.write(batch).unwrap();
+            log.metadata().unwrap().len() as usize
+        });
+        let ends = ends.collect();
+        (log, ends)
+    }
+
+    fn rows(medium: &OnDisk) -> usize {
+        let mut rows = 0;
+        let mut count = |_, _: &[u8]| {
+            rows += 1;
+            Ok(true)
+        };
+        medium.scan(0..u64::MAX, &mut count).unwrap();
+        rows
+    }
+
+    fn saved(dir: &Path) -> Vec<Vec<u8>> {
+        let names = files::list_names(dir).unwrap().into_iter().filter(|name| name.starts_with("torn-"));
+        names.map(|name| fs::read(dir.join(name)).unwrap()).collect()
+    }
+
+    #[test]
+    fn zeros_from_any_sector_boundary_keep_exactly_the_complete_records() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, ends) = write(dir.path(), &[485, 3_000, 70_000, 10, 25_000, 6_000]);
+        let sound = fs::read(log).unwrap();
+        assert_eq!(torn_from(&sound), None);
+        for boundary in (0..sound.len()).step_by(SECTOR) {
+            let mut torn = sound.clone();
+            torn[boundary..].fill(0);
+            let complete = ends.iter().copied().rfind(|end| *end <= boundary).unwrap_or(0);
+            assert_eq!(torn_from(&torn), Some(complete), "{boundary}");
+        }
+    }
+
+    #[test]
+    fn a_torn_tail_is_removed_and_saved() {
+        // Inside a record of one fragment, inside a later fragment, and between two fragments.
+        for (boundary, complete) in [(1_024, 1), (BLOCK + 4_096, 2), (BLOCK, 2)] {
+            let dir = tempfile::tempdir().unwrap();
+            let (log, ends) = write(dir.path(), &[100, 3_000, 70_000]);
+            let mut bytes = fs::read(&log).unwrap();
+            bytes[boundary..].fill(0);
+            fs::write(&log, &bytes).unwrap();
+            fs::write(dir.path().join("000099.log"), [0; 100]).unwrap();
+            assert_eq!(rows(&open(dir.path()).unwrap()), complete, "{boundary}");
+            assert_eq!(saved(dir.path()), [&bytes[ends[complete - 1]..]], "{boundary}");
+        }
+    }
+
+    #[test]
+    fn other_damage_is_refused_and_changes_nothing() {
+        type Damage = fn(&mut [u8]);
+        let cases: [(&str, Damage); 4] = [
+            ("zeros that valid records follow", |bytes| bytes[1_024..2_048].fill(0)),
+            ("a flipped bit in the last record", |bytes| bytes[8_000] ^= 1),
+            ("zeros that cover no sector boundary", |bytes| bytes[9_000..].fill(0)),
+            ("a flipped bit before a torn tail", |bytes| {
+                bytes[50] ^= 1;
+                bytes[8_192..].fill(0);
+            }),
+        ];
+        for (what, damage) in cases {
+            let dir = tempfile::tempdir().unwrap();
+            let (log, _) = write(dir.path(), &[100, 3_000, 6_000]);
+            let mut bytes = fs::read(&log).unwrap();
+            assert!((9_001..9_216).contains(&bytes.len()));
+            damage(&mut bytes);
+            fs::write(&log, &bytes).unwrap();
+            assert!(open(dir.path()).is_err(), "{what}");
+            assert!(fs::read(&log).unwrap() == bytes && saved(dir.path()).is_empty(), "{what}");
+        }
+    }
+
+    #[test]
+    fn a_torn_tail_is_put_back_when_the_database_has_other_damage() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, _) = write(dir.path(), &[100, 3_000]);
+        let mut bytes = fs::read(&log).unwrap();
+        bytes[1_024..].fill(0);
+        fs::write(&log, &bytes).unwrap();
+        let manifest = dir.path().join(crate::damage::manifest(dir.path()).unwrap().0);
+        let mut damaged = fs::read(&manifest).unwrap();
+        damaged[10] ^= 1;
+        fs::write(manifest, damaged).unwrap();
+        assert!(open(dir.path()).is_err());
+        assert!(fs::read(&log).unwrap() == bytes && saved(dir.path()).is_empty());
+    }
+}

@@ -1,0 +1,91 @@
+//! Opens a node's state and snapshots, and rebuilds a damaged state from what the node still has.
+//!
+//! The state is derived data: a snapshot and the log entries after it reproduce it, and so does a log that was never
+//! purged. A node that has neither gets a snapshot from another node (`handle/rebuild.rs`).
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use anyhow::Context;
+
+use super::super::damage::{self, Damaged};
+use super::super::files;
+use super::super::machine::Machine;
+use super::super::records::{self, AppliedRecord};
+use super::super::state::{self, StateStore};
+use super::{DATABASE, INCOMING, MARK, Snapshots, TEMPORARY};
+
+/// Opens the state in `state_root` with `open_state`, and the snapshots in `root`. The Raft log is purged up to `purged`.
+///
+/// A damaged state is moved aside. If the log cannot bring the returned state up to date, it
+/// [is damaged](StateStore::is_damaged).
+///
+/// # Errors
+/// When files cannot be read or written, which may be temporary and is no reason to move anything.
+pub(crate) fn open(
+    (state_root, root): (&Path, &Path),
+    open_state: impl Fn() -> anyhow::Result<StateStore>,
+    purged: Option<u64>,
+    machine: &dyn Machine,
+) -> anyhow::Result<(StateStore, Snapshots)> {
+    files::make_dir(root)?;
+    let state = match open_state() {
+        Ok(state) => state,
+        Err(error) => {
+            let Some(damaged) = error.downcast_ref::<Damaged>() else { return Err(error) };
+            // Snapshots of a state that disagreed are wrong too. They go first, while the state still records that.
+            if damaged.disagreed {
+                damage::move_aside(root, &finished(root)?)?;
+            }
+            let aside = state::move_aside(state_root)?;
+            tracing::error!("{error:#}. It was moved to {} and is being rebuilt", aside.display());
+            open_state()?
+        }
+    };
+    let needs_snapshot = state.applied().index < purged;
+    for name in finished(root)? {
+        let dir = root.join(&name);
+        let Err(error) = verify(&dir, &state) else { continue };
+        if !needs_snapshot {
+            tracing::warn!("the snapshot in {} is replaced by a new one: {error:#}", dir.display());
+            files::remove_dir(&dir)?;
+        } else if error.is::<Damaged>() {
+            let aside = damage::move_aside(root, &[name])?;
+            tracing::error!("the snapshot in {} was moved to {}: {error:#}", dir.display(), aside.display());
+        } else {
+            return Err(error);
+        }
+    }
+    let snapshots = Snapshots::open(root.to_owned())?;
+    if let Some(snapshot) = snapshots.current()
+        && snapshot.meta.last_log_id.map(|id| id.index) > state.applied().index
+    {
+        let mark = AppliedRecord::new(snapshot.meta.last_log_id.as_ref(), &snapshot.meta.last_membership);
+        state.replace(&snapshot.snapshot.database(), &mark, machine)?;
+        tracing::info!(index = state.applied().index, "the state was restored from this node's snapshot");
+    }
+    if state.applied().index < purged {
+        state.db().set_incomplete();
+    }
+    Ok((state, snapshots))
+}
+
+/// The names of the finished snapshots.
+fn finished(root: &Path) -> anyhow::Result<Vec<String>> {
+    let mut names = files::list_names(root)?;
+    names.retain(|name| name != INCOMING && !name.starts_with(TEMPORARY) && !name.starts_with(damage::ASIDE));
+    names.retain(|name| root.join(name).is_dir());
+    Ok(names)
+}
+
+/// Checks that the database of a snapshot opens and holds what its mark says.
+fn verify(dir: &Path, state: &StateStore) -> anyhow::Result<()> {
+    let path = dir.join(MARK);
+    let bytes = match fs::read(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Err(Damaged::at(&path, "it is missing")),
+        read => read.with_context(|| format!("cannot read {}", path.display()))?,
+    };
+    let mark = records::open(MARK.as_bytes(), &bytes).map_err(|error| Damaged::at(&path, error))?;
+    state.verify_checkpoint(&dir.join(DATABASE), &mark)
+}

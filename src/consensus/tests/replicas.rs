@@ -1,0 +1,52 @@
+//! Nodes with the real state machine: a state that is fetched from another node, and when its node is a witness.
+
+use super::*;
+use ringmaster_domain::command::CheckState;
+use ringmaster_domain::{Proposal, Schema};
+
+async fn start(cluster: &mut Cluster, id: u64) {
+    let data = cluster.data_dir(id);
+    until(|| crate::formation::DataDir::take(&data).ok()).await;
+    let options = cluster.options(id).await;
+    cluster.nodes[id as usize - 1] = Some(Handle::start(options, Arc::new(Echo)).await.unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetched_state_is_no_witness_until_a_full_check_has_matched_a_third_node() {
+    let tuning = Tuning { snapshot_after: 5, keep_log: KeepLog::NOTHING, ..Tuning::default() };
+    let mut cluster = Cluster::of(On::Disk, 3, tuning);
+    for id in 1..=3 {
+        start(&mut cluster, id).await;
+    }
+    until(|| cluster.running().all(|node| node.schema() >= Schema::SECOND && node.is_witness()).then_some(())).await;
+    while cluster.node(2).metrics().purged_index == 0 {
+        let check = Proposal { operation: None, key: None, session: None, command: CheckState {}.into() };
+        drop(cluster.node(1).propose(check).await);
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let last = cluster.running().filter_map(|node| node.status().last_log_index).max();
+    until(|| cluster.running().all(|node| node.status().applied_index >= last).then_some(())).await;
+    cluster.kill(2);
+    cluster.kill(3);
+    cluster.lose_state(2).await;
+    std::fs::remove_dir_all(cluster.data_dir(2).join("snapshots")).unwrap();
+
+    // Node 1 sends the snapshot without a quorum. The check that follows matches only the sender.
+    for _ in 0..2 {
+        start(&mut cluster, 2).await;
+        until(|| {
+            let check = cluster.node(2).replica_check();
+            let digests: Vec<_> = check.members.iter().filter_map(|member| member.digest.as_ref()).collect();
+            matches!(digests[..], [one, other] if one == other).then_some(())
+        })
+        .await;
+        // Two rounds of the status exchange, in which a wrong verification would happen.
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert!(cluster.node(1).is_witness() && !cluster.node(2).is_witness());
+        cluster.kill(2);
+    }
+    start(&mut cluster, 2).await;
+    start(&mut cluster, 3).await;
+    until(|| cluster.running().all(Handle::is_witness).then_some(())).await;
+    assert!(cluster.running().all(|node| node.metrics().disagreements == 0));
+}

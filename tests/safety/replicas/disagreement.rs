@@ -1,0 +1,156 @@
+//! Replicas that differ are detected, safe mode begins, and the node in the minority is rebuilt.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use rocksdb::{DB, IteratorMode, Options};
+
+use super::{Files, generation, make_leader, with_quick_garbage};
+use ringmaster_harness::{Cluster, Setup, until, within};
+
+const DISAGREEMENTS: &str = "ringmaster_replica_disagreements_total";
+const REBUILT: &str = "was rebuilt from a snapshot of node";
+
+/// The state database of a stopped node.
+fn open_state(data: &Path) -> DB {
+    let dir = generation(data);
+    DB::open_cf(&Options::default(), &dir, DB::list_cf(&Options::default(), &dir).unwrap()).unwrap()
+}
+
+/// Deletes the record of one file behind the back of a node, and starts the node again.
+async fn lose_a_row(cluster: &mut Cluster, node: usize) {
+    cluster.nodes[node].kill();
+    let db = open_state(&cluster.nodes[node].data);
+    let contents = db.cf_handle("contents").unwrap();
+    let (key, _) = db.iterator_cf(contents, IteratorMode::Start).next().expect("a file").unwrap();
+    db.delete_cf(contents, key).unwrap();
+    drop(db);
+    cluster.nodes[node].start();
+    cluster.wait_ready().await;
+}
+
+/// Stops a node and tells whether its state is in safe mode.
+fn is_in_safe_mode(cluster: &mut Cluster, node: usize) -> bool {
+    cluster.nodes[node].kill();
+    let db = open_state(&cluster.nodes[node].data);
+    db.get_cf(db.cf_handle("meta").unwrap(), b"safe_mode").unwrap().is_some()
+}
+
+/// The exit code and output of `ringmaster cluster check`.
+async fn check(cluster: &Cluster, node: usize) -> (Option<i32>, String) {
+    let mut command = Command::new(ringmaster_harness::this_release());
+    command.args(["--url", cluster.url(node), "cluster", "check"]).env("RINGMASTER_TOKEN", &cluster.admin.token);
+    let output = tokio::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+async fn expect_agreement(cluster: &Cluster) {
+    until("a full check finds no difference", async || {
+        let (code, output) = check(cluster, 0).await;
+        code == Some(0) && output.contains("all nodes agree")
+    })
+    .await;
+}
+
+async fn with_files(setup: Setup) -> (Cluster, Files) {
+    let (cluster, mut files) = (Cluster::set_up(setup).await, Files::default());
+    for _ in 0..5 {
+        files.add(&cluster, 0).await;
+    }
+    for node in 0..cluster.nodes.len() {
+        files.expect_at(&cluster, node, "before the fault").await;
+    }
+    (cluster, files)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sound_replicas_never_disagree() {
+    let (mut cluster, mut files) = with_files(Setup::new(3, 2)).await;
+    // The node that was away applies in one batch what the others applied entry by entry, a full check included.
+    cluster.nodes[2].kill();
+    files.add(&cluster, 0).await;
+    let (code, output) = check(&cluster, 0).await;
+    assert!(code != Some(0) && output.contains("unreachable"), "{output}");
+    files.add(&cluster, 0).await;
+    cluster.nodes[2].start();
+    until("the third node has a result too", async || {
+        let (_, check) = cluster.get(0, "/admin/check").await;
+        check["done"] == true && check["nodes"][2]["digest"].is_string()
+    })
+    .await;
+    expect_agreement(&cluster).await;
+    for node in 0..3 {
+        assert_eq!(cluster.metric(node, DISAGREEMENTS).await, 0, "{}", cluster.nodes[node].log_tail());
+    }
+    assert!(!is_in_safe_mode(&mut cluster, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_apply_drops_a_row_is_detected_within_seconds_and_rebuilt() {
+    let (mut cluster, mut files) = with_files(with_quick_garbage(Setup::new(3, 2))).await;
+    cluster.nodes[1].kill();
+    cluster.nodes[1].set_environment("RINGMASTER__TEST__PLANT", "apply_drops_row".to_owned());
+    cluster.nodes[1].start();
+    cluster.wait_ready().await;
+    make_leader(&cluster, 1).await;
+    files.add(&cluster, 1).await;
+    let began = Instant::now();
+    within(Duration::from_secs(10), "the disagreement is detected", async || {
+        cluster.metric(0, DISAGREEMENTS).await > 0
+    })
+    .await;
+    println!("detected after {:?}", began.elapsed());
+    // Writes continue, so the rebuild has entries to apply after the snapshot.
+    until("the node is rebuilt", async || {
+        files.add(&cluster, 0).await;
+        cluster.nodes[1].log_text().contains(REBUILT)
+    })
+    .await;
+    assert!(cluster.nodes[1].log_text().contains("state_damaged"), "it gave up leadership");
+    let kept = cluster.nodes[1].data.join("state/damaged-1/1/CURRENT");
+    until("the damaged state is moved aside", async || kept.exists()).await;
+    expect_agreement(&cluster).await;
+    files.expect_at(&cluster, 1, "after the rebuild").await;
+    files.expect_two_copies(&cluster);
+    for sound in [0, 2] {
+        assert!(!cluster.nodes[sound].log_text().contains(REBUILT));
+    }
+    assert!(is_in_safe_mode(&mut cluster, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_check_finds_a_row_that_vanished_from_the_disk() {
+    let (mut cluster, files) = with_files(Setup::new(3, 2)).await;
+    lose_a_row(&mut cluster, 2).await;
+    let (code, output) = check(&cluster, 0).await;
+    assert!(code == Some(1) && output.contains("do not have the same state"), "{output}");
+    until("the node is rebuilt", async || cluster.nodes[2].log_text().contains(REBUILT)).await;
+    files.expect_at(&cluster, 2, "after the rebuild").await;
+    expect_agreement(&cluster).await;
+    assert!(is_in_safe_mode(&mut cluster, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_nodes_that_disagree_keep_their_states_until_the_operator_decides() {
+    let (mut cluster, files) = with_files(Setup::new(2, 2)).await;
+    lose_a_row(&mut cluster, 1).await;
+    let (code, output) = check(&cluster, 0).await;
+    assert!(code == Some(1) && output.contains("move its folders `state` and `snapshots` aside"), "{output}");
+    for node in 0..2 {
+        until("the node shows the disagreement", async || {
+            cluster.get(node, "/cluster").await.1["nodes"][1 - node]["trouble"].to_string().contains("disagrees")
+        })
+        .await;
+        assert_eq!(cluster.metric(node, "ringmaster_replicas_disagree").await, 1);
+        assert_eq!(cluster.metric(node, "ringmaster_state_damaged").await, 0);
+    }
+    cluster.nodes[1].kill();
+    for folder in ["state", "snapshots"] {
+        std::fs::rename(cluster.nodes[1].data.join(folder), cluster.dir.path().join(folder)).unwrap();
+    }
+    cluster.nodes[1].start();
+    files.expect_at(&cluster, 1, "after the operator's decision").await;
+    expect_agreement(&cluster).await;
+    until("the disagreement is over", async || cluster.metric(0, "ringmaster_replicas_disagree").await == 0).await;
+}
