@@ -41,6 +41,13 @@ groups:
         annotations:
           summary: "Copies were found damaged within the last hour"
 
+      - alert: RingmasterPackSegmentIsDamaged
+        expr: ringmaster_fileserver_damaged_segments > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has pack segments that are missing or cannot be read"
+
       - alert: RingmasterFileServerCannotWrite
         expr: max by (server_id, reason) (ringmaster_fileserver_cannot_write) > 0
         for: 1m

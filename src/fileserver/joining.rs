@@ -99,7 +99,7 @@ impl Joining {
         let record = match (read(&path)?, asked) {
             (Some(kept), Some(authority)) if !kept.knows(authority) && is_held => bail!(
                 "the join token is of another cluster than the one that {} belongs to: correct `cluster.join_token_file`, \
-                 or start with an empty data directory. Has the cluster's secret been changed, make a token with --replace {uuid}",
+                 or move this data directory aside. If the cluster's secret was changed, make a token with --replace {uuid}",
                 dir.display()
             ),
             (Some(kept), Some(authority)) if !kept.knows(authority) => {
@@ -111,17 +111,14 @@ impl Joining {
                 Record { format: FORMAT, seed, authorities, former: Vec::new(), given: None }
             }
             (None, None) => bail!(
-                "this file server has no key that a cluster knows: make a join token with `ringmaster join-token` on a \
-                 directory node, put it into a file and name that in `cluster.join_token_file`"
+                "this file server has no key that a cluster knows. {} For a new file server, make a join token with \
+                 `ringmaster join-token` on a directory node, put it into a file and name that in `cluster.join_token_file`",
+                lost_key_advice(&path)
             ),
         };
         let mut seed = [0; 32];
-        hex::decode_to_slice(&record.seed, &mut seed).with_context(|| {
-            format!("{} is damaged: restore it, or delete it and give a new join token", path.display())
-        })?;
-        let signs = record.authorities.first().with_context(|| {
-            format!("{} names no authority: restore it, or delete it and give a new join token", path.display())
-        })?;
+        hex::decode_to_slice(&record.seed, &mut seed).with_context(|| damaged(&path))?;
+        let signs = record.authorities.first().with_context(|| damaged(&path))?;
         let credentials = Credentials::new(*signs, clock.clone());
         credentials.believe(record.authorities.clone());
         let (capabilities, _) = watch::channel(None);
@@ -239,7 +236,9 @@ impl Joining {
                     // Until the next word of the leader it may look as if there were another one to get.
                     tokio::time::sleep(FIRST_BACKOFF).await;
                 }
-                Err(Some(detail)) if self.capabilities().is_none() => bail!(detail),
+                Err(Some(detail)) if self.capabilities().is_none() => {
+                    bail!("{}. {}", detail.trim_end_matches('.'), lost_key_advice(&self.path))
+                }
                 Err(refusal) => {
                     if let Some(detail) = refusal {
                         tracing::warn!(detail, "the certificate is not renewed");
@@ -258,7 +257,13 @@ impl Joining {
         let request = JoinRequest { uuid, key, token: self.token.clone() };
         let mut refusal = None;
         for node in nodes {
-            match calls.join(node, &request).await {
+            let mut response = calls.join(node, &request).await;
+            if matches!(response, Err(CallError::Unreachable(_))) && self.capabilities().is_some() {
+                // An expired certificate fails the TLS handshake. `/join` needs none: it certifies only an admitted key, and the
+                // certificate is useless without the private half of that key.
+                response = self.without_certificate().ok_or(None)?.join(node, &request).await;
+            }
+            match response {
                 Ok(answer) => return Ok(answer),
                 Err(CallError::Refused { status: StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST, detail }) => {
                     refusal = Some(detail);
@@ -268,6 +273,31 @@ impl Joining {
         }
         Err(refusal)
     }
+
+    /// A client that trusts the same CAs, and presents no certificate.
+    fn without_certificate(&self) -> Option<Calls> {
+        let authorities = self.credentials.authorities();
+        let credentials = Credentials::new(*authorities.first()?, self.clock.clone());
+        credentials.believe(authorities);
+        Some(Calls::new(credentials))
+    }
+}
+
+fn damaged(path: &Path) -> String {
+    format!(
+        "{} is damaged: restore it, or move it aside and give this file server a join token made with \
+         `ringmaster join-token --replace UUID` (the UUID is in server.json)",
+        path.display()
+    )
+}
+
+/// For a file server whose key the cluster does not know.
+fn lost_key_advice(path: &Path) -> String {
+    format!(
+        "If this file server has run before, check that the disk of {} is mounted; if only {FILE} was lost, restore it or \
+         use a join token made with --replace.",
+        ringmaster_platform::local::folder_of(path).display()
+    )
 }
 
 fn read(path: &Path) -> anyhow::Result<Option<Record>> {
@@ -276,9 +306,7 @@ fn read(path: &Path) -> anyhow::Result<Option<Record>> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
     };
-    let record: Record = serde_json::from_slice(&text).with_context(|| {
-        format!("{} is damaged: restore it, or delete it and give a new join token", path.display())
-    })?;
+    let record: Record = serde_json::from_slice(&text).with_context(|| damaged(path))?;
     if record.format != FORMAT {
         bail!("{} was written by a newer release (format {}): start that one", path.display(), record.format);
     }

@@ -50,6 +50,7 @@ use self::metrics::Metrics;
 use self::report::Reporter;
 use self::scrub::Scrubber;
 pub use self::scrub::Scrubbing;
+pub use self::store::release_segment;
 use self::store::{Room, Store};
 use self::view::View;
 use ringmaster_client::blobs::http::HttpBlobs;

@@ -66,6 +66,7 @@ pub(super) struct Metrics {
     /// What a pass that somebody asked for has seen.
     pub(super) asked_scrub: Mutex<Option<ScrubPass>>,
     damaged: Level,
+    damaged_segments: Level,
     writable: Level,
     blobs: Level,
     used: Level,
@@ -130,6 +131,11 @@ impl Metrics {
             self.scrub_last_completed.clone(),
         );
         registry.register("damaged", "Times a damaged copy was met since the start", self.damaged.clone());
+        registry.register(
+            "damaged_segments",
+            "Pack segments that are missing, too short, or retained because parts of them cannot be read",
+            self.damaged_segments.clone(),
+        );
         registry.register("writable", "1 while the disk takes writes, 0 while it refuses them", self.writable.clone());
         registry.register("blobs", "Blobs held", self.blobs.clone());
         registry.register("used_bytes", "Bytes of the blobs held", self.used.clone());
@@ -158,6 +164,7 @@ impl Metrics {
         self.index_compactions.set(index.map_or(0, |index| index.compactions));
         self.index_stopped.set(u64::from(index.is_none_or(|index| index.is_stopped)));
         self.damaged.set(store.damaged());
+        self.damaged_segments.set(store.damaged_segments());
         self.writable.set(u64::from(store.refusal().is_none()));
         self.blobs.set(usage.blobs);
         self.used.set(usage.used);

@@ -209,7 +209,11 @@ async fn small_copies_that_share_a_file_rot_one_by_one_and_come_back_together() 
                 .iter()
                 .filter(|file| fs::metadata(file).expect("there").len() > 0)
                 .for_each(flip_a_bit),
-            _ => fs::remove_dir_all(packs).expect("removed"),
+            _ => {
+                // Without its marker the folder counts as lost, and not as a missing mount.
+                fs::remove_file(packs.with_extension("used")).expect("removed");
+                fs::remove_dir_all(packs).expect("removed");
+            }
         }
         cluster.servers[at].start();
         cluster.wait_for_servers(4).await;

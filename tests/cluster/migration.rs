@@ -35,6 +35,7 @@ fn make_old(data: &Path) {
     }
     for dir in ["blobs", "packs"] {
         fs::remove_dir_all(data.join(dir)).expect("removed");
+        fs::remove_file(data.join(dir).with_extension("used")).expect("removed");
     }
     fs::rename(data.join("old"), data.join("blobs")).expect("moved");
 }

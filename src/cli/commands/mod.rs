@@ -37,6 +37,7 @@ mod prop;
 mod put;
 mod quota;
 mod recover;
+mod release_segment;
 mod renew;
 mod replication;
 mod restore;
@@ -143,6 +144,7 @@ pub(super) enum Command {
     Backup(backup::Args),
     Restore(restore::Args),
     Verify(verify::Args),
+    ReleaseSegment(release_segment::Args),
     Bench(bench::Args),
     /// What the whole cluster goes by
     #[command(subcommand)]
@@ -221,6 +223,7 @@ impl Command {
             Self::Backup(args) => backup::run(args, session).await,
             Self::Restore(args) => restore::run(args, session).await,
             Self::Verify(args) => verify::run(args, session).await,
+            Self::ReleaseSegment(args) => release_segment::run(&args, session),
             Self::Bench(args) => bench::run(args, session).await,
             Self::Policy(command) => policy::run(command, session).await,
             Self::Completions(args) => {

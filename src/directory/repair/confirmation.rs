@@ -70,7 +70,8 @@ pub(crate) enum Verdict {
 
 /// This node's verdict.
 pub(crate) async fn judge(handle: &Handle, deletion: Deletion) -> Verdict {
-    handle.read_as(QueryKind::Job, move |store| deletion.judge(store)).await.unwrap_or(Verdict::Abstain)
+    let verdict = handle.read_as(QueryKind::Job, move |store| deletion.judge(store)).await;
+    verdict.ok().filter(|_| handle.is_witness()).unwrap_or(Verdict::Abstain)
 }
 
 impl Node {

@@ -54,6 +54,8 @@ struct Found {
     made: Vec<CopyAt>,
     /// Servers where the named copy turned out to be bad or gone: a copy can be made in its place.
     bad: Vec<ServerId>,
+    /// Those of them whose copy fails its checksums, and may still have good chunks.
+    damaged: Vec<ServerId>,
     /// Copies that pass their checksums and are not the blob. Their servers do not know that they are to give way.
     wrong: Vec<CopyId>,
     /// Servers whose copies were read in full and matched the digest while a new copy was made.
@@ -84,6 +86,9 @@ impl Worker {
         self.verify(&scene, &mend, &mut found).await;
         if found.unsettled && mend.counted > 0 {
             return Ok(Repaired::Not);
+        }
+        if mend.counted == 0 && found.receipts.is_empty() {
+            self.merge_damaged(&scene, &mend, &mut found).await;
         }
         let complete = self.copy(&scene, &mend, &mut found).await?;
         if began.elapsed() > FRESH {
@@ -135,6 +140,7 @@ impl Worker {
                 Err(error @ (BlobError::Missing { .. } | BlobError::Corrupt { .. })) => {
                     tracing::info!(extent = %mend.at, blob_id = %mend.blob_id, %error, "a copy that was to be taken back is not good");
                     found.bad.push(*server_id);
+                    found.damaged.extend(matches!(error, BlobError::Corrupt { .. }).then_some(*server_id));
                 }
                 Err(error) => {
                     self.note(mend, "verified", &error);
@@ -166,6 +172,26 @@ impl Worker {
             return Ok(false);
         }
         Ok(true)
+    }
+
+    /// Makes one good copy out of two damaged ones: a server that replaces its copy keeps its own chunks where the source's are
+    /// bad. It changes nothing unless the result has the extent's SHA-256.
+    async fn merge_damaged(&self, scene: &ClusterView, mend: &ExtentRepair, found: &mut Found) {
+        let damaged: Vec<_> = found.damaged.iter().filter_map(|id| scene.servers.get(id).map(address)).collect();
+        for to in damaged.iter().filter(|to| scene.can_replace(to.server_id)) {
+            for from in damaged.iter().filter(|from| from.server_id != to.server_id) {
+                match self.copy_one(mend, to, from.clone(), &[]).await {
+                    Ok(copy) => {
+                        // It is not listed in `made`, which is condemned if the commit fails: it is the only good copy, and
+                        // the next round adopts it.
+                        found.receipts.push(self.receipt(&copy));
+                        found.bad.retain(|id| *id != copy.server_id);
+                        return;
+                    }
+                    Err(error) => self.note(mend, "merged from two damaged ones", &error),
+                }
+            }
+        }
     }
 
     /// Makes the copies that are still missing. Whether all were made.

@@ -1,4 +1,7 @@
 //! Fetching a copy from another file server.
+//!
+//! A chunk that is damaged at the source is taken from the copy that is about to be replaced here, if that one has it. So two
+//! copies that are damaged in different chunks repair each other. The SHA-256 of the result is checked as for any other copy.
 
 use std::sync::Arc;
 
@@ -14,7 +17,7 @@ use super::error::Failure;
 use super::{Context, STALL, read_json};
 use crate::check::check;
 use crate::pace::Pace;
-use crate::store::{NewCopy, StoreError, Stored};
+use crate::store::{NewCopy, Store, StoreError, Stored};
 use crate::transfer::{IntakeError, Terms, blocking, take_in};
 use ringmaster_client::blobs::http::HttpBlobs;
 use ringmaster_client::blobs::{BlobError, Body as BlobBody, ServerAddress};
@@ -48,8 +51,8 @@ pub(super) async fn copy(
     };
     let source = source(&context, &request)?;
     let pace = request.bytes_per_second.map(|pace| Pace::new(pace.max(SLOWEST_PACE)));
-    let bytes =
-        Source { peers: context.peers.clone(), address: source, blob_id, request: request.clone() }.stream(pace);
+    let (peers, store) = (context.peers.clone(), Arc::clone(&context.store));
+    let bytes = Source { peers, store, address: source, blob_id, request: request.clone() }.stream(pace);
     let new = NewCopy { blob_id, copy_id: request.copy_id, length: Some(request.size), replaces };
     let terms = Terms { max_bytes: request.size, sha256: Some(request.sha256), stall: STALL };
     let stored = take_in(Arc::clone(&context.store), new, terms, bytes).await.map_err(copy_failed)?;
@@ -138,18 +141,32 @@ impl Fetch {
             None => self.body.insert(self.source.open(self.offset).await?),
         };
         let Some(bytes) = body.next().await.transpose()? else { return Ok(None) };
+        Ok(Some(self.advance(bytes).await))
+    }
+
+    /// The rest of the current chunk from this server's own copy, if it has one and the chunk is sound.
+    async fn next_from_own_copy(&mut self) -> Option<Bytes> {
+        let Source { ref store, blob_id, ref request, .. } = self.source;
+        let (store, sha256, offset) = (Arc::clone(store), request.sha256, self.offset);
+        let bytes = blocking(move || store.read_chunk(blob_id, sha256, offset)).await.ok()?.ok()?;
+        Some(self.advance(bytes).await)
+    }
+
+    async fn advance(&mut self, bytes: Bytes) -> Bytes {
         self.offset += bytes.len() as u64;
         self.failures = 0;
         if let Some(pace) = &mut self.pace {
             pace.spend(bytes.len() as u64).await;
         }
-        Ok(Some(bytes))
+        bytes
     }
 }
 
 /// The blob as another server has it.
 struct Source {
     peers: HttpBlobs,
+    /// This server's store.
+    store: Arc<Store>,
     address: ServerAddress,
     blob_id: BlobId,
     request: CopyRequest,
@@ -170,6 +187,11 @@ impl Source {
                 };
                 state.failures += 1;
                 state.body = None;
+                if matches!(error, BlobError::Corrupt { .. })
+                    && let Some(bytes) = state.next_from_own_copy().await
+                {
+                    return Some((Ok(bytes), Some(state)));
+                }
                 if state.failures > ATTEMPTS || !matches!(error, BlobError::Unreachable { .. }) {
                     return Some((Err(error), None));
                 }

@@ -1,10 +1,12 @@
 //! Putting a finished copy in its place, and taking one away.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::growing::Temporary;
 use super::layout::position;
+use super::mounts::mark_used;
 use super::packs::Outcome;
 use super::sum::file_row;
 use super::trailer::CopyRecord;
@@ -29,6 +31,15 @@ pub(super) struct Small<'a> {
     pub(super) bytes: &'a [u8],
 }
 
+/// What is in the place of a new copy.
+enum Occupant {
+    None,
+    /// A copy that gives way, but only once the new one is durable: even a damaged copy may hold the last good chunks.
+    Replaced,
+    /// The same copy.
+    Same(Stored),
+}
+
 /// See [`Store::delete`].
 const NO_COPY: CopyId = CopyId(0);
 
@@ -43,20 +54,34 @@ impl Store {
         let blob_id = record.blob_id;
         let (shard_number, leaf_number) = position(blob_id);
         let mut shard = self.shard(shard_number);
-        if let Some(there) = self.make_way(&mut shard, record, replaces)? {
-            return Ok(there);
-        }
+        let is_replacing = match self.occupant(record, replaces)? {
+            Occupant::Same(there) => return Ok(there),
+            Occupant::Replaced => true,
+            Occupant::None => false,
+        };
         self.ensure_leaves(&mut shard, shard_number)?;
         let leaf = self.layout.leaf(shard_number, leaf_number);
         let names = disk::Names::of(&leaf)?;
+        if is_replacing && self.has_sidecar(blob_id) {
+            // One rename cannot replace the two files of an earlier format.
+            self.remove_file(&mut shard, blob_id)?;
+        }
         self.clear_old(blob_id, &names)?;
-        file.rename(&self.layout.data(blob_id))?;
+        let path = self.layout.data(blob_id);
+        let replaced_bytes = (is_replacing && path.exists()).then(|| self.data_bytes(blob_id));
+        file.rename(&path)?;
         self.packs.know_files(&[(blob_id, file_row(&file.data, record))]);
         if shard.counted[usize::from(leaf_number)] {
+            lower(&self.used, replaced_bytes.unwrap_or(0));
+            lower(&self.blobs, u64::from(replaced_bytes.is_some()));
             self.used.fetch_add(record.size, Ordering::Relaxed);
             self.blobs.fetch_add(1, Ordering::Relaxed);
         }
-        // Blobs with neighbouring ids come together. Whoever finds this one meanwhile syncs its name himself, see `make_way`.
+        if is_replacing && matches!(self.packs.head(blob_id), Ok(Some(_))) {
+            names.sync()?;
+            self.packs.delete(blob_id)?.map(|outcome| self.packs.settle(&outcome)).transpose()?;
+        }
+        // Blobs with neighbouring ids come together. A caller that finds this one meanwhile syncs its name too, see `occupant`.
         drop(shard);
         if !is_injected(InjectedBug::NoBlobDirectorySync) {
             names.sync()?;
@@ -76,9 +101,14 @@ impl Store {
             .iter()
             .map(|Small { record, replaces, bytes }| {
                 let shard = shards.get_mut(&position(record.blob_id).0).expect("it was locked");
-                match self.make_way(shard, record, *replaces)? {
-                    Some(there) => Ok(Err(there)),
-                    None => self.packs.put(record, bytes).map(Ok),
+                match self.occupant(record, *replaces)? {
+                    Occupant::Same(there) => Ok(Err(there)),
+                    Occupant::Replaced if self.layout.data(record.blob_id).exists() => {
+                        let outcome = self.packs.put(record, bytes)?;
+                        self.packs.settle(&outcome)?;
+                        self.remove_file(shard, record.blob_id).map(|()| Ok(outcome))
+                    }
+                    Occupant::Replaced | Occupant::None => self.packs.put(record, bytes).map(Ok),
                 }
             })
             .collect();
@@ -90,22 +120,17 @@ impl Store {
         copies.iter().zip(written).map(|(copy, written)| settled(copy, written)).collect()
     }
 
-    /// Takes away a copy that is to give way to a new one; one that is as good is answered with, and any other a conflict.
-    fn make_way(
-        &self,
-        shard: &mut Shard,
-        record: &CopyRecord,
-        replaces: Option<CopyId>,
-    ) -> Result<Option<Stored>, StoreError> {
+    /// Fails with `Conflict` if another copy of the blob is here that is not to be replaced. The caller holds the shard's lock.
+    fn occupant(&self, record: &CopyRecord, replaces: Option<CopyId>) -> Result<Occupant, StoreError> {
         self.packs.rest(record.blob_id);
         match self.head(record.blob_id) {
-            Err(StoreError::Missing) => Ok(None),
+            Err(StoreError::Missing) => Ok(Occupant::None),
             Ok(there) if (there.copy_id, there.size, there.sha256) == (record.copy_id, record.size, record.sha256) => {
                 self.sync_name(record.blob_id)?;
-                Ok(Some(Stored { record: there, existed: true }))
+                Ok(Occupant::Same(Stored { record: there, existed: true }))
             }
             Ok(there) if replaces != Some(there.copy_id) => Err(StoreError::Conflict(there.copy_id)),
-            Ok(_) | Err(StoreError::Damaged { .. }) => self.take_away(shard, record.blob_id).map(|()| None),
+            Ok(_) | Err(StoreError::Damaged { .. }) => Ok(Occupant::Replaced),
             Err(error) => Err(error),
         }
     }
@@ -118,15 +143,15 @@ impl Store {
         if disk::exists(&leaf)? { disk::Names::of(&leaf)?.sync() } else { Ok(()) }
     }
 
-    /// Deletes exactly the copy named, and answers whether it was there. A copy whose record is damaged cannot be told
-    /// from the one named; it serves nobody and goes as well. [`NO_COPY`] names no copy: with it, only such a one goes.
+    /// Deletes exactly the copy named, and answers whether it was there. A copy whose record is damaged goes as well, unless
+    /// the index knows that it is another copy. [`NO_COPY`] names no copy: with it, only one whose record is damaged goes.
     ///
     /// # Errors
     /// `Io` or `Refused`.
     pub(crate) fn delete(&self, blob_id: BlobId, copy_id: CopyId) -> Result<bool, StoreError> {
         let mut shard = self.shard(position(blob_id).0);
         self.packs.rest(blob_id);
-        if !is_meant(copy_id, self.head(blob_id))? {
+        if !self.is_meant(blob_id, copy_id)? {
             return Ok(false);
         }
         self.writing(|| self.packs.freeing(|| self.take_away(&mut shard, blob_id))).map(|()| true)
@@ -143,7 +168,7 @@ impl Store {
             }
             match self.packs.head(blob_id)? {
                 None => Ok(None),
-                Some(there) if is_meant(copy_id, Ok(there))? => self.packs.delete(blob_id).map(Some),
+                Some(_) if self.is_meant(blob_id, copy_id)? => self.packs.delete(blob_id).map(Some),
                 Some(_) => Ok(Some(None)),
             }
         };
@@ -172,6 +197,30 @@ impl Store {
             Ok(outcomes) => outcomes.into_iter().map(|outcome| self.learn(outcome).transpose()).collect(),
             Err(error) => copies.iter().map(|_| Some(Err(error.again()))).collect(),
         }
+    }
+
+    /// Whether the copy that is here is the one to be deleted.
+    fn is_meant(&self, blob_id: BlobId, copy_id: CopyId) -> Result<bool, StoreError> {
+        match self.head(blob_id) {
+            Err(StoreError::Missing) => Ok(false),
+            Ok(_) if copy_id == NO_COPY => Ok(false),
+            Ok(there) => Ok(there.copy_id == copy_id || is_injected(InjectedBug::DeleteWithoutCopyId)),
+            // The read error may be temporary, and the deletion a late one for an earlier copy.
+            Err(StoreError::Damaged { .. }) => {
+                Ok(copy_id == NO_COPY || self.indexed_copy(blob_id)?.is_none_or(|known| known == copy_id))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Which copy of a blob is here, according to the index alone.
+    fn indexed_copy(&self, blob_id: BlobId) -> Result<Option<CopyId>, StoreError> {
+        if let Some(packed) = self.packs.head(blob_id)? {
+            return Ok(Some(packed.copy_id));
+        }
+        let inode = std::fs::metadata(self.layout.data(blob_id)).ok().map(|file| file.ino());
+        let row = self.packs.files(&(blob_id.0..=blob_id.0))?.pop().map(|(_, row)| row);
+        Ok(row.filter(|row| inode.is_none_or(|inode| inode == row.inode)).map(|row| row.copy_id))
     }
 
     /// A copy may be in a pack and in files, see `migration`.
@@ -212,19 +261,9 @@ impl Store {
             return Ok(());
         }
         self.layout.make_leaves(shard_number)?;
+        mark_used(&self.layout.blobs);
         shard.durable = true;
         Ok(())
-    }
-}
-
-/// Whether what is there is the copy that is to go.
-fn is_meant(copy_id: CopyId, there: Result<CopyRecord, StoreError>) -> Result<bool, StoreError> {
-    match there {
-        Err(StoreError::Missing) => Ok(false),
-        Ok(_) if copy_id == NO_COPY => Ok(false),
-        Ok(there) => Ok(there.copy_id == copy_id || is_injected(InjectedBug::DeleteWithoutCopyId)),
-        Err(StoreError::Damaged { .. }) => Ok(true),
-        Err(error) => Err(error),
     }
 }
 

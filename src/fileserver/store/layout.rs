@@ -5,6 +5,7 @@
 //! tmp/BLOB.COPY.NONCE         the same while it is being written
 //! packs/SALT/00000001         small blobs, see `packs/`
 //! packs/index/
+//! blobs.used, packs.used      empty files that say that the folder has been used, see `mounts.rs`
 //! ```
 //!
 //! Two levels, of 256 and 16, keep a directory at about 2,500 blobs where a server has ten million, and are made with a few

@@ -21,6 +21,7 @@ mod growing;
 mod inventory;
 mod layout;
 mod migration;
+mod mounts;
 mod packs;
 mod reader;
 mod recovery;
@@ -57,6 +58,7 @@ pub(super) use self::commit::Stored;
 pub(super) use self::damage::Damage;
 pub(super) use self::inventory::Listed;
 pub(super) use self::packs::Swept;
+pub use self::packs::release_segment;
 pub(super) use self::reader::{Block, Reader};
 pub(super) use self::trailer::CopyRecord;
 pub(super) use self::write_errors::HANGS;
@@ -182,14 +184,16 @@ impl Store {
     /// Opens or makes the store below `root`, and clears what a crash left.
     ///
     /// # Errors
-    /// When the directories cannot be made or read.
+    /// When the directories cannot be made or read, or one that held copies is missing.
     pub(super) fn open(root: &Path, room: Room, clock: SharedClock) -> Result<Arc<Self>, StoreError> {
         let layout = Layout::new(root);
+        layout.check_mounted()?;
         for dir in [&layout.blobs, &layout.tmp, &layout.packs] {
             std::fs::create_dir_all(dir).map_err(disk::failed("cannot make the directory", dir))?;
         }
         disk::Names::of(root)?.sync()?;
         let packs = Packs::open(&layout.packs, clock.random())?;
+        layout.mark_used_folders()?;
         let used_before = match packs.take_file_bytes() {
             Some(bytes) => bytes,
             None if recovery::files_of(&layout.blobs)?.is_empty() => 0,
@@ -224,7 +228,7 @@ impl Store {
     /// # Errors
     /// `Missing`, `Damaged` or `Io`.
     pub(super) fn head(&self, blob_id: BlobId) -> Result<CopyRecord, StoreError> {
-        self.found(|| self.packs.head(blob_id), || self.open_file(blob_id).map(|file| file.trailer.record))
+        self.found(|| self.packs.head_if_present(blob_id), || self.open_file(blob_id).map(|file| file.trailer.record))
     }
 
     /// How full the store is.
@@ -344,6 +348,11 @@ impl Store {
     /// Does what this server cannot go on without, if need be with the room that is kept for deletions.
     pub(super) fn insisting<T, E>(&self, mut work: impl FnMut() -> Result<T, E>) -> Result<T, E> {
         work().or_else(|error| if self.packs.give_room().is_ok_and(|had| had) { work() } else { Err(error) })
+    }
+
+    /// The number of pack segments that are missing, too short, or retained because parts of them cannot be read.
+    pub(super) fn damaged_segments(&self) -> u64 {
+        self.packs.damaged_segments()
     }
 
     /// How often a damaged copy was met since the start.

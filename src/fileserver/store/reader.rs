@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::packs::Packed;
 use super::trailer::{CHUNK_BYTES, CopyRecord, Trailer, TrailerError};
 use super::{Store, StoreError, disk};
-use ringmaster_types::BlobId;
+use ringmaster_types::{BlobId, Sha256};
 
 /// What the first turn reads, and each one while much was read that nobody has taken yet.
 const FIRST_BYTES: u64 = CHUNK_BYTES;
@@ -64,6 +64,23 @@ impl Store {
     pub(crate) fn read(self: &Arc<Self>, blob_id: BlobId) -> Result<Reader, StoreError> {
         let of_pack = |packed: Packed| self.reader(packed.record(), Source::Pack(Box::new(packed)));
         self.found(|| Ok(self.find_packed(blob_id)?.map(of_pack)), || self.read_file(blob_id))
+    }
+
+    /// The checked bytes of a copy from `offset` to the end of that chunk.
+    ///
+    /// # Errors
+    /// `Missing` unless a copy with this digest is here; `Damaged` or `Io`.
+    pub(crate) fn read_chunk(
+        self: &Arc<Self>,
+        blob_id: BlobId,
+        sha256: Sha256,
+        offset: u64,
+    ) -> Result<Bytes, StoreError> {
+        let reader = self.read(blob_id)?;
+        if reader.record.sha256 != sha256 || offset >= reader.record.size {
+            return Err(StoreError::Missing);
+        }
+        reader.select(&(offset..(offset + 1).next_multiple_of(CHUNK_BYTES))).all()
     }
 
     /// As [`Self::read`], without a look at the packs.

@@ -8,13 +8,19 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use super::layout::{LEAVES, blob_in, ids_of};
+use super::write_errors::PROBE;
 use super::{Shard, Store, StoreError, disk};
+use ringmaster_types::BlobId;
 
 impl Store {
-    /// Empties `tmp/`.
+    /// Removes unfinished copies from `tmp/`. Files with other names are not this store's, and stay.
     pub(super) fn recover(&self) -> Result<(), StoreError> {
         for entry in files_of(&self.layout.tmp)? {
-            disk::remove(&entry.path())?;
+            let is_own =
+                |name: &str| name == PROBE || name.split_once('.').is_some_and(|(id, _)| BlobId::parse(id).is_some());
+            if entry.file_name().to_str().is_some_and(is_own) {
+                disk::remove(&entry.path())?;
+            }
         }
         Ok(())
     }

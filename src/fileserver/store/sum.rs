@@ -34,6 +34,10 @@ impl Store {
     /// # Errors
     /// `Io`.
     pub(crate) fn sum(&self, first: u16) -> Result<Stretch, StoreError> {
+        if first == 0 {
+            // The sums of small copies come from the index, which does not notice a file that vanishes.
+            self.packs.check_segments()?;
+        }
         let mut sum = Some(CopySum::default());
         let mut number = first;
         while number < DIRECTORIES && sum.is_none_or(|sum| sum.copies < COPIES) {

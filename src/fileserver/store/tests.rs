@@ -1,3 +1,5 @@
+mod evidence;
+
 use std::fs;
 use std::ops::Range;
 use std::path::Path;

@@ -34,7 +34,7 @@ pub(crate) const HANGS: Duration = Duration::from_secs(10);
 /// More is free than any file system keeps for itself: one that says that it is full all the same is not to be believed,
 /// or it is the quota of a user.
 const CERTAINLY_FREE: u64 = 16 * 1024 * 1024;
-const PROBE: &str = "probe";
+pub(super) const PROBE: &str = "probe";
 
 /// Why the disk takes no writes, in words for people that name no path. Nothing where it takes them.
 pub(crate) type Refusal = Option<Arc<str>>;

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
 use ringmaster_harness::{Port, files_below, until};
-use serde_json::Value;
 use tempfile::TempDir;
 
 use super::manifest::{Fixture, Server};
@@ -32,7 +31,6 @@ impl Deployment {
         let deployment =
             Self { folder: release.unpack(name), ports, servers: fixture.servers.clone(), running: Vec::new() };
         deployment.rewrite_ports(deployment.folder());
-        discard_file_server_certificates(deployment.folder());
         deployment
     }
 
@@ -100,18 +98,6 @@ impl Deployment {
 
     fn log(&self, server: &Server) -> PathBuf {
         self.folder().join(format!("{}.out", server.name))
-    }
-}
-
-/// Makes each file server request a new certificate for its stored key.
-///
-/// A certificate is valid for 30 days, and a file server that presents an expired one fails the TLS handshake of the very
-/// request that would renew it. Remove this workaround once file servers recover from that by themselves.
-fn discard_file_server_certificates(folder: &Path) {
-    for file in files_below(folder).into_iter().filter(|file| file.ends_with("credentials.json")) {
-        let mut credentials: Value = serde_json::from_str(&read(&file)).expect("JSON");
-        credentials["given"] = Value::Null;
-        fs::write(&file, credentials.to_string()).expect("the file is writable");
     }
 }
 

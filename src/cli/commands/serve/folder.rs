@@ -76,6 +76,10 @@ impl Folder {
         self.0.join(DIRECTORY)
     }
 
+    pub(super) fn file_server(&self) -> PathBuf {
+        self.0.join(FILE_SERVER)
+    }
+
     pub(super) fn unclaimed(&self) -> PathBuf {
         self.0.join(UNCLAIMED)
     }
@@ -91,7 +95,7 @@ impl Folder {
     /// # Errors
     /// When one of the two files is not right: with each line that is not.
     pub(super) fn read(&self) -> Result<(DirectoryConfig, FileServerConfig), CliError> {
-        let (directory, file_server) = (self.directory(), self.0.join(FILE_SERVER));
+        let (directory, file_server) = (self.directory(), self.file_server());
         let node = DirectoryConfig::load(&directory, ringmaster_config::environment_of(Role::Directory), &[])
             .map_err(|error| wrong(&directory, &error))?;
         let server = FileServerConfig::load(&file_server, ringmaster_config::environment_of(Role::FileServer), &[]);

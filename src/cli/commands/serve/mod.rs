@@ -4,6 +4,7 @@ mod certificate;
 mod folder;
 mod joining;
 mod restoring;
+mod mounts;
 pub(super) mod standalone;
 mod systemd;
 
@@ -55,6 +56,7 @@ pub(super) async fn directory(args: ConfigArgs) -> Result<(), CliError> {
     let config = DirectoryConfig::load(&args.config, ringmaster_config::environment(), &args.flags)
         .map_err(|error| wrong(&args.config, &error))?;
     prepare(&config.log, &config.test)?;
+    mounts::DataFolder::of_directory(&args.config, &config.node.data_dir).check()?;
     // Heard from here on: who reloads a node does not mean to end it.
     let hang_up = hear(SignalKind::hangup())?;
     serve(start_directory(config).await, Some(hang_up)).await
@@ -64,6 +66,7 @@ pub(super) async fn file_server(args: ConfigArgs) -> Result<(), CliError> {
     let config = FileServerConfig::load(&args.config, ringmaster_config::environment(), &args.flags)
         .map_err(|error| wrong(&args.config, &error))?;
     prepare(&config.log, &config.test)?;
+    mounts::DataFolder::of_file_server(&args.config, &config.server.data_dir).check()?;
     let join_token = config.cluster.join_token_file.as_deref().map(read_token).transpose();
     let join_token = join_token.map_err(|error| failed(&error))?.flatten();
     serve(start_file_server(config, join_token).await, None).await

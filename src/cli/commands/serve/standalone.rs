@@ -11,6 +11,7 @@ use url::Url;
 
 use super::certificate::OwnCertificate;
 use super::folder::{Folder, PORT, Place, Purpose, SECRET};
+use super::mounts::{self, DataFolder};
 use super::{failed, hear, joining, prepare, restoring, serve, start_directory, start_file_server};
 use crate::commands::server_args::ServeArgs;
 use crate::error::CliError;
@@ -49,6 +50,10 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
             .hint(format!("leave --port {port} out, or change the ports in the two .toml files there")));
     }
     prepare(&config.log, &config.test)?;
+    let files_path = file_server.server.data_dir.clone();
+    let index = DataFolder::of_directory(&folder.directory(), &config.node.data_dir);
+    let files = DataFolder::of_file_server(&folder.file_server(), &files_path);
+    mounts::check_both(&index, &files, !folder.unclaimed().exists() && !folder.joining().exists())?;
     let ring = KeyRing::read(&config.cluster.secret_file)?;
     let secret = ring.first();
     let own = OwnCertificate::of(folder.path(), &config);
@@ -60,9 +65,13 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
         match restoring::run(&backup, &args, &folder, (config, file_server, pass), session).await? {}
     }
     let node = start_directory(config.clone()).await.map_err(|error| failed(&error))?;
+    index.mark();
     // Whoever has the secret may tell the cluster of another key: after a theft this server believes the one before.
     let pass = pass(secret, ringmaster_fileserver::uuid_of(&file_server.server.data_dir)?)?;
     let server = start_file_server(file_server, Some(pass)).await;
+    if server.is_ok() {
+        files.mark();
+    }
     let both = server.map(|server| node.with(server));
     let welcoming = async {
         let said = async {

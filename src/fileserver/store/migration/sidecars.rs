@@ -80,6 +80,10 @@ impl Store {
         Ok(())
     }
 
+    pub(in crate::store) fn has_sidecar(&self, blob_id: BlobId) -> bool {
+        self.old.contains(position(blob_id)) && self.sidecar(blob_id).exists()
+    }
+
     pub(super) fn sidecar(&self, blob_id: BlobId) -> PathBuf {
         self.layout.data(blob_id).with_extension("sum")
     }

@@ -56,9 +56,11 @@ impl Store {
     fn copy_to_pack(self: &Arc<Self>, shard: &mut Shard, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
         self.packs.rest(blob_id);
         match self.read_file(blob_id).and_then(|reader| Ok((reader.record(), reader.all()?))) {
-            // A deletion has missed the files, and another copy has come since.
+            // A deletion has missed the file, and another copy has come since. The file goes only if that copy is sound.
             Ok((record, _)) if self.packs.head(blob_id)?.is_some_and(|packed| packed.copy_id != record.copy_id) => {
-                self.remove_file(shard, blob_id)?;
+                if matches!(self.packs.find(blob_id), Ok(Some(packed)) if packed.read(true).is_ok()) {
+                    self.remove_file(shard, blob_id)?;
+                }
             }
             // Also where it is packed already: nobody knows whether that one was read back.
             Ok((record, bytes)) if sha256(&bytes) == record.sha256 => return self.packs.put(&record, &bytes).map(Some),
@@ -173,6 +175,19 @@ mod tests {
         store.keep_one(&mut store.shard(1), id(9), &written).expect_err("it is damaged there");
         expect_all(&store);
         assert!(!store.has_damage_to_report());
+    }
+
+    #[test]
+    fn keeps_the_file_when_the_packed_copy_that_hides_it_is_damaged() {
+        let dir = in_files();
+        let store = counted(dir.path());
+        let other = crate::store::CopyRecord { copy_id: CopyId(999), ..store.head(id(9)).expect("it is there") };
+        store.packs.settle(&store.packs.put(&other, &content(9)).expect("written")).expect("synced");
+        let segments = files_of(&store.layout.packs).expect("listed");
+        let segment = segments.iter().map(|dir| dir.path().join("00000001")).find(|path| path.exists());
+        flip(&segment.expect("there is one"), 500, 0);
+        store.migrate_small(|| false).expect("packed");
+        assert_eq!(store.read_file(id(9)).and_then(|reader| reader.all()).expect("the file is kept"), content(9));
     }
 
     #[test]

@@ -35,8 +35,8 @@ pub(crate) struct Swept {
 }
 
 impl Packs {
-    /// Makes the index where it is lost, removes segments that nothing of use is left in, and moves away what is left in one
-    /// more. Whether it did anything. `lock` holds off all changes of a blob.
+    /// Rebuilds a lost index, unlinks empty segments, examines a few others, and moves the live copies out of one. Returns
+    /// whether it did anything. `lock` holds off all changes of a blob.
     pub(in super::super) fn clear_up<G>(
         &self,
         space: &Space,
@@ -48,7 +48,9 @@ impl Packs {
         }
         let is_reserve_held = self.reserve.keep()?;
         let mut emptiest: Option<(u32, Live)> = None;
-        let mut empty = Vec::new();
+        let has_removed = self.remove_empty(&self.segments.numbers()?)?;
+        let numbers = self.segments.numbers()?;
+        let has_examined = self.examine_segments(&numbers, &mut damaged)?;
         let worth_it = if space.free < space.total / SCARCE { WORTH_IT_IF_SHORT } else { WORTH_IT };
         // What deletions may need is taken only for a move that comes to its end with it.
         let reserve = reserve::share(space);
@@ -56,11 +58,10 @@ impl Packs {
         let left_alone = if is_reserve_held { MARGIN } else { reserve };
         // Of later ones not all records are in the index yet.
         let through = self.index.through();
-        for segment in self.segments.numbers()?.into_iter().filter(|segment| *segment < through) {
+        for segment in numbers.into_iter().filter(|segment| *segment < through) {
             let live = self.index.live(segment);
-            if live.copies == 0 {
-                empty.push(segment);
-            } else if live.length < worth_it
+            if live.copies > 0
+                && (live.length < worth_it || self.is_released(segment))
                 && emptiest.is_none_or(|(_, least)| live.length < least.length)
                 && (fits_in_reserve(&live) || live.length + left_alone < space.free)
                 && self.stuck().get(&segment) != Some(&live)
@@ -68,15 +69,7 @@ impl Packs {
                 emptiest = Some((segment, live));
             }
         }
-        if !empty.is_empty() {
-            self.index.sync(&self.segments)?;
-        }
-        for segment in &empty {
-            self.segments.remove(*segment)?;
-            self.index.forget(&self.segments, *segment)?;
-            self.stuck().remove(segment);
-        }
-        let Some((segment, left)) = emptiest else { return Ok(!empty.is_empty()) };
+        let Some((segment, left)) = emptiest else { return Ok(has_removed || has_examined) };
         let mut work = || self.move_away(segment, &lock, &mut damaged);
         if fits_in_reserve(&left) { self.freeing(work) } else { work() }?;
         match self.index.live(segment) {

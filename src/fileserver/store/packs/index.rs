@@ -8,9 +8,9 @@
 //! It also knows which large copies are here: `files`.
 
 mod files;
+mod replay;
 mod rows;
 
-use std::collections::BTreeSet;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -24,8 +24,8 @@ use rocksdb::{
 use rustix::io::Errno;
 
 pub(in super::super) use self::files::FileRow;
-use self::rows::{Levels, decode, forget_rows, get, segment_key, write};
-pub(super) use self::rows::{Live, Row};
+pub(super) use self::rows::{Coverage, Live, Row};
+use self::rows::{Levels, decode, get, put_segment, segment_key, write};
 use super::super::{CopyRecord, StoreError, disk};
 use super::record::{Head, Place};
 use super::segments::Segments;
@@ -34,7 +34,7 @@ use ringmaster_types::{BlobId, CopyId};
 const CACHE_BYTES: usize = 16 << 20;
 const WRITE_BUFFERS: usize = 8 << 20;
 /// Records that are taken in at once when segments are read again.
-const AT_ONCE: usize = 10_000;
+pub(super) const AT_ONCE: usize = 10_000;
 /// So many segments are read while others wait, which takes a second or two.
 const SOON_READ: usize = 8;
 
@@ -53,6 +53,9 @@ pub(super) struct Index {
     dir: PathBuf,
     open: RwLock<Open>,
     levels: Mutex<Levels>,
+    /// Held from reading the levels until they are updated. It is taken while `open` is held, so that reopening the database
+    /// cannot come between a write and its effect on the levels.
+    writing: Mutex<()>,
     /// Held by whoever makes it anew.
     making: Mutex<()>,
     /// How often something that it knew, or was to know, was lost.
@@ -63,7 +66,14 @@ impl Index {
     /// Opens or makes the index in `dir`, and takes in what it does not know yet of the segments.
     pub(super) fn open(dir: PathBuf, segments: &Segments) -> Result<Self, StoreError> {
         let open = RwLock::new(Open { db: None, openings: 0, is_lost: false, is_closed: false });
-        let index = Self { dir, open, levels: Mutex::default(), making: Mutex::default(), losses: AtomicU64::new(0) };
+        let index = Self {
+            dir,
+            open,
+            levels: Mutex::default(),
+            writing: Mutex::default(),
+            making: Mutex::default(),
+            losses: AtomicU64::new(0),
+        };
         match index.reopen(segments, 0, false) {
             Ok(()) | Err(StoreError::Unready) => Ok(index),
             Err(error) => Err(error),
@@ -87,10 +97,12 @@ impl Index {
         decode(&open.db.as_ref()?.get_pinned_opt(blob_id.0.to_be_bytes(), &options).ok()??)
     }
 
+    /// A row that is malformed or not `is_present` is listed with the copy id 0, which no record of the directory has.
     pub(super) fn copies(
         &self,
         segments: &Segments,
         ids: &RangeInclusive<u128>,
+        is_present: impl Fn(&Row) -> bool,
     ) -> Result<Vec<(BlobId, CopyId)>, StoreError> {
         self.ask(segments, |db| {
             let mut options = ReadOptions::default();
@@ -101,7 +113,7 @@ impl Index {
             for row in db.iterator_opt(IteratorMode::Start, options) {
                 let (key, value) = row?;
                 if let Some(id) = key.first_chunk::<16>() {
-                    let copy_id = decode(&value).map_or(CopyId(0), |row| row.head.copy.copy_id);
+                    let copy_id = decode(&value).filter(&is_present).map_or(CopyId(0), |row| row.head.copy.copy_id);
                     found.push((BlobId(u128::from_be_bytes(*id)), copy_id));
                 }
             }
@@ -127,12 +139,28 @@ impl Index {
     /// Takes in records in the order in which they lie in the segments, all of them or none.
     pub(super) fn take_in(&self, segments: &Segments, records: &[(Place, Head)]) -> Result<(), StoreError> {
         // The levels are not held meanwhile: who asks how much is here does not wait for the disk.
-        let changed = self.ask(segments, |db| {
+        self.ask(segments, |db| {
+            let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
             let through = self.levels().through;
-            write(db, through, |segment| self.live(segment), records)
-        })?;
-        self.levels().change(changed);
-        Ok(())
+            let changed = write(db, through, |segment| self.live(segment), records)?;
+            self.levels().change(changed);
+            Ok(())
+        })
+    }
+
+    /// Stores the result of examining a segment. If the write fails, the next start examines it again.
+    pub(super) fn set_coverage(&self, segment: u32, coverage: Coverage) {
+        self.note(|db| {
+            let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+            let live = Live { coverage: Some(coverage), ..self.live(segment) };
+            self.levels().live.insert(segment, live);
+            put_segment(db, segment, live)
+        });
+    }
+
+    /// `None` if the index knows nothing about the segment, which does not mean that it is empty.
+    pub(super) fn row_of(&self, segment: u32) -> Option<Live> {
+        self.levels().live.get(&segment).copied()
     }
 
     /// The segment up to which all records are known: those before it are finished.
@@ -168,9 +196,11 @@ impl Index {
 
     /// The segment was removed.
     pub(super) fn forget(&self, segments: &Segments, segment: u32) -> Result<(), StoreError> {
-        self.ask(segments, |db| db.delete_opt(segment_key(segment), &ringmaster_rocks::unsynced()))?;
-        self.levels().live.remove(&segment);
-        Ok(())
+        self.ask(segments, |db| {
+            db.delete_opt(segment_key(segment), &ringmaster_rocks::unsynced())?;
+            self.levels().live.remove(&segment);
+            Ok(())
+        })
     }
 
     /// Whether it is being made anew.
@@ -260,6 +290,19 @@ impl Index {
         Ok(())
     }
 
+    /// Reopens the database, as a failed write does.
+    #[cfg(test)]
+    pub(super) fn force_reopen(&self, segments: &Segments) -> Result<(), StoreError> {
+        let openings = self.open.read().unwrap_or_else(PoisonError::into_inner).openings;
+        self.reopen(segments, openings, false)
+    }
+
+    /// Stores a segment's row as the releases before [`Coverage`] did.
+    #[cfg(test)]
+    pub(super) fn drop_coverage(&self, segment: u32) {
+        self.note(|db| put_segment(db, segment, Live { coverage: None, ..self.live(segment) }));
+    }
+
     /// Opens it where the disk has no room left to open it for writing. Nothing where it may not know all that is here.
     fn opened_to_be_read(&self, segments: &Segments) -> Option<(DB, Levels)> {
         let known = self.levels().through;
@@ -305,57 +348,6 @@ impl Index {
             "the index of small copies is damaged: it is made anew from what is stored, which may take minutes"
         );
         std::fs::remove_dir_all(&self.dir).map_err(disk::failed("cannot remove", &self.dir))
-    }
-
-    /// Opens the database, and takes in what it does not know yet: [`StoreError::Unready`] where that is in more than `most`
-    /// segments.
-    fn opened(&self, segments: &Segments, most: usize) -> Result<(DB, Levels), Failure> {
-        let (options, family) = options();
-        let db = DB::open_cf_descriptors(&options, &self.dir, [family])?;
-        let numbers = segments.numbers()?;
-        let mut levels = Levels::read(&db)?;
-        let is_gone = |(segment, live): &(&u32, &Live)| live.copies > 0 && numbers.binary_search(segment).is_err();
-        let gone: BTreeSet<u32> = levels.live.iter().filter(is_gone).map(|(segment, _)| *segment).collect();
-        if !gone.is_empty() {
-            forget_rows(&db, &gone)?;
-            levels = Levels::read(&db)?;
-        }
-        let through = levels.through;
-        let unknown: Vec<u32> = numbers.into_iter().filter(|segment| *segment >= through.segment).collect();
-        if unknown.len() > most {
-            return Err(StoreError::Unready.into());
-        }
-        for segment in unknown {
-            if most > SOON_READ && self.is_closed() {
-                return Err(self.closed().into());
-            }
-            let Some(file) = segments.open_sound(segment)? else { continue };
-            // A process that was killed may have written records and not synced them: in the index they count as durable. And what
-            // a sync could not bring to the disk stays in the kernel's memory, as if it were there.
-            segments.sync(&file, segment)?;
-            disk::forget_cached(&file, 0, 0);
-            let take_in = |levels: &mut Levels, records: Vec<(Place, Head)>| -> Result<(), Failure> {
-                // This process may go on writing.
-                segments.sync(&file, segment)?;
-                let changed = write(&db, levels.through, |segment| levels.of(segment), &records)?;
-                levels.change(changed);
-                Ok(())
-            };
-            let mut records = Vec::new();
-            let offset = if segment == through.segment { through.offset } else { 0 };
-            segments.each(segment, offset, false, |place, head, bytes| {
-                // One whose bytes are not all there was never synced, and so is none. Where the index was lost it may be a damaged
-                // one: then the copy is missing here, and is made anew.
-                if crc32c::crc32c(bytes) == head.crc {
-                    records.push((place, head));
-                }
-                if records.len() == AT_ONCE { take_in(&mut levels, std::mem::take(&mut records)) } else { Ok(()) }
-            })?;
-            if !records.is_empty() {
-                take_in(&mut levels, records)?;
-            }
-        }
-        Ok((db, levels))
     }
 
     fn failed(&self, failure: Failure) -> StoreError {

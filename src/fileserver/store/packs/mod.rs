@@ -10,13 +10,14 @@
 //!
 //! A segment is only ever written at its end, and no more after the process that began it. Once less than half of it is of
 //! use, or less than seven eighths while room is scarce, what is left is moved to the current one and the file removed
-//! ([`Packs::clear_up`]).
+//! ([`Packs::clear_up`]). `examination.rs` decides whether a file may be removed.
 //!
 //! RocksDB with the bytes in its blob files would be less code. One block that cannot be read ends all its compactions, though,
 //! and then it takes no writes any more: one bad sector would be all small copies of a server.
 
 mod cached;
 mod compaction;
+mod examination;
 mod index;
 mod neighbours;
 mod queue;
@@ -40,6 +41,8 @@ use bytes::Bytes;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub(crate) use self::compaction::Swept;
+use self::examination::Findings;
+pub use self::examination::release_segment;
 pub(super) use self::index::FileRow;
 use self::index::{Index, Live, Row};
 pub(super) use self::queue::Outcome;
@@ -68,6 +71,9 @@ pub(super) struct Packs {
     changed_lately: u32,
     /// What was left in segments that could not be cleared up, so that it is not tried again before something has changed.
     stuck: Mutex<BTreeMap<u32, Live>>,
+    /// The newest segment of earlier processes. This one never writes to it, or to an older one.
+    inherited: u32,
+    findings: Mutex<Findings>,
     /// The kernel or the file system cannot read without waiting. That may be one on the network, where even to open a file waits.
     always_waits: AtomicBool,
 }
@@ -88,7 +94,8 @@ impl Packs {
         let changed_lately = segments.changed_lately(UNSURE_SECONDS)?;
         let index = Index::open(dir.join("index"), &segments)?;
         // Also behind those that somebody has taken away: what lies before the last known place is taken for finished.
-        let newest = segments.numbers()?.last().copied().unwrap_or(0).max(index.through());
+        let numbers = segments.numbers()?;
+        let newest = numbers.last().copied().unwrap_or(0).max(index.through());
         let packs = Self {
             segments,
             index,
@@ -98,10 +105,20 @@ impl Packs {
             reserve: Reserve::of(dir),
             changed_lately,
             stuck: Mutex::default(),
+            inherited: newest,
+            findings: Mutex::default(),
             always_waits: AtomicBool::new(false),
         };
         packs.reserve.keep()?;
+        if !packs.index.is_lost() {
+            packs.examine_unknown(&numbers);
+        }
         Ok(packs)
+    }
+
+    /// Whether `dir` has a folder of segments, as it has from the first start on.
+    pub(super) fn exist_in(dir: &Path) -> Result<bool, StoreError> {
+        Ok(!Segments::all_in(dir)?.is_empty())
     }
 
     /// See [`Reserve::room_to_start`].
@@ -109,8 +126,8 @@ impl Packs {
         Reserve::of(dir).room_to_start()
     }
 
-    /// Writes a copy, which is there from [`Self::settle`] on. The caller sees to it that no other copy of the blob is here, and
-    /// none on its way.
+    /// Writes a copy, which is there from [`Self::settle`] on. It replaces any packed copy of the blob. The caller sees to it
+    /// that none is on its way.
     pub(super) fn put(&self, copy: &CopyRecord, bytes: &[u8]) -> Result<Outcome, StoreError> {
         self.add(&Head { kind: Kind::Stored, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
     }
@@ -143,6 +160,16 @@ impl Packs {
         Ok(self.index.get(&self.segments, blob_id)?.map(|row| row.head.copy))
     }
 
+    /// As [`Self::head`], but `Damaged` if the copy's part of its segment is known to be missing.
+    pub(super) fn head_if_present(&self, blob_id: BlobId) -> Result<Option<CopyRecord>, StoreError> {
+        match self.index.get(&self.segments, blob_id)? {
+            Some(row) if self.is_cut_off(&row) => {
+                Err(StoreError::Damaged { blob_id, what: "its pack segment is missing or too short".to_owned() })
+            }
+            row => Ok(row.map(|row| row.head.copy)),
+        }
+    }
+
     /// Finds a copy to be read.
     pub(super) fn find(&self, blob_id: BlobId) -> Result<Option<Packed>, StoreError> {
         loop {
@@ -163,7 +190,7 @@ impl Packs {
 
     /// The blobs in a range, in ascending order, and which copies of them are here.
     pub(super) fn copies(&self, ids: &RangeInclusive<u128>) -> Result<Vec<(BlobId, CopyId)>, StoreError> {
-        self.index.copies(&self.segments, ids)
+        self.index.copies(&self.segments, ids, |row| !self.is_cut_off(row))
     }
 
     /// What is known of copies in a range that have files of their own, in ascending order.

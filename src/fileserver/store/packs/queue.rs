@@ -64,6 +64,11 @@ impl Packs {
         Ok(Arc::clone(&queue.outcome))
     }
 
+    /// Makes the next record start a new segment, if this is the current one.
+    pub(super) fn stop_writing_to(&self, segment: u32) {
+        self.queue().current.take_if(|current| current.end.segment == segment);
+    }
+
     /// Waits until the records of an outcome are durable and in the index.
     pub(in super::super) fn settle(&self, outcome: &Outcome) -> Result<(), StoreError> {
         let mut queue = self.queue();
@@ -114,6 +119,7 @@ impl Packs {
             let begun = Instant::now();
             files.iter().try_for_each(|(segment, file)| self.segments.sync(file, *segment))?;
             self.sync_seconds.observe(begun.elapsed().as_secs_f64());
+            files.iter().try_for_each(|(segment, file)| self.segments.confirm(file, *segment))?;
             synced = true;
             self.index.take_in(&self.segments, records)
         }));
@@ -173,7 +179,11 @@ impl Queue {
         let current = match self.current.take().filter(fits) {
             Some(current) => current,
             None => {
-                let segment = self.newest + 1;
+                let mut segment = self.newest + 1;
+                // A segment that the index never knew may have been put back since the start.
+                while segments.state(segment)?.is_some() {
+                    segment += 1;
+                }
                 let file = Arc::new(segments.create(segment)?);
                 self.newest = segment;
                 Current { file, end: Place { segment, offset: 0 }, filled: 0 }

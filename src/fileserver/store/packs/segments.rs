@@ -1,7 +1,7 @@
 //! The files that small copies lie in: `packs/SALT/00000001` and so on. They are written from front to back, and never
 //! changed afterwards. Another format of records needs another form of name: a store with one that it does not know is not opened.
 
-use std::fs::File;
+use std::fs::{DirEntry, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 /// A segment that is so long is followed by the next one.
 pub(super) const SEGMENT_BYTES: u64 = 32 * 1024 * 1024;
 /// A segment grows by so much at a time.
-const STEP: u64 = 512 * 1024;
+pub(super) const STEP: u64 = 512 * 1024;
 /// A step is written in such pieces. Linux keeps what is written at once in one folio, and goes through all of that for each record
 /// and each sync.
 static ZEROS: [u8; 16 * 1024] = [0; _];
@@ -22,6 +22,23 @@ static ZEROS: [u8; 16 * 1024] = [0; _];
 const SECTOR: usize = 4096;
 /// So much of a segment is in memory where all of it is read: more than a record has.
 const WINDOW: u64 = 4 * 1024 * 1024;
+
+/// What the file system says about a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct FileState {
+    pub(super) length: u64,
+    /// Changes when the file is written to or replaced. Never 0.
+    pub(super) stamp: u64,
+}
+
+/// What [`Segments::each`] met apart from records.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Scan {
+    /// The file is missing, or the disk could not read all of it.
+    pub(super) has_read_errors: bool,
+    /// There are bytes other than zeros outside of records.
+    pub(super) has_stray_bytes: bool,
+}
 
 #[derive(Debug)]
 pub(super) struct Segments {
@@ -32,15 +49,67 @@ pub(super) struct Segments {
 impl Segments {
     /// Those in `packs`, which is made where it is not there.
     pub(super) fn open(packs: &Path, fresh: Salt) -> Result<Self, StoreError> {
-        for entry in super::super::recovery::files_of(packs)? {
-            if let Some(salt) = entry.file_name().to_str().and_then(parse_salt) {
-                return Ok(Self { dir: entry.path(), salt });
+        let mut found = Self::all_in(packs)?;
+        if found.len() > 1 {
+            let used: Vec<bool> =
+                found.iter().map(|one| Ok(!one.numbers()?.is_empty())).collect::<Result<_, StoreError>>()?;
+            if used.iter().filter(|is_used| **is_used).count() > 1 {
+                let error = io::Error::other(
+                    "it has several folders with segments, and only one can be used: move the others and `index` aside",
+                );
+                return Err(disk::failed("cannot use", packs)(error));
             }
+            found.swap(0, used.iter().position(|is_used| *is_used).unwrap_or(0));
+        }
+        if let Some(segments) = found.into_iter().next() {
+            return Ok(segments);
         }
         let dir = packs.join(hex::encode(fresh));
         std::fs::create_dir_all(&dir).map_err(disk::failed("cannot make the directory", &dir))?;
         disk::Names::of(packs)?.sync()?;
         Ok(Self { dir, salt: fresh })
+    }
+
+    /// The folders of segments in `packs`. A store has one.
+    pub(super) fn all_in(packs: &Path) -> Result<Vec<Self>, StoreError> {
+        let of = |entry: &DirEntry| Some(Self { dir: entry.path(), salt: parse_salt(entry.file_name().to_str()?)? });
+        Ok(super::super::recovery::files_of(packs)?.iter().filter_map(of).collect())
+    }
+
+    /// The folder `packs`.
+    pub(super) fn packs(&self) -> &Path {
+        local::folder_of(&self.dir)
+    }
+
+    /// `None` if the file is missing or the disk cannot read its metadata.
+    pub(super) fn state(&self, segment: u32) -> Result<Option<FileState>, StoreError> {
+        let path = self.path(segment);
+        match std::fs::metadata(&path) {
+            Ok(file) => {
+                let changed_ns = file.mtime().wrapping_mul(1_000_000_000).wrapping_add(file.mtime_nsec());
+                let stamp = changed_ns.cast_unsigned() ^ file.len().rotate_left(36);
+                Ok(Some(FileState { length: file.len(), stamp: stamp.max(1) }))
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound || disk::is_damage(&error) => Ok(None),
+            Err(error) => Err(disk::failed("cannot examine", &path)(error)),
+        }
+    }
+
+    /// Fails unless the open `file` still has the segment's name. Records written to an unlinked file would be lost.
+    pub(super) fn confirm(&self, file: &File, segment: u32) -> Result<(), StoreError> {
+        let path = self.path(segment);
+        let is_named = std::fs::metadata(&path).and_then(|named| Ok(named.ino() == file.metadata()?.ino()));
+        is_named
+            .and_then(|is_named| if is_named { Ok(()) } else { Err(io::Error::other("the file was replaced")) })
+            .map_err(|error| disk::failed("cannot write", &path)(error))
+    }
+
+    /// Whether a valid record head can be read at `place`.
+    pub(super) fn has_record_at(&self, place: Place) -> bool {
+        let mut head = [0; HEAD];
+        let read = |file: File| file.read_exact_at(&mut head, u64::from(place.offset)).is_ok();
+        self.open_one(place.segment).is_ok_and(|file| file.is_some_and(read))
+            && Head::read(&self.salt, place, &head).is_some()
     }
 
     pub(super) fn path(&self, segment: u32) -> PathBuf {
@@ -52,7 +121,7 @@ impl Segments {
         let mut numbers = Vec::new();
         for entry in super::super::recovery::files_of(&self.dir)? {
             let name = entry.file_name();
-            match name.to_str().filter(|name| name.len() == 8).and_then(|name| u32::from_str_radix(name, 16).ok()) {
+            match name.to_str().and_then(parse_number) {
                 Some(number) => numbers.push(number),
                 None => {
                     let error = io::Error::other("no segment of this release: start the one that wrote it");
@@ -125,7 +194,7 @@ impl Segments {
     pub(super) fn open_sound(&self, segment: u32) -> Result<Option<File>, StoreError> {
         match self.open_one(segment) {
             Err(StoreError::Io { doing, error }) if disk::is_damage(&error) => {
-                tracing::error!(doing, %error, "a file with small copies is damaged: they are made anew elsewhere");
+                tracing::error!(doing, %error, "a pack segment cannot be opened");
                 Ok(None)
             }
             opened => opened,
@@ -152,7 +221,7 @@ impl Segments {
             let offset = if segment == place.segment { place.offset } else { 0 };
             let first = |_, head: Head, _: &[u8]| if is_new(&head) { Err(None) } else { Ok(()) };
             match self.each::<Option<StoreError>>(segment, offset, false, first) {
-                Ok(()) => {}
+                Ok(_) => {}
                 Err(None) => return Ok(false),
                 Err(Some(error)) => return Err(error),
             }
@@ -168,9 +237,9 @@ impl Segments {
         offset: u32,
         from_disk: bool,
         mut take: impl FnMut(Place, Head, &[u8]) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let path = self.path(segment);
-        let Some(file) = self.open_sound(segment)? else { return Ok(()) };
+    ) -> Result<Scan, E> {
+        let (path, mut scan) = (self.path(segment), Scan::default());
+        let Some(file) = self.open_sound(segment)? else { return Ok(Scan { has_read_errors: true, ..scan }) };
         let length = file.metadata().map_err(disk::failed("cannot examine", &path))?.len();
         let (mut start, mut window) = (u64::from(offset), Vec::new());
         while start < length {
@@ -179,7 +248,13 @@ impl Segments {
             if from_disk {
                 disk::forget_cached(&file, start, size);
             }
-            read_or_zeros(&file, start, &mut window).map_err(disk::failed("cannot read", &path))?;
+            let read = |bytes: &mut [u8], offset: u64| {
+                #[cfg(test)]
+                super::tests::faults::check_read(&path, offset..offset + bytes.len() as u64)?;
+                file.read_exact_at(bytes, offset)
+            };
+            scan.has_read_errors |=
+                !read_or_zeros(read, start, &mut window).map_err(disk::failed("cannot read", &path))?;
             if from_disk {
                 disk::forget_cached(&file, start, size);
             }
@@ -195,37 +270,53 @@ impl Segments {
                     }
                     // The next window has all of it.
                     Some((head, _)) if !is_last && head.length() <= WINDOW => break,
-                    _ => at += 1,
+                    _ => {
+                        scan.has_stray_bytes |= window[at] != 0;
+                        at += 1;
+                    }
                 }
             }
             if is_last {
+                scan.has_stray_bytes |= window[at..].iter().any(|byte| *byte != 0);
                 break;
             }
             start += at as u64;
         }
-        Ok(())
+        Ok(scan)
     }
 }
 
-/// Reads all of `bytes`, with zeros for what the disk cannot read.
-fn read_or_zeros(file: &File, mut start: u64, mut bytes: &mut [u8]) -> io::Result<()> {
-    match file.read_exact_at(bytes, start) {
+/// Fills `bytes`, with zeros for the sectors that the disk cannot read. Returns whether all were read.
+fn read_or_zeros(
+    read: impl Fn(&mut [u8], u64) -> io::Result<()>,
+    mut start: u64,
+    mut bytes: &mut [u8],
+) -> io::Result<bool> {
+    match read(bytes, start) {
         Err(error) if disk::is_damage(&error) => {}
-        read => return read,
+        read => return read.map(|()| true),
     }
+    let mut is_complete = true;
     while !bytes.is_empty() {
         let (sector, rest) = bytes.split_at_mut(bytes.len().min(SECTOR - start as usize % SECTOR));
-        match file.read_exact_at(sector, start) {
+        match read(sector, start) {
             Ok(()) => {}
-            Err(error) if disk::is_damage(&error) => sector.fill(0),
+            Err(error) if disk::is_damage(&error) => {
+                sector.fill(0);
+                is_complete = false;
+            }
             Err(error) => return Err(error),
         }
         start += sector.len() as u64;
         bytes = rest;
     }
-    Ok(())
+    Ok(is_complete)
 }
 
-fn parse_salt(name: &str) -> Option<Salt> {
+pub(super) fn parse_number(name: &str) -> Option<u32> {
+    u32::from_str_radix(name, 16).ok().filter(|_| name.len() == 8)
+}
+
+pub(super) fn parse_salt(name: &str) -> Option<Salt> {
     hex::decode(name).ok()?.try_into().ok()
 }

@@ -1,3 +1,6 @@
+mod examination;
+pub(super) mod faults;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -105,10 +105,10 @@ impl Index {
 
     /// Does what nobody needs: unlike others who ask, it does not have the database opened anew where it fails. On a disk that takes
     /// no writes it could then not be read any more.
-    fn note<T>(&self, note: impl FnOnce(&DB) -> Result<T, rocksdb::Error>) -> Option<T> {
+    pub(super) fn note<T>(&self, note: impl FnOnce(&DB) -> Result<T, rocksdb::Error>) -> Option<T> {
         let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
         let noted = note(open.db.as_ref()?);
-        noted.inspect_err(|error| tracing::debug!(%error, "what was found out about large copies is not kept")).ok()
+        noted.inspect_err(|error| tracing::debug!(%error, "an optional update of the index was not stored")).ok()
     }
 
     /// Those that were stored after `first_ms`, and no more than `before_ms` before the last one that was there by then.

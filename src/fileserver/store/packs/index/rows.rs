@@ -3,9 +3,12 @@
 //! ```text
 //! blob_id 16                    place 8 | head of the record, without its checksum 88
 //! 16 times ff | 0               the place up to which it knows all records
-//! 16 times ff | 1 | segment 4   what of the segment is of use: copies 8 | their bytes 8 | bytes of their records 8
+//! 16 times ff | 1 | segment 4   what of the segment is of use: copies 8 | their bytes 8 | bytes of their records 8,
+//!                               then its `Coverage`: length 8 | last 8 | end 8 | stamp 8
 //! 16 times ff | 2 and 3         see `files`
 //! ```
+//!
+//! Releases before `Coverage` read and write only the first 24 bytes of a segment's row, so each can use the other's index.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,34 +35,75 @@ pub(in super::super) struct Row {
     pub(in super::super) head: Head,
 }
 
-/// What of a segment is of use.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The live copies of a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct Live {
     pub(in super::super) copies: u64,
     /// Of the copies alone.
     pub(in super::super) bytes: u64,
     /// Of their records.
     pub(in super::super) length: u64,
+    /// `None` in a row that an earlier release wrote.
+    pub(in super::super) coverage: Option<Coverage>,
+}
+
+/// The part of a segment that the index has seen, live or not. Records follow each other without gaps from offset 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in super::super) struct Coverage {
+    /// The total length of the records.
+    pub(in super::super) length: u64,
+    /// The offset of the last one.
+    pub(in super::super) last: u64,
+    /// The offset at which the last one ends.
+    pub(in super::super) end: u64,
+    /// The stamp of the file when it was found to hold no other copy; 0 until then.
+    pub(in super::super) stamp: u64,
+}
+
+impl Coverage {
+    /// Records before `end` are ignored, because a replay may bring them a second time.
+    pub(in super::super) fn add(&mut self, place: Place, head: &Head) {
+        let offset = u64::from(place.offset);
+        if offset >= self.end {
+            *self = Self { length: self.length + head.length(), last: offset, end: offset + head.length(), stamp: 0 };
+        }
+    }
+
+    pub(in super::super) const fn has_gaps(&self) -> bool {
+        self.length != self.end
+    }
+}
+
+impl Default for Live {
+    fn default() -> Self {
+        Self { copies: 0, bytes: 0, length: 0, coverage: Some(Coverage::default()) }
+    }
 }
 
 impl Live {
     const fn count(&mut self, head: &Head, is_new: bool) {
-        let (copies, bytes, length) = (1, head.copy.size, head.length());
-        if is_new {
-            *self = Self { copies: self.copies + copies, bytes: self.bytes + bytes, length: self.length + length };
+        let (bytes, length) = (head.copy.size, head.length());
+        (self.copies, self.bytes, self.length) = if is_new {
+            (self.copies + 1, self.bytes + bytes, self.length + length)
         } else {
-            *self = Self { copies: self.copies - copies, bytes: self.bytes - bytes, length: self.length - length };
-        }
+            (self.copies - 1, self.bytes - bytes, self.length - length)
+        };
     }
 
     fn encode(self) -> Vec<u8> {
-        [self.copies, self.bytes, self.length].map(u64::to_be_bytes).concat()
+        let coverage = self.coverage.into_iter().flat_map(|known| [known.length, known.last, known.end, known.stamp]);
+        [self.copies, self.bytes, self.length].into_iter().chain(coverage).flat_map(u64::to_be_bytes).collect()
     }
 
     fn decode(value: &[u8]) -> Option<Self> {
         let (numbers, _) = value.as_chunks::<8>();
-        let [copies, bytes, length] = numbers.first_chunk::<3>()?.map(u64::from_be_bytes);
-        Some(Self { copies, bytes, length })
+        let (counts, rest) = numbers.split_first_chunk::<3>()?;
+        let [copies, bytes, length] = counts.map(u64::from_be_bytes);
+        let coverage = rest.first_chunk::<4>().map(|numbers| {
+            let [length, last, end, stamp] = numbers.map(u64::from_be_bytes);
+            Coverage { length, last, end, stamp }
+        });
+        Some(Self { copies, bytes, length, coverage })
     }
 }
 
@@ -117,11 +161,18 @@ pub(super) fn write(
         let here = Row { place: *place, head: *head };
         let end = Place { segment: place.segment, offset: place.offset + head.length() as u32 };
         changed.through = changed.through.max(end);
+        if let Some(coverage) = &mut changed.live.entry(place.segment).or_insert_with(|| live(place.segment)).coverage {
+            coverage.add(*place, head);
+        }
         let blob_id = head.copy.blob_id;
         let before = match rows.get(&blob_id) {
             Some(row) => *row,
             None => get(db, blob_id)?,
         };
+        if before.is_some_and(|row| row.place > *place) {
+            // A segment that was put back is read after newer ones, and does not overrule them.
+            continue;
+        }
         let is_there = before.is_some_and(|row| row.head.copy.copy_id == head.copy.copy_id);
         let after = match head.kind {
             // The last one counts, also where it takes the place of a copy whose deletion went with its segment.
@@ -167,24 +218,36 @@ pub(super) fn segment_key(segment: u32) -> Vec<u8> {
     [&SEGMENTS[..], &segment.to_be_bytes()].concat()
 }
 
-/// Forgets the copies of segments that somebody has taken away, so that the directory finds them missing.
-pub(super) fn forget_rows(db: &DB, gone: &BTreeSet<u32>) -> Result<(), rocksdb::Error> {
+pub(super) fn put_segment(db: &DB, segment: u32, live: Live) -> Result<(), rocksdb::Error> {
+    db.put_opt(segment_key(segment), live.encode(), &ringmaster_rocks::unsynced())
+}
+
+/// Forgets missing segments and their copies, so that the directory repairs them. Returns the number of copies.
+///
+/// Each batch leaves the counts right and the coverage empty, so a segment that is put back is read again from its start, even
+/// if this was interrupted.
+pub(super) fn forget_rows(db: &DB, levels: &Levels, gone: &BTreeSet<u32>) -> Result<u64, rocksdb::Error> {
+    let unseen = |segment: &u32| (*segment, Live { coverage: Some(Coverage::default()), ..levels.of(*segment) });
+    let mut left: BTreeMap<u32, Live> = gone.iter().map(unseen).collect();
     let (mut batch, mut copies) = (WriteBatch::default(), 0);
     for row in db.iterator(IteratorMode::Start) {
         let (key, value) = row?;
         if key.len() != size_of::<BlobId>() {
             break;
         }
-        if decode(&value).is_some_and(|row| gone.contains(&row.place.segment)) {
+        if let Some(row) = decode(&value)
+            && let Some(live) = left.get_mut(&row.place.segment)
+        {
+            live.count(&row.head, false);
             batch.delete(key);
+            batch.put(segment_key(row.place.segment), live.encode());
             copies += 1;
         }
-        if batch.len() == AT_ONCE {
+        if batch.len() >= AT_ONCE {
             db.write_opt(std::mem::take(&mut batch), &ringmaster_rocks::unsynced())?;
         }
     }
     gone.iter().for_each(|segment| batch.delete(segment_key(*segment)));
     db.write_opt(batch, &ringmaster_rocks::unsynced())?;
-    tracing::error!(files = gone.len(), copies, "files with small copies are gone: the copies are made anew elsewhere");
-    Ok(())
+    Ok(copies)
 }

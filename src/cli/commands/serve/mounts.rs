@@ -1,0 +1,95 @@
+//! Stops a server whose data directory is empty although it has been used, as when its disk is not mounted.
+//!
+//! The evidence has to be outside the data directory: an empty marker file beside the configuration file, such as
+//! `directory.toml.used`. `serve` creates its markers itself. For the other commands the operator does, because their
+//! configuration is usually read-only.
+
+use std::path::{Path, PathBuf};
+
+use crate::error::CliError;
+use ringmaster_platform::local;
+
+/// The data directory of one server.
+pub(super) struct DataFolder<'a> {
+    path: &'a Path,
+    marker: PathBuf,
+    /// The file that the server creates at its first start.
+    identity: &'static str,
+    /// What to do if the folder is permanently lost.
+    remedy: &'static str,
+}
+
+impl<'a> DataFolder<'a> {
+    pub(super) fn of_directory(config: &Path, path: &'a Path) -> Self {
+        let remedy = "keep the file servers' folders, which hold the bytes of all files, and follow docs/BACKUP.md";
+        Self { path, marker: marker_of(config), identity: "node.json", remedy }
+    }
+
+    pub(super) fn of_file_server(config: &Path, path: &'a Path) -> Self {
+        let remedy = "files without a copy on another server have to come from a backup";
+        Self { path, marker: marker_of(config), identity: "server.json", remedy }
+    }
+
+    /// # Errors
+    /// When the folder has been used and has no identity file now.
+    pub(super) fn check(&self) -> Result<(), CliError> {
+        if !is_there(&self.marker) || self.has_identity() {
+            return Ok(());
+        }
+        let (path, marker) = (self.path.display(), self.marker.display());
+        Err(CliError::refused(format!("{path} has been used before, but is empty or has no {} now", self.identity))
+            .hint("mount its disk or put the folder back, then start again; nothing was changed in it")
+            .hint(format!(
+                "if it is permanently lost, {}; to start with an empty folder, move {marker} aside",
+                self.remedy
+            )))
+    }
+
+    /// Records that the folder is in use. A failure is only logged, because a server has to start on a full disk.
+    pub(super) fn mark(&self) {
+        if is_there(&self.marker) {
+            return;
+        }
+        let created = local::private().create(true).truncate(false).open(&self.marker);
+        if let Err(error) = created.and_then(|_| local::sync_folder(local::folder_of(&self.marker))) {
+            tracing::warn!(file = %self.marker.display(), %error, "cannot record that a data directory is in use");
+        }
+    }
+
+    fn has_identity(&self) -> bool {
+        is_there(&self.path.join(self.identity))
+    }
+}
+
+/// Checks both data directories of `serve`. `has_completed_setup` says that a first start has run to its end.
+///
+/// # Errors
+/// As [`DataFolder::check`].
+pub(super) fn check_both(
+    directory: &DataFolder<'_>,
+    files: &DataFolder<'_>,
+    has_completed_setup: bool,
+) -> Result<(), CliError> {
+    if !is_there(&directory.marker) && !is_there(&files.marker) {
+        // Earlier releases left no markers. The file server is started after the node, and a mount point exists even when it
+        // is empty. Configuration files that were only copied to a new folder show no earlier use.
+        let has_folders = directory.path.symlink_metadata().is_ok() && files.path.symlink_metadata().is_ok();
+        if files.has_identity() || (has_completed_setup && has_folders) {
+            directory.mark();
+            files.mark();
+        }
+    }
+    directory.check()?;
+    files.check()
+}
+
+/// An error other than "not found" is left to the server, which reports it when it opens the folder.
+fn is_there(file: &Path) -> bool {
+    !matches!(file.try_exists(), Ok(false))
+}
+
+fn marker_of(config: &Path) -> PathBuf {
+    let mut name = config.as_os_str().to_owned();
+    name.push(".used");
+    name.into()
+}

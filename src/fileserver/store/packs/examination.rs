@@ -1,0 +1,302 @@
+//! Compares segment files with the index, so that no segment is unlinked while it may hold a copy.
+//!
+//! A count of zero copies is not enough for that. A segment may have been missing, unreadable or half restored when the index
+//! was built, and then holds records that were never counted. So the index also stores how much of each segment it has seen
+//! ([`Coverage`]), and the rest of the file is read once the segment is finished, whenever the file changes, and before it is
+//! unlinked. Records found there are added to the index. A segment with bytes that cannot be read or explained is *retained*:
+//! it is reported, read again at every start and inventory, and unlinked only on request ([`release_segment`]).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::{MutexGuard, PoisonError};
+
+use anyhow::{Context as _, ensure};
+
+use super::super::recovery::files_of;
+use super::super::{CopyRecord, StoreError, disk};
+use super::Packs;
+use super::index::{AT_ONCE, Coverage, Live, Row};
+use super::record::Place;
+use super::segments::{FileState, STEP, parse_number, parse_salt};
+use ringmaster_platform::local;
+
+/// Segments read by one call, so that other work gets the disk in between.
+const PER_CALL: usize = 8;
+/// `packs/release-00000007` asks the file server to release that segment.
+const REQUEST: &str = "release-";
+
+/// What this process has found out about segment files.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// The retained segments, each with the state of its file when it was read.
+    retained: BTreeMap<u32, Option<FileState>>,
+    /// Segments to be examined again.
+    due: BTreeSet<u32>,
+    /// Segments with live copies whose file is missing or too short, with the length that is left.
+    short: BTreeMap<u32, u64>,
+    /// Released segments that still have live copies.
+    releasing: BTreeSet<u32>,
+}
+
+impl Packs {
+    fn findings(&self) -> MutexGuard<'_, Findings> {
+        self.findings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The number of segments that are retained, or that have live copies and are missing or too short.
+    pub(in super::super) fn damaged_segments(&self) -> u64 {
+        let findings = self.findings();
+        findings.retained.keys().chain(findings.short.keys()).collect::<BTreeSet<_>>().len() as u64
+    }
+
+    /// Whether the operator has released the segment, so that its live copies have to be moved.
+    pub(super) fn is_released(&self, segment: u32) -> bool {
+        self.findings().releasing.contains(&segment)
+    }
+
+    /// Checks that every segment with live copies exists and is long enough. It reads no file.
+    pub(in super::super) fn check_segments(&self) -> Result<(), StoreError> {
+        let (mut short, mut changed) = (BTreeMap::new(), Vec::new());
+        for segment in self.index.segments() {
+            let live = self.index.live(segment);
+            let state = self.segments.state(segment)?;
+            let length = state.map_or(0, |state| state.length);
+            // Compaction may have emptied and unlinked it meanwhile.
+            if length < live.coverage.map_or(live.length, |known| known.end) && self.index.live(segment).copies > 0 {
+                self.stop_writing_to(segment);
+                short.insert(segment, length);
+            }
+            if live.coverage.zip(state).is_some_and(|(known, state)| known.stamp != state.stamp) {
+                changed.push(segment);
+            }
+        }
+        let mut findings = self.findings();
+        for (segment, length) in short.iter().filter(|(segment, _)| !findings.short.contains_key(segment)) {
+            tracing::error!(
+                file = %self.segments.path(*segment).display(),
+                length,
+                "a pack segment is missing or too short: its copies are repaired from other file servers"
+            );
+        }
+        changed.extend(findings.retained.keys());
+        findings.due.extend(changed);
+        findings.short = short;
+        Ok(())
+    }
+
+    /// Whether the record is in a part of its segment that the last check found missing, and that has not come back.
+    pub(super) fn is_cut_off(&self, row: &Row) -> bool {
+        let (segment, end) = (row.place.segment, u64::from(row.place.offset) + row.head.length());
+        let was_cut_off = self.findings().short.get(&segment).is_some_and(|length| *length < end);
+        was_cut_off && !matches!(self.segments.state(segment), Ok(Some(state)) if state.length >= end)
+    }
+
+    /// Examines a few of the segments of which the index knows nothing, so that a segment that was put back is served at once.
+    pub(super) fn examine_unknown(&self, numbers: &[u32]) {
+        for segment in numbers.iter().filter(|segment| self.index.row_of(**segment).is_none()).take(PER_CALL) {
+            self.examine(*segment);
+        }
+    }
+
+    /// Unlinks the segments whose copies were all deleted or moved. Returns whether there were any.
+    pub(super) fn remove_empty(&self, numbers: &[u32]) -> Result<bool, StoreError> {
+        let is_empty = |segment: &u32| {
+            self.is_counted_down(*segment)
+                && !self.findings().retained.contains_key(segment)
+                && self.examine(*segment)
+                && self.is_counted_down(*segment)
+        };
+        let empty: Vec<u32> = numbers.iter().copied().filter(is_empty).collect();
+        self.unlink(&empty)?;
+        Ok(!empty.is_empty())
+    }
+
+    /// Examines a few of the segments that need it, and carries out releases. Returns whether more work may be left.
+    pub(super) fn examine_segments(
+        &self,
+        numbers: &[u32],
+        damaged: &mut impl FnMut(&CopyRecord),
+    ) -> Result<bool, StoreError> {
+        self.findings().retained.retain(|segment, _| numbers.binary_search(segment).is_ok());
+        self.findings().due.retain(|segment| numbers.binary_search(segment).is_ok());
+        let due: Vec<u32> = numbers.iter().copied().filter(|segment| self.is_due(*segment)).take(PER_CALL).collect();
+        for &segment in &due {
+            self.examine(segment);
+            // An older version of the file has the right length, but lacks the last record.
+            let live = self.index.live(segment);
+            if let Some(known) = live.coverage.filter(|_| live.copies > 0)
+                && !self.segments.has_record_at(Place { segment, offset: known.last as u32 })
+            {
+                self.sweep(segment.checked_sub(1), segment, &mut *damaged)?;
+            }
+        }
+        if due.is_empty() { self.release_requested() } else { Ok(true) }
+    }
+
+    /// Whether the index has seen records of this finished segment, and none of them is live any more.
+    fn is_counted_down(&self, segment: u32) -> bool {
+        let was_used = |live: &Live| live.coverage.is_none_or(|known| known.length > 0);
+        segment < self.index.through()
+            && self.index.row_of(segment).is_some_and(|live| live.copies == 0 && was_used(&live))
+    }
+
+    fn is_due(&self, segment: u32) -> bool {
+        if segment > self.inherited && segment >= self.index.through() {
+            // It may still be written to.
+            return false;
+        }
+        let findings = self.findings();
+        let (is_listed, retained) = (findings.due.contains(&segment), findings.retained.get(&segment).copied());
+        drop(findings);
+        let is_unexamined = |live: Live| live.coverage.is_some_and(|known| known.stamp == 0);
+        is_listed
+            || match retained {
+                Some(state) => state != self.segments.state(segment).unwrap_or_default(),
+                None => self.index.row_of(segment).is_none_or(is_unexamined),
+            }
+    }
+
+    /// Adds unknown records to the index. Returns whether the whole file is accounted for; otherwise the segment is retained.
+    fn examine(&self, segment: u32) -> bool {
+        let state = self.segments.state(segment).unwrap_or_default();
+        let problem = match state.map(|state| self.read_unknown_part(segment, state)) {
+            Some(Ok(problem)) => problem.map(str::to_owned),
+            Some(Err(error)) => Some(error.to_string()),
+            None => Some("it cannot be opened".to_owned()),
+        };
+        let (file, mut findings) = (self.segments.path(segment), self.findings());
+        findings.due.remove(&segment);
+        let Some(problem) = problem else {
+            if findings.retained.remove(&segment).is_some() {
+                tracing::info!(file = %file.display(), "a retained pack segment is readable again");
+            }
+            return true;
+        };
+        if findings.retained.insert(segment, state).is_none() {
+            tracing::error!(
+                file = %file.display(),
+                problem,
+                "a pack segment may hold copies that cannot be read, and is retained: check the disk. If the cluster \
+                 reports no lost files, `ringmaster release-segment FILE --yes` frees its space"
+            );
+        }
+        false
+    }
+
+    /// Returns why the segment has to be retained, if it has to be.
+    fn read_unknown_part(&self, segment: u32, state: FileState) -> Result<Option<&'static str>, StoreError> {
+        // A row of an earlier release has only its count, which is explicit too.
+        let Some(known) = self.index.live(segment).coverage else { return Ok(None) };
+        let mut found = if known.has_gaps() { Coverage::default() } else { known };
+        let (mut records, mut has_bad_record) = (Vec::new(), false);
+        let scan = self.segments.each::<StoreError>(segment, found.end as u32, false, |place, head, bytes| {
+            if crc32c::crc32c(bytes) == head.crc {
+                found.add(place, &head);
+                records.push((place, head));
+            } else {
+                has_bad_record = true;
+            }
+            Ok(())
+        })?;
+        // Adding known records again would bring deleted copies back each time.
+        let has_new_records = found.length > known.length;
+        if has_new_records {
+            // The index takes its records for durable, and a file that was just put back may not be.
+            let file = self.segments.open_one(segment)?.ok_or(StoreError::Missing)?;
+            self.segments.sync(&file, segment)?;
+            records.chunks(AT_ONCE).try_for_each(|records| self.index.take_in(&self.segments, records))?;
+            let file = self.segments.path(segment);
+            tracing::warn!(file = %file.display(), records = records.len(), "records of a pack segment were recovered");
+        }
+        let coverage = if has_new_records { found } else { known };
+        let is_accepted = known.stamp == state.stamp && !has_new_records;
+        let is_damaged = has_bad_record || scan.has_stray_bytes || coverage.has_gaps();
+        // A crash can leave one step of zeros before the first record is written.
+        let is_blank = coverage.length == 0 && state.length > STEP;
+        let problem = if scan.has_read_errors {
+            Some("the disk reports read errors")
+        } else {
+            ((is_damaged || is_blank) && !is_accepted).then_some("a part of it holds no valid record")
+        };
+        let coverage = Coverage { stamp: if problem.is_none() { state.stamp } else { coverage.stamp }, ..coverage };
+        // Unlinking an empty segment has to work on a full disk, so nothing is written for it.
+        let is_unlinked_next = problem.is_none() && self.is_counted_down(segment);
+        if has_new_records || (coverage != known && !is_unlinked_next) {
+            self.index.set_coverage(segment, coverage);
+        }
+        Ok(problem)
+    }
+
+    /// Unlinks the retained segments that the operator has released. Returns whether anything changed.
+    fn release_requested(&self) -> Result<bool, StoreError> {
+        let mut is_changed = false;
+        for request in files_of(self.segments.packs())? {
+            let name = request.file_name();
+            let Some(segment) = name.to_str().and_then(|name| parse_number(name.strip_prefix(REQUEST)?)) else {
+                continue;
+            };
+            let file = self.segments.path(segment);
+            let is_retained = self.findings().retained.contains_key(&segment);
+            if is_retained && self.index.live(segment).copies > 0 {
+                // Compaction moves the readable ones, and the directory replaces the others.
+                is_changed |= self.findings().releasing.insert(segment);
+                continue;
+            }
+            // The request goes first, so that it can never apply to a file that is put back later.
+            disk::remove(&request.path())?;
+            self.findings().releasing.remove(&segment);
+            if is_retained && !self.examine(segment) && self.index.live(segment).copies == 0 {
+                self.unlink(&[segment])?;
+                tracing::warn!(file = %file.display(), "a retained pack segment was released and deleted");
+                is_changed = true;
+            } else {
+                tracing::warn!(file = %file.display(), "a pack segment is not released, because it is not retained");
+            }
+        }
+        Ok(is_changed)
+    }
+
+    fn unlink(&self, segments: &[u32]) -> Result<(), StoreError> {
+        if !segments.is_empty() {
+            self.index.sync(&self.segments)?;
+        }
+        for segment in segments {
+            self.segments.remove(*segment)?;
+            self.index.forget(&self.segments, *segment)?;
+            self.stuck().remove(segment);
+            self.findings().retained.remove(segment);
+        }
+        Ok(())
+    }
+}
+
+/// Asks the file server that owns the pack segment `file` to delete it although parts of it cannot be read.
+///
+/// The server need not be stopped. It first moves the readable copies elsewhere, and ignores the request if the segment is not
+/// retained. Unless `is_confirmed`, this only checks `file`.
+///
+/// # Errors
+/// When `file` is not a pack segment, or the request cannot be written.
+pub fn release_segment(file: &Path, is_confirmed: bool) -> anyhow::Result<()> {
+    let request = request_for(file)?;
+    if is_confirmed {
+        let written = local::private().create(true).truncate(true).open(&request);
+        written
+            .and_then(|_| local::sync_folder(local::folder_of(&request)))
+            .with_context(|| format!("cannot write {}", request.display()))?;
+    }
+    Ok(())
+}
+
+fn request_for(file: &Path) -> anyhow::Result<PathBuf> {
+    let file = std::path::absolute(file).with_context(|| format!("cannot find {}", file.display()))?;
+    let name = |level: usize| file.ancestors().nth(level).and_then(|path| path.file_name()?.to_str()).unwrap_or("");
+    ensure!(
+        parse_number(name(0)).is_some() && parse_salt(name(1)).is_some() && name(2) == "packs",
+        "{} is not a pack segment: name the file that the file server's log reports, such as DATA_DIR/packs/ID/0000002a",
+        file.display()
+    );
+    // A file that the disk cannot even examine is what this command is for.
+    ensure!(!matches!(file.try_exists(), Ok(false)), "{} does not exist", file.display());
+    Ok(local::folder_of(local::folder_of(&file)).join(format!("{REQUEST}{}", name(0))))
+}

@@ -1,0 +1,91 @@
+//! Opens the index and adds the records that it does not know yet.
+
+use std::collections::BTreeSet;
+
+use rocksdb::DB;
+
+use super::rows::{Coverage, Levels, Live, forget_rows, put_segment, write};
+use super::{AT_ONCE, Failure, Head, Index, Place, SOON_READ, Segments, StoreError, disk, options};
+
+impl Index {
+    /// Fails with [`StoreError::Unready`] if more than `most` segments would have to be read.
+    pub(super) fn opened(&self, segments: &Segments, most: usize) -> Result<(DB, Levels), Failure> {
+        let (options, family) = options();
+        let db = DB::open_cf_descriptors(&options, &self.dir, [family])?;
+        let numbers = segments.numbers()?;
+        let mut levels = Levels::read(&db)?;
+        let is_gone = |(segment, live): &(&u32, &Live)| live.copies > 0 && numbers.binary_search(segment).is_err();
+        let gone: BTreeSet<u32> = levels.live.iter().filter(is_gone).map(|(segment, _)| *segment).collect();
+        if !gone.is_empty() {
+            let copies = forget_rows(&db, &levels, &gone)?;
+            tracing::error!(
+                segments = gone.len(),
+                first = ?gone.first().map(|segment| segments.path(*segment)),
+                copies,
+                "pack segments are missing: their copies are repaired from other file servers, and count again if the \
+                 files are put back"
+            );
+            levels = Levels::read(&db)?;
+        }
+        let through = levels.through;
+        let unknown: Vec<u32> = numbers.into_iter().filter(|segment| *segment >= through.segment).collect();
+        if unknown.len() > most {
+            return Err(StoreError::Unready.into());
+        }
+        for &segment in &unknown {
+            if most > SOON_READ && self.is_closed() {
+                return Err(self.closed().into());
+            }
+            let offset = if segment == through.segment { through.offset } else { 0 };
+            // A crash can tear only the records that were written last: those of the newest segment that follow everything a
+            // surviving index knows. Anywhere else, bytes that form no record may be a damaged copy.
+            let is_continued = |known: Coverage| !known.has_gaps() && known.end == u64::from(offset);
+            let may_be_torn = through != Place::default()
+                && unknown.last() == Some(&segment)
+                && levels.of(segment).coverage.is_some_and(is_continued);
+            replay(&db, &mut levels, segments, Place { segment, offset }, may_be_torn)?;
+        }
+        Ok((db, levels))
+    }
+}
+
+/// Adds the sound records of one segment, starting at `from`. Unreadable parts are left to `Packs::examine_segments`.
+fn replay(db: &DB, levels: &mut Levels, segments: &Segments, from: Place, may_be_torn: bool) -> Result<(), Failure> {
+    let segment = from.segment;
+    let Some(file) = segments.open_sound(segment)? else { return Ok(()) };
+    // A killed process may have written records without syncing them, and the index takes its records for durable. Pages
+    // that a failed sync could not write stay in the page cache, so the cache is dropped as well.
+    segments.sync(&file, segment)?;
+    disk::forget_cached(&file, 0, 0);
+    let take_in = |levels: &mut Levels, records: Vec<(Place, Head)>| -> Result<(), Failure> {
+        // This process may still be writing to the segment.
+        segments.sync(&file, segment)?;
+        let changed = write(db, levels.through, |segment| levels.of(segment), &records)?;
+        levels.change(changed);
+        Ok(())
+    };
+    let (mut records, mut has_bad_record) = (Vec::new(), false);
+    let scan = segments.each(segment, from.offset, false, |place, head, bytes| {
+        if crc32c::crc32c(bytes) == head.crc {
+            records.push((place, head));
+        } else {
+            has_bad_record = true;
+        }
+        if records.len() == AT_ONCE { take_in(levels, std::mem::take(&mut records)) } else { Ok(()) }
+    })?;
+    if !records.is_empty() {
+        take_in(levels, records)?;
+    }
+    let live = levels.of(segment);
+    if let Some(coverage) = live.coverage
+        && may_be_torn
+        && !scan.has_read_errors
+        && (has_bad_record || scan.has_stray_bytes || coverage.has_gaps())
+        && let Some(state) = segments.state(segment)?
+    {
+        let live = Live { coverage: Some(Coverage { stamp: state.stamp, ..coverage }), ..live };
+        put_segment(db, segment, live)?;
+        levels.live.insert(segment, live);
+    }
+    Ok(())
+}

@@ -1,0 +1,209 @@
+//! Segments that are missing, unreadable or incomplete for a while.
+
+use std::sync::atomic::Ordering;
+
+use super::faults::Unreadable;
+use super::*;
+
+/// Two segments. Returns the folder, the first segment and the copies in each.
+fn two_segments() -> (TempDir, PathBuf, Copies, Copies) {
+    let root = TempDir::new().expect("a temporary directory");
+    let first = some(&open(&packs_in(&root)), 1..40);
+    let second = some(&open(&packs_in(&root)), 100..105);
+    let segment = segments(&packs_in(&root)).remove(0);
+    (root, segment, first, second)
+}
+
+fn packs_in(root: &TempDir) -> PathBuf {
+    root.path().join("packs")
+}
+
+fn open_without_index(root: &TempDir) -> Packs {
+    fs::remove_dir_all(packs_in(root).join("index")).expect("removed");
+    open(&packs_in(root))
+}
+
+fn both(first: &Copies, second: &Copies) -> Copies {
+    first.clone().into_iter().chain(second.clone()).collect()
+}
+
+#[test]
+fn a_segment_that_was_missing_at_a_start_counts_again() {
+    for is_restarted in [true, false] {
+        let (root, segment, first, second) = two_segments();
+        let aside = root.path().join("aside");
+        fs::rename(&segment, &aside).expect("moved");
+        let mut packs = open(&packs_in(&root));
+        holds(&packs, &second);
+        fs::rename(&aside, &segment).expect("moved back");
+        if is_restarted {
+            drop(packs);
+            packs = open(&packs_in(&root));
+            holds(&packs, &both(&first, &second));
+        }
+        clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
+        holds(&packs, &both(&first, &second));
+        assert!(!segment.exists(), "it is compacted like any other");
+    }
+}
+
+#[test]
+fn a_segment_that_is_put_back_does_not_overrule_newer_copies() {
+    let (root, segment, mut first, second) = two_segments();
+    let aside = root.path().join("aside");
+    fs::rename(&segment, &aside).expect("moved");
+    let packs = open(&packs_in(&root));
+    put_as(&packs, 5, 777, b"repaired");
+    fs::rename(&aside, &segment).expect("moved back");
+    clear_up(&packs, |_| {});
+    first.insert(5, b"repaired".to_vec());
+    holds(&packs, &both(&first, &second));
+}
+
+#[test]
+fn a_segment_that_was_unreadable_while_the_index_was_rebuilt_is_retained_and_counts_again() {
+    for bytes in [0..u64::MAX, 0..1, 9000..9001, 20_000..u64::MAX] {
+        let (root, segment, first, second) = two_segments();
+        let fault = Unreadable::new(&segment, bytes.clone());
+        let packs = open_without_index(&root);
+        clear_up(&packs, |_| {});
+        assert!(segment.exists() && packs.damaged_segments() == 1, "{bytes:?}");
+        drop(packs);
+        let packs = open(&packs_in(&root));
+        clear_up(&packs, |_| {});
+        assert!(segment.exists() && packs.damaged_segments() == 1, "{bytes:?} after a restart");
+
+        drop(fault);
+        packs.check_segments().expect("checked");
+        clear_up(&packs, |_| {});
+        holds(&packs, &both(&first, &second));
+        assert!(!segment.exists() && packs.damaged_segments() == 0, "{bytes:?}");
+    }
+}
+
+#[test]
+fn a_half_restored_segment_counts_in_full_once_it_is_complete() {
+    for length in [0, 50, 10_000] {
+        let (root, segment, first, second) = two_segments();
+        let complete = fs::read(&segment).expect("read");
+        fs::write(&segment, &complete[..length]).expect("written");
+        let packs = open_without_index(&root);
+        clear_up(&packs, |_| {});
+        assert!(segment.exists(), "{length} bytes");
+        fs::write(&segment, &complete).expect("written");
+        drop(packs);
+        let packs = open(&packs_in(&root));
+        packs.check_segments().expect("checked");
+        clear_up(&packs, |_| {});
+        holds(&packs, &both(&first, &second));
+    }
+}
+
+#[test]
+fn a_retained_segment_is_deleted_only_when_it_is_released() {
+    let (root, segment, mut first, second) = two_segments();
+    flip(&segment, HEAD + 5);
+    first.remove(&1);
+    let packs = open_without_index(&root);
+    release_segment(&segment, false).expect("it is a segment");
+    clear_up(&packs, |_| {});
+    assert!(segment.exists() && packs.damaged_segments() == 1);
+
+    let sound = segments(&packs_in(&root)).pop().expect("the newest");
+    for file in [&segment, &sound] {
+        release_segment(file, true).expect("requested");
+    }
+    clear_up(&packs, |_| {});
+    assert!(!segment.exists() && sound.exists() && packs.damaged_segments() == 0);
+    holds(&packs, &both(&first, &second));
+    assert!(release_segment(&segment, true).expect_err("it is gone").to_string().contains("does not exist"));
+    let error = release_segment(&packs_in(&root).join("reserve"), true).expect_err("another file");
+    assert!(error.to_string().contains("is not a pack segment"), "{error}");
+}
+
+#[test]
+fn a_record_torn_by_a_crash_does_not_retain_its_segment() {
+    let dir = TempDir::new().expect("a temporary directory");
+    let mut copies = some(&open(dir.path()), 1..10);
+    let segment = segments(dir.path()).remove(0);
+    let mut bytes = fs::read(&segment).expect("read");
+    let behind = copies.values().map(|copy| HEAD + copy.len()).sum();
+    bytes.copy_within(..40, behind);
+    fs::write(&segment, bytes).expect("written");
+    let packs = open(dir.path());
+    copies.extend(some(&packs, 20..22));
+    clear_up(&packs, |_| {});
+    assert!(!segment.exists() && packs.damaged_segments() == 0);
+    holds(&packs, &copies);
+}
+
+#[test]
+fn an_older_version_of_a_segment_is_noticed_without_a_scrub() {
+    let dir = TempDir::new().expect("a temporary directory");
+    let packs = open(dir.path());
+    some(&packs, 1..5);
+    let segment = segments(dir.path()).remove(0);
+    let older = fs::read(&segment).expect("read");
+    some(&packs, 5..7);
+    drop(packs);
+    fs::write(&segment, older).expect("written");
+    let mut damaged = Vec::new();
+    clear_up(&open(dir.path()), |copy| damaged.push(copy.blob_id));
+    assert_eq!(damaged, [blob(5), blob(6)]);
+}
+
+#[test]
+fn the_rows_of_an_earlier_release_are_counted_down_as_before() {
+    let (root, segment, first, second) = two_segments();
+    open(&packs_in(&root)).index.drop_coverage(1);
+    let packs = open(&packs_in(&root));
+    assert_eq!(packs.index.live(1).coverage, None);
+    clear_up(&packs, |_| {});
+    assert!(!segment.exists());
+    holds(&packs, &both(&first, &second));
+}
+
+#[test]
+fn no_copy_is_acknowledged_into_an_unlinked_segment() {
+    let dir = TempDir::new().expect("a temporary directory");
+    let packs = open(dir.path());
+    put(&packs, 1, b"first");
+    fs::remove_file(segments(dir.path()).remove(0)).expect("removed");
+    let copy = CopyRecord { blob_id: blob(2), ..packs.head(blob(1)).expect("known").expect("it is there") };
+    let outcome = packs.put(&copy, b"first").expect("written");
+    packs.settle(&outcome).expect_err("the file has no name");
+    put(&packs, 3, b"in a new segment");
+    assert_eq!(read(&packs, 3), Some(Ok(b"in a new segment".to_vec())));
+}
+
+#[test]
+fn two_folders_of_segments_are_refused() {
+    let (root, segment, ..) = two_segments();
+    let other = packs_in(&root).join(hex::encode([8; 16]));
+    fs::create_dir(&other).expect("made");
+    assert!(read(&open(&packs_in(&root)), 1).is_some_and(|read| read.is_ok()), "an empty one is ignored");
+    fs::copy(segment, other.join("00000001")).expect("copied");
+    let error = Packs::open(&packs_in(&root), [0; 16]).err().expect("refused").to_string();
+    assert!(error.contains("several folders"), "{error}");
+}
+
+#[test]
+fn the_counts_stay_right_when_the_index_is_reopened_during_writes() {
+    let dir = TempDir::new().expect("a temporary directory");
+    let (packs, is_done) = (open(dir.path()), AtomicBool::new(false));
+    let copies = std::thread::scope(|scope| {
+        let (packs, is_done) = (&packs, &is_done);
+        let write = move |first: u32| {
+            let numbers = (first..first + 2000).take_while(|_| !is_done.load(Ordering::Relaxed));
+            numbers.flat_map(|number| some(packs, number..number + 1)).collect::<Copies>()
+        };
+        let writers: Vec<_> = (0..4).map(|thread| scope.spawn(move || write(thread * 2000))).collect();
+        for _ in 0..20 {
+            packs.index.force_reopen(&packs.segments).expect("reopened");
+            std::thread::sleep(std::time::Duration::from_millis(2));
+        }
+        is_done.store(true, Ordering::Relaxed);
+        writers.into_iter().flat_map(|writer| writer.join().expect("no panic")).collect::<Copies>()
+    });
+    holds(&packs, &copies);
+}
