@@ -51,6 +51,18 @@ impl Index {
     /// When it cannot be read, or is not what was written. The message names the file and says what to do.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
         let file = local::open_file(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let index = Self::read(path, file)?;
+        if !ringmaster_legacy::has_old_rows(&index)? {
+            return Ok(index);
+        }
+        let converted = super::legacy::convert(&index, &index.head).with_context(|| {
+            format!("cannot convert {}, an intact index of release 279eb89, in the temporary folder", path.display())
+        })?;
+        // A restore identifies the backup by the digest of the stored file.
+        Ok(Self { sha256: index.sha256, ..Self::read(path, converted)? })
+    }
+
+    fn read(path: &Path, file: File) -> anyhow::Result<Self> {
         let read = || -> Result<(Head, Sha256, u64, u64, Vec<Block>), String> {
             let mut frames = Frames::open(BufReader::with_capacity(1 << 20, &file))?;
             let head = read_head(&frames.next()?)?;

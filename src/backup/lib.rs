@@ -16,6 +16,7 @@
 mod folder;
 mod format;
 mod index;
+mod legacy;
 mod presence;
 #[cfg(test)]
 mod tests;

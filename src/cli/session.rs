@@ -139,6 +139,12 @@ impl Session {
         &self.urls
     }
 
+    /// Whether `--url` was given and names a node that is not of the local cluster.
+    pub(super) fn names_other_cluster(&self) -> bool {
+        let is_local = |url: &Url| DEFAULT_URLS.split(',').any(|local| url.as_str().trim_end_matches('/') == local);
+        self.global.urls_named && !self.urls.iter().all(is_local)
+    }
+
     /// A client for whoever is logged in.
     ///
     /// # Errors

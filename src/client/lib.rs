@@ -15,6 +15,7 @@ mod download;
 mod error;
 mod groups;
 mod liveness;
+mod member_url;
 mod nodes;
 pub mod oidc;
 mod parts;

@@ -192,6 +192,14 @@ fn unknown_keys(role: Role, dict: &Dict, prefix: &str, source: &str, problems: &
 }
 
 fn unknown(role: Role, key: &str, source: &str) -> String {
+    if role == Role::FileServer && key == "cluster.secret_file" {
+        return format!(
+            "`{key}`, set by {source}, is from release 279eb89: a file server no longer has the cluster secret. Run \
+             `ringmaster upgrade FILE --members URL,…` with this configuration file and the directory nodes' peer URLs. Or \
+             make its three changes yourself: remove `{key}`, set `cluster.join_token_file` to a file from `ringmaster \
+             join-token --out`, and set `cluster.directory` to each node's `node.peer_advertise`"
+        );
+    }
     if role.other().key(key).is_some() {
         let (other, this) = (role.other().noun(), role.noun());
         return format!("`{key}`, set by {source}, is a key of a {other}; this is a {this}: take it out");

@@ -79,8 +79,17 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
     let seen = Seen::new(scoped.as_ref().map_or(base, |scoped| scoped));
     let mut overlay = Overlay::new(&seen);
     let shown = operation.as_ref().map(|(operation, _)| operation.shown.clone()).unwrap_or_default();
-    let change =
-        Change { store: &mut overlay, now, wall: stamped.wall, policy, shown, replaced: false, unused: Vec::new() };
+    let keeps_parents = operation.as_ref().is_some_and(|(operation, _)| operation.keeps_parents);
+    let change = Change {
+        store: &mut overlay,
+        now,
+        wall: stamped.wall,
+        policy,
+        shown,
+        keeps_parents,
+        replaced: false,
+        unused: Vec::new(),
+    };
     let answer = settle(run(change, set_up, command, operation.as_ref().map(|(operation, _)| *operation)))?;
     if answer.is_ok() {
         for (table, key, value) in overlay.into_changes() {

@@ -114,6 +114,7 @@ fn entry(kind: EntryKind) -> Entry {
         kind,
         properties: None,
         implicit: false,
+        stays: false,
     }
 }
 
@@ -211,6 +212,7 @@ fn commands(golden: &mut Golden) {
                     id: "key".to_owned(),
                     fingerprint: digest(3),
                     until: None,
+                    keeps_parents: false,
                     from: String::new(),
                     shown: vec![proof()],
                 }),

@@ -67,6 +67,8 @@ record! {
         /// Of a directory that nobody has asked for: it was made because something came below it, and goes with the last of
         /// that.
         pub implicit: bool = 19,
+        /// An implicit directory that becomes an ordinary one when it is emptied. Until then S3 lists no object for it.
+        pub stays: bool = 20 since super::Schema::SECOND,
     }
 }
 

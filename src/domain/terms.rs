@@ -25,6 +25,9 @@ record! {
         /// says the same, and nobody else knows the name. Nothing for a name that somebody may come back with, which is
         /// remembered for as long as the policy says.
         pub until: Option<ClusterTime> = 7,
+        /// Directories that the change creates on the way to its path stay when they become empty. False for S3, whose
+        /// prefixes exist only while they contain something.
+        pub keeps_parents: bool = 8 since super::Schema::SECOND,
     }
 }
 

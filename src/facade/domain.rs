@@ -11,6 +11,9 @@ pub use ringmaster_domain::{
     Stamped, Store, Table, TokenId, UserId, Version, WallTime, admit, check_frame, decode_answer, encode_answer, stamp,
 };
 
+/// The newest schema that this release knows: [`Schema::NEWEST`] as a number.
+pub const SCHEMA_VERSION: u64 = Schema::NEWEST.0;
+
 pub mod answer {
     pub use ringmaster_domain::response::{
         Access, CommandResult as Answer, ContentStat, LockStat, Outcome, Rejection, RejectionKind, ReplicaStat, Stat,
@@ -19,6 +22,7 @@ pub mod answer {
 }
 
 pub mod apply {
+    pub use super::SCHEMA_VERSION;
     pub use ringmaster_domain::apply::apply;
 }
 

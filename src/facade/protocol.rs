@@ -13,8 +13,9 @@ pub mod accounts {
 pub mod admin {
     pub use ringmaster_protocol::admin::{
         AddMember, BlobOfBackup, Drain, FullPolicy, FullPolicyChange, Hold, JoinTokenAsked, JoinTokenMade, Machine,
-        MemberProgress, MemberStage, Members, NodeCheck, ReplicaCheck, Policy, PolicyChange, Rebalance, Release, Remove, RemoveMember, Restart,
-        RingPlan, RingPlanQuery, RingStatus, Scrub, ScrubFailure, Scrubbing, SetAddress, Transfer,
+        MemberProgress, MemberStage, Members, NodeCheck, Policy, PolicyChange, Rebalance, Release, Remove,
+        RemoveMember, ReplicaCheck, Restart, RingPlan, RingPlanQuery, RingStatus, Scrub, ScrubFailure, Scrubbing,
+        SetAddress, Transfer,
     };
 }
 
@@ -26,6 +27,7 @@ pub mod api {
         ReplicaInfo, ReplicaRole, Replication, Ring, SecretChange, ServerInfo, ServerState, Stat, SweepInfo, SweepName,
         SweepState, ToDelete, Unlock, parse_time, time,
     };
+    pub use ringmaster_protocol::sharing::{Granted, Share, SharePermission, Unshare};
 }
 
 pub mod batch {

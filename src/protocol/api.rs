@@ -461,7 +461,7 @@ pub struct ToDelete {
 }
 
 /// A walk over all files.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct SweepInfo {
     pub kind: SweepName,
     pub state: SweepState,

@@ -55,6 +55,7 @@ async fn the_first_account_takes_the_setup_code_and_no_other_does() {
         [None, Some("text/plain"), Some("application/x-www-form-urlencoded"), Some("multipart/form-data; boundary=a")]
     {
         let request = cluster.http.post(format!("{}/signup", cluster.url(0))).body(body.clone());
+        let request = request.header("Origin", "https://elsewhere.example");
         let request = said.into_iter().fold(request, |request, said| request.header("Content-Type", said));
         let answer = request.send().await.expect("an answer");
         assert_eq!(answer.status(), 400, "{said:?}");

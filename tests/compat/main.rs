@@ -8,5 +8,6 @@
 
 mod data;
 mod interfaces;
+mod legacy_interfaces;
 mod live_upgrade;
 mod release;

@@ -26,6 +26,11 @@ impl Release {
         releases
     }
 
+    /// Release 279eb89. Only its stored data is frozen, and that opens after `ringmaster upgrade`.
+    pub(crate) fn legacy() -> Self {
+        Self { commit: "279eb89".to_owned(), folder: repository().join("tests/compat/legacy/279eb89") }
+    }
+
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }

@@ -8,6 +8,7 @@ use crate::source::{SourceFile, Used};
 const LAYERS: &[&[&str]] = &[
     &["types", "telemetry", "rocks"],
     &["platform", "domain"],
+    &["legacy"],
     &["protocol", "config", "backup"],
     &["trust"],
     &["client", "listener"],
@@ -23,7 +24,11 @@ const TEST_SUPPORT: &[&str] = &["testkit", "harness"];
 /// A dependency, the crates that may have it, and why no other may.
 const CONFINED: &[(&str, &[&str], &str)] = &[
     ("openraft", &["consensus"], "its API is unstable: use consensus::Handle"),
-    ("rocksdb", &["rocks", "consensus", "fileserver"], "storage stays behind the Store trait and the blob store"),
+    (
+        "rocksdb",
+        &["rocks", "legacy", "consensus", "fileserver"],
+        "storage stays behind the Store trait and the blob store",
+    ),
     ("ringmaster-consensus", &["directory", "cli"], "call the directory's service"),
     ("getrandom", &["platform"], "use the clock, which a simulation can replace"),
     ("rand", &["platform"], "use the clock, which a simulation can replace"),

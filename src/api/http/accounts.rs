@@ -23,7 +23,8 @@ pub(crate) struct Stranger {
     key: Option<String>,
     /// What the client calls itself.
     pub(super) agent: String,
-    says_json: bool,
+    /// A browser sent the request without the JSON content type, so a page on any site may have caused it.
+    may_be_forged: bool,
 }
 
 impl FromRequestParts<ApiState> for Stranger {
@@ -35,20 +36,24 @@ impl FromRequestParts<ApiState> for Stranger {
         let agent = said(header::USER_AGENT).chars().filter(|letter| !letter.is_control()).take(128).collect();
         let essence = said(header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
         let says_json = essence.eq_ignore_ascii_case("application/json");
-        Ok(Self { by: connection(&parts.extensions), key: idempotency_key(&parts.headers)?, agent, says_json })
+        // A browser adds `Origin` to every cross-site POST, and a page cannot remove it. The other two cover old browsers.
+        let is_browser = ["origin", "sec-fetch-site"].iter().any(|name| parts.headers.contains_key(*name))
+            || said(header::USER_AGENT).starts_with("Mozilla/");
+        let may_be_forged = is_browser && !says_json;
+        Ok(Self { by: connection(&parts.extensions), key: idempotency_key(&parts.headers)?, agent, may_be_forged })
     }
 }
 
-/// Takes only a body that says that it is JSON. A page elsewhere on the web can have a browser send any other without asking
-/// first, and would so make an account in a network that the page's author cannot reach. It is looked at when the body was
-/// read, so that the answer gets through.
+/// A browser has to send the JSON content type. Any site can make it send other types without a preflight request, and
+/// could thereby create an account in a private network. The check follows the body, so that the client gets the response.
 pub(crate) async fn signup(
     State(node): State<App>,
     stranger: Stranger,
     StrangersJson(body): StrangersJson<Signup>,
 ) -> HttpResult<(StatusCode, Body<Account>)> {
-    if !stranger.says_json {
-        let detail = "this call takes JSON that says so: send the header `Content-Type: application/json`";
+    if stranger.may_be_forged {
+        let detail =
+            "a request from a browser must declare its JSON body: send the header `Content-Type: application/json`";
         return Err(ApiError::invalid(detail).into());
     }
     let (user_id, username) = accounts::sign_up(&node, body, &stranger.by, stranger.key.as_deref()).await?;

@@ -55,7 +55,9 @@ pub(crate) enum Command {
         peer: String,
     },
     /// Have another node lead: the one named, or the most caught-up one
-    Transfer { node: Option<u64> },
+    Transfer {
+        node: Option<u64>,
+    },
     /// Compare the complete state of all directory nodes
     ///
     /// Every node hashes its state at the same log entry while it keeps serving, at up to 32 MiB a second. The command waits

@@ -62,6 +62,7 @@ mod trash;
 mod tree;
 mod unlock;
 mod unshare;
+mod upgrade;
 mod uploads;
 mod users;
 mod verify;
@@ -145,6 +146,7 @@ pub(super) enum Command {
     Restore(restore::Args),
     Verify(verify::Args),
     ReleaseSegment(release_segment::Args),
+    Upgrade(upgrade::Args),
     Bench(bench::Args),
     /// What the whole cluster goes by
     #[command(subcommand)]
@@ -224,6 +226,10 @@ impl Command {
             Self::Restore(args) => restore::run(args, session).await,
             Self::Verify(args) => verify::run(args, session).await,
             Self::ReleaseSegment(args) => release_segment::run(&args, session),
+            #[cfg(feature = "server")]
+            Self::Upgrade(args) => upgrade::run(args, session).await,
+            #[cfg(not(feature = "server"))]
+            Self::Upgrade(_) => Err(CliError::client_only("upgrade a server's data")),
             Self::Bench(args) => bench::run(args, session).await,
             Self::Policy(command) => policy::run(command, session).await,
             Self::Completions(args) => {

@@ -4,6 +4,7 @@
 mod index_only;
 mod keys;
 mod rows;
+mod target;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -135,7 +136,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         }
     }
     let (ring, members) = args.operator.read()?;
-    let directory = session.operator(members, &ring)?;
+    let directory = session.operator(target::members(session, &ring, members).await?, &ring)?;
     let report = progress.beside(restore(&args.options, &directory, &ring, &progress)).await?;
     session.out.done(&report, describe);
     Ok(())

@@ -53,7 +53,7 @@ pub(super) struct OperatorArgs {
 }
 
 /// Those of a local cluster.
-const MEMBERS: &str = "https://127.0.0.1:4041,https://127.0.0.1:4042,https://127.0.0.1:4043";
+pub(super) const MEMBERS: &str = "https://127.0.0.1:4041,https://127.0.0.1:4042,https://127.0.0.1:4043";
 
 impl OperatorArgs {
     /// The node's configuration, if one is named.

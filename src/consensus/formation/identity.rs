@@ -195,6 +195,7 @@ impl DataDir {
     /// # Errors
     /// When another process has it, or it belongs to a file server.
     pub(crate) fn take(path: &Path) -> anyhow::Result<Self> {
+        ringmaster_legacy::require_upgraded(path)?;
         files::make_dir(path)?;
         local::close_folder(path)?;
         if path.join(FILE_SERVER_IDENTITY).exists() {

@@ -36,7 +36,7 @@ impl Machine for Replicated {
     }
 
     fn check_frame(&self, entry: &[u8]) -> Result<(), Fault> {
-        ringmaster_domain::check_frame(entry)
+        if ringmaster_legacy::converted_entry::is_one(entry) { Ok(()) } else { ringmaster_domain::check_frame(entry) }
     }
 
     fn newest(&self) -> Schema {
@@ -53,6 +53,9 @@ impl Machine for Replicated {
     }
 
     fn apply(&self, store: &mut dyn Store, index: u64, entry: &[u8]) -> Result<Vec<Vec<u8>>, Fault> {
+        if ringmaster_legacy::converted_entry::is_one(entry) {
+            return ringmaster_legacy::converted_entry::apply(store, entry).map(|()| Vec::new());
+        }
         let mut entry = LogEntry::decode(entry)?;
         if is_injected(InjectedBug::WallClockInApply) {
             entry.wall = WallTime(SharedClock::system().wall_ms());

@@ -93,6 +93,7 @@ fn mkdir(user: UserId, path: &str) -> Proposal {
             id: format!("make {path}"),
             fingerprint: Sha256(fingerprint),
             until: None,
+            keeps_parents: false,
             from: String::new(),
             shown: Vec::new(),
         }),

@@ -9,6 +9,7 @@ mod file_server;
 pub mod generation;
 mod inventory;
 mod join;
+pub mod member_url;
 mod newcomers;
 pub(crate) mod peer_router;
 pub(crate) mod peers;

@@ -43,6 +43,7 @@ impl Change<'_> {
             kind: EntryKind::Directory(Span::default()),
             properties: None,
             implicit: false,
+            stays: false,
         };
         tables::put_entry(self.store, &directory)?;
         Ok(Outcome::User { user_id, username: user.username, admin })

@@ -33,7 +33,7 @@ impl Change<'_> {
         for directory in directories {
             let span = spans.pop().unwrap_or_default();
             let entry = self.entry(parent, directory, spot.owner, EntryKind::Directory(span))?;
-            tables::link(self.store, &Entry { implicit: true, ..entry.clone() })?;
+            tables::link(self.store, &Entry { implicit: true, stays: self.keeps_parents, ..entry.clone() })?;
             parent = entry.file_id;
         }
         Ok((parent, name.clone()))
@@ -73,13 +73,14 @@ impl Change<'_> {
             kind,
             properties: None,
             implicit: false,
+            stays: false,
         })
     }
 
     /// Somebody means a directory itself: it stays when it is empty.
     pub(crate) fn keep(&mut self, entry: &mut Entry) -> Result<(), Fault> {
         if entry.implicit {
-            entry.implicit = false;
+            (entry.implicit, entry.stays) = (false, false);
             tables::put_entry(self.store, entry)?;
         }
         Ok(())
@@ -91,7 +92,10 @@ impl Change<'_> {
             if tables::has_children(self.store, *id)? {
                 break;
             }
-            let Some(directory) = tables::entry(self.store, *id)?.filter(|entry| entry.implicit) else { break };
+            let Some(mut directory) = tables::entry(self.store, *id)?.filter(|entry| entry.implicit) else { break };
+            if directory.stays {
+                return self.keep(&mut directory);
+            }
             self.remove_entry(&directory, 0)?;
         }
         Ok(())

@@ -38,6 +38,8 @@ pub(crate) struct Change<'a> {
     pub(crate) policy: Policy,
     /// Tokens of locks that the request shows.
     pub(crate) shown: Vec<LockProof>,
+    /// See `Operation::keeps_parents`.
+    pub(crate) keeps_parents: bool,
     /// Something was deleted because something else came to its place.
     pub(crate) replaced: bool,
     /// Names of accounts that went because nobody used them.

@@ -54,8 +54,15 @@ impl Stage {
         self.now += 1000;
         let id = format!("c:{}", self.told.len());
         let (command, fingerprint) = (command.into(), Sha256([1; 32]));
-        let operation =
-            Operation { user: ADA, id: id.clone(), fingerprint, until: None, from: String::new(), shown: Vec::new() };
+        let operation = Operation {
+            user: ADA,
+            id: id.clone(),
+            fingerprint,
+            until: None,
+            from: String::new(),
+            shown: Vec::new(),
+            keeps_parents: false,
+        };
         let proposal = Proposal { operation: Some(operation), key: None, session: None, command };
         let answer = self.apply(proposal.clone());
         self.told.push((proposal, answer.clone()));

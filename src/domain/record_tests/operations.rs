@@ -45,6 +45,7 @@ pub(super) fn add(golden: &mut Golden) {
             from: String::new(),
             shown: Vec::new(),
             until: Some(ClusterTime(600_000)),
+            keeps_parents: false,
         },
     );
     let (kind, detail) = (RejectionKind::OutcomeUnknown, "why".to_owned());

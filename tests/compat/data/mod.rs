@@ -5,6 +5,7 @@
 
 mod coverage;
 mod deployment;
+mod legacy;
 mod manifest;
 mod recovery;
 mod replay;

@@ -3,8 +3,8 @@
 mod certificate;
 mod folder;
 mod joining;
-mod restoring;
 mod mounts;
+mod restoring;
 pub(super) mod standalone;
 mod systemd;
 

@@ -155,6 +155,7 @@ async fn make_directories(world: Arc<World>, doors: Doors, user: UserId, client:
                 id: path.clone(),
                 fingerprint: Sha256([client as u8; 32]),
                 until: None,
+                keeps_parents: false,
                 from: String::new(),
                 shown: Vec::new(),
             }),

@@ -47,6 +47,8 @@ pub struct Caller {
     change_name: Option<String>,
     /// Tokens of locks that come with the request. They open what they are of, and are no condition.
     shown: Vec<LockProof>,
+    /// The request came through the S3 API.
+    is_s3: bool,
     /// Who it is, once the proof was checked: a request of several steps is checked in its first.
     known: Arc<OnceLock<Actor>>,
 }
@@ -71,7 +73,7 @@ impl Connection {
 
 impl Caller {
     pub fn new(node: App, proof: Proof, by: Connection) -> Self {
-        Self { node, proof, by, change_name: None, shown: Vec::new(), known: Arc::default() }
+        Self { node, proof, by, change_name: None, shown: Vec::new(), is_s3: false, known: Arc::default() }
     }
 
     /// Shows the tokens of locks: what they are of is not in the way of the caller's changes.

@@ -37,16 +37,18 @@ impl Caller {
     pub(crate) fn name(&self) -> OperationName {
         // A client's names and the node's own live in two name spaces, so that neither can take the other's.
         match &self.change_name {
-            Some(key) => {
-                OperationName { id: format!("c:{key}"), is_own: false, from: self.by.from(), shown: self.shown.clone() }
-            }
+            Some(key) => self.with_terms(OperationName::of_client(format!("c:{key}"), &self.by)),
             None => self.fresh_name(),
         }
     }
 
+    fn with_terms(&self, name: OperationName) -> OperationName {
+        OperationName { shown: self.shown.clone(), keeps_parents: !self.is_s3, ..name }
+    }
+
     /// A name of the node's own, for a further change of a request whose idempotency key names an earlier one.
     pub(crate) fn fresh_name(&self) -> OperationName {
-        OperationName { shown: self.shown.clone(), ..OperationName::fresh(&self.node, &self.by) }
+        self.with_terms(OperationName::fresh(&self.node, &self.by))
     }
 
     /// Makes the change that `make` gives for the caller, once.
@@ -102,6 +104,7 @@ pub(crate) struct OperationName {
     is_own: bool,
     from: String,
     shown: Vec<LockProof>,
+    keeps_parents: bool,
 }
 
 impl OperationName {
@@ -111,7 +114,7 @@ impl OperationName {
         match key {
             Some(key) => {
                 let mac = node.data_key().mac("signup key", &[username.as_bytes(), key.as_bytes()]);
-                Self { id: format!("s:{}", hex::encode(mac)), is_own: false, from: by.from(), shown: Vec::new() }
+                Self::of_client(format!("s:{}", hex::encode(mac)), by)
             }
             None => Self::fresh(node, by),
         }
@@ -123,13 +126,17 @@ impl OperationName {
         let Some(visitor) = visitor else { return Self::fresh(node, by) };
         let hour = (node.clock.agreed_ms() / LIFETIME_MS).to_be_bytes();
         let mac = node.data_key().mac("visitor of a link", &[&link.0.to_be_bytes(), &hour, visitor.as_bytes()]);
-        Self { id: format!("v:{}", hex::encode(mac)), is_own: false, from: by.from(), shown: Vec::new() }
+        Self::of_client(format!("v:{}", hex::encode(mac)), by)
     }
 
     /// One that nobody else knows.
     fn fresh(node: &Node, by: &Connection) -> Self {
         let id = format!("n:{:032x}", node.clock.random_u128());
-        Self { id, is_own: true, from: by.from(), shown: Vec::new() }
+        Self { is_own: true, ..Self::of_client(id, by) }
+    }
+
+    fn of_client(id: String, by: &Connection) -> Self {
+        Self { id, is_own: false, from: by.from(), shown: Vec::new(), keeps_parents: false }
     }
 
     /// What each attempt at the change says. A name of the node's own begins to run out here: so this is made once for all
@@ -147,6 +154,7 @@ impl OperationName {
             from: self.from.clone(),
             shown: self.shown.clone(),
             until: now.map(|now| now.plus_ms(kept_ms)),
+            keeps_parents: self.keeps_parents && node.handle().schema() >= ringmaster_domain::Schema::SECOND,
         }
     }
 }

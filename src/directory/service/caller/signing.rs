@@ -27,6 +27,6 @@ impl Caller {
         };
         let secret = standing.and_then(|standing| unseal(&node.data_key(), key, &standing.sealed));
         let secret = SecretKey(Arc::from(secret.ok_or_else(|| not_proven(true))?));
-        Ok((Self::new(node.clone(), Proof::Key(key, secret.clone()), by), secret))
+        Ok((Self { is_s3: true, ..Self::new(node.clone(), Proof::Key(key, secret.clone()), by) }, secret))
     }
 }

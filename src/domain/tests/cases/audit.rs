@@ -24,6 +24,7 @@ fn a_change_is_told_once_and_a_refusal_never() {
         id: id.to_owned(),
         fingerprint: Sha256([1; 32]),
         until: None,
+        keeps_parents: false,
         from: "10.0.0.1".to_owned(),
         shown: Vec::new(),
     };

@@ -106,6 +106,7 @@ fn what_has_run_out_ends_in_batches() {
             id: format!("op{number}"),
             fingerprint: Sha256([0; 32]),
             until: None,
+            keeps_parents: false,
             from: String::new(),
             shown: Vec::new(),
         };

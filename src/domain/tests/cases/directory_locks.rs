@@ -38,7 +38,15 @@ fn show(cluster: &mut Cluster, user: UserId, shown: &[LockProof], command: impl 
     cluster.now += 1;
     let id = format!("at {}", cluster.now);
     let fingerprint = Sha256([1; 32]);
-    let operation = Operation { user, id, fingerprint, until: None, from: String::new(), shown: shown.to_vec() };
+    let operation = Operation {
+        user,
+        id,
+        fingerprint,
+        until: None,
+        from: String::new(),
+        shown: shown.to_vec(),
+        keeps_parents: false,
+    };
     cluster.propose(Proposal { operation: Some(operation), key: None, session: None, command: command.into() })
 }
 

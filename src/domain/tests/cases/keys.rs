@@ -231,6 +231,7 @@ fn a_key_ends_by_itself_by_being_revoked_and_with_its_account() {
         id: "once".to_owned(),
         fingerprint: Sha256([1; 32]),
         until: None,
+        keeps_parents: false,
         from: String::new(),
         shown: Vec::new(),
     };
@@ -318,6 +319,7 @@ fn what_a_program_has_done_is_not_taken_for_its_users_own() {
             id,
             fingerprint: Sha256([1; 32]),
             until: None,
+            keeps_parents: false,
             from: String::new(),
             shown: Vec::new(),
         };

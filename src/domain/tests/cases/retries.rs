@@ -18,6 +18,7 @@ fn under(id: &str, until: Option<u64>, command: Command) -> Proposal {
         from: String::new(),
         shown: Vec::new(),
         until: until.map(ClusterTime),
+        keeps_parents: false,
     };
     Proposal { operation: Some(operation), key: None, session: None, command }
 }

@@ -21,6 +21,7 @@ fn enroll(cluster: &mut Cluster, name: &str) -> UserId {
         from: "192.0.2.1".to_owned(),
         shown: Vec::new(),
         until: None,
+        keeps_parents: false,
     };
     let proposal = Proposal { operation: Some(operation), key: None, session: None, command: command.into() };
     match cluster.propose(proposal) {

@@ -47,6 +47,7 @@ fn send(stage: &mut Stage, id: &str, user: UserId, command: impl Into<Command>) 
         id: id.to_owned(),
         fingerprint: Sha256([7; 32]),
         until: None,
+        keeps_parents: false,
         from: String::new(),
         shown: Vec::new(),
     });

@@ -392,6 +392,7 @@ impl<'a> Source<'a> {
             id: self.text(),
             fingerprint: self.sha256(),
             until: self.maybe(Source::time),
+            keeps_parents: false,
             from: String::new(),
             shown: if self.flag() { vec![self.proof()] } else { Vec::new() },
         }

@@ -243,6 +243,7 @@ impl Stage {
                 id: format!("key{key}"),
                 fingerprint: Sha256([print; 32]),
                 until: own_until(key, self.operations.get(&(step.user, key)), self.model.now),
+                keeps_parents: false,
                 from: String::new(),
                 shown: fences
                     .iter()

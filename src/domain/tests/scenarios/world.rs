@@ -67,6 +67,7 @@ impl World {
                     id: id.to_owned(),
                     fingerprint: digest(text),
                     until: None,
+                    keeps_parents: false,
                     from: String::new(),
                     shown: Vec::new(),
                 });

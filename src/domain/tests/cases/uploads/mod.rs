@@ -242,6 +242,7 @@ fn operation(id: &str) -> Option<Operation> {
         id: id.to_owned(),
         fingerprint: Sha256([1; 32]),
         until: None,
+        keeps_parents: false,
         from: String::new(),
         shown: Vec::new(),
     })

@@ -1,0 +1,21 @@
+//! Decides which cluster a restore goes to.
+
+use url::Url;
+
+use super::super::secret::MEMBERS;
+use crate::error::CliError;
+use crate::session::Session;
+use ringmaster_protocol::key_ring::KeyRing;
+
+/// The peer URLs to call: those of `--config` or `--members`, or else that of the node which `--url` names.
+pub(super) async fn members(session: &Session, ring: &KeyRing, given: Vec<Url>) -> Result<Vec<Url>, CliError> {
+    let is_default = MEMBERS.split(',').map(|url| url.parse::<Url>().ok()).eq(given.iter().cloned().map(Some));
+    if !is_default || !session.names_other_cluster() {
+        return Ok(given);
+    }
+    let found = session.anonymous()?.member_url(ring.first()).await?;
+    found.map(|url| vec![url]).ok_or_else(|| {
+        CliError::refused("the node at --url has another cluster secret, or is of an older release")
+            .hint("give the new cluster's secret, or name the nodes' peer URLs with --members")
+    })
+}
