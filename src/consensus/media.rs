@@ -31,7 +31,8 @@ impl OnDisk {
 
 impl Media for OnDisk {
     fn has_log(&self, dir: &Path) -> bool {
-        dir.join("CURRENT").exists()
+        // A file that cannot be examined is not absent; opening the log reports why.
+        dir.join("CURRENT").try_exists().unwrap_or(true)
     }
 
     fn open_log(&self, options: LogOptions) -> anyhow::Result<LogStore> {

@@ -67,6 +67,7 @@ impl OnDisk {
         let db = DB::open_cf_descriptors(&options(&self.shared), &dir, families);
         let db = db.map_err(|error| damage::classify(&dir, error.as_ref()))?;
         damage::record_manifest(&dir);
+        open_table_files(&db)?;
         Ok(Box::new(Generation::of(&self.shared, dir, db)))
     }
 
@@ -122,6 +123,7 @@ impl Medium for OnDisk {
         let families = families.map(|name| ColumnFamilyDescriptor::new(name, self.shared.column_family(WRITE_BUFFER)));
         let db = DB::open_cf_descriptors_read_only(&options(&self.shared), checkpoint, families, false)
             .map_err(|error| damage::classify(checkpoint, error.as_ref()))?;
+        open_table_files(&db)?;
         Ok(Box::new(Copied(Generation::of(&self.shared, checkpoint.to_owned(), db))))
     }
 
@@ -336,6 +338,26 @@ fn options(shared: &ringmaster_rocks::Shared) -> Options {
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_track_and_verify_wals_in_manifest(true);
     options
+}
+
+/// Reads the first block of every table file. RocksDB opens them on demand, and would notice a missing, truncated or
+/// exchanged one only while the node applies an entry.
+fn open_table_files(db: &DB) -> anyhow::Result<()> {
+    let classify = |error: rocksdb::Error| damage::classify(db.path(), error.as_ref());
+    for file in db.live_files().map_err(classify)? {
+        let Some(family) = db.cf_handle(&file.column_family_name) else { continue };
+        let mut options = rocksdb::ReadOptions::default();
+        options.fill_cache(false);
+        // The seek opens the file. Passing over deleted rows after it would only take time, so that ends as `Incomplete`.
+        options.set_max_skippable_internal_keys(1);
+        let mut rows = db.raw_iterator_cf_opt(family, options);
+        rows.seek(file.start_key.unwrap_or_default());
+        match rows.status() {
+            Err(error) if error.kind() != rocksdb::ErrorKind::Incomplete => return Err(classify(error)),
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 fn read_file(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {

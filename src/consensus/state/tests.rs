@@ -391,11 +391,12 @@ fn cut_to(path: &Path, length: u64) {
 #[test]
 fn lost_files_are_reported_as_damage() {
     type Damage = fn(&Path);
-    let cases: [(&str, Damage); 8] = [
+    let cases: [(&str, Damage); 9] = [
         ("the older log is missing", |root| std::fs::remove_file(&files_named(root, ".log")[0]).unwrap()),
         ("the older log is empty", |root| cut_to(&files_named(root, ".log")[0], 0)),
         ("the older log is truncated", |root| cut_to(&files_named(root, ".log")[0], 50)),
         ("a table file is missing", |root| std::fs::remove_file(&files_named(root, ".sst")[0]).unwrap()),
+        ("a table file is truncated", |root| cut_to(&files_named(root, ".sst")[0], 50)),
         ("CURRENT is missing", |root| std::fs::remove_file(root.join("1/CURRENT")).unwrap()),
         ("the pointer is missing", |root| std::fs::remove_file(root.join("current")).unwrap()),
         ("the pointer names a missing generation", |root| std::fs::write(root.join("current"), "7").unwrap()),

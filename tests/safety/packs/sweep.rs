@@ -34,10 +34,11 @@ const KINDS: [&str; 17] = [
     "blobs.used",
     "packs.used",
     "packs/reserve",
+    // First, because a rebuilt index has no such file yet.
+    "packs/index/*.sst",
     "packs/index/CURRENT",
     "packs/index/MANIFEST-*",
     "packs/index/*.log",
-    "packs/index/*.sst",
     "packs/index/OPTIONS-*",
     "packs/index/IDENTITY",
     "packs/index/LOCK",

@@ -43,7 +43,7 @@ impl Packs {
         lock: impl Fn(BlobId) -> G,
         mut damaged: impl FnMut(&CopyRecord),
     ) -> Result<bool, StoreError> {
-        if self.freeing(|| self.index.make(&self.segments))? {
+        if self.freeing(|| self.index.make(&self.segments))? || !self.index.verify_counts(&self.segments)? {
             return Ok(true);
         }
         let is_reserve_held = self.reserve.keep()?;

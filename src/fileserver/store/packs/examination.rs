@@ -57,8 +57,7 @@ impl Packs {
     /// Checks that every segment with live copies exists and is long enough. It reads no file.
     pub(in super::super) fn check_segments(&self) -> Result<(), StoreError> {
         let (mut short, mut changed) = (BTreeMap::new(), Vec::new());
-        for segment in self.index.segments() {
-            let live = self.index.live(segment);
+        for (segment, live) in self.index.rows() {
             let state = self.segments.state(segment)?;
             let length = state.map_or(0, |state| state.length);
             // Compaction may have emptied and unlinked it meanwhile.
@@ -148,7 +147,12 @@ impl Packs {
         let findings = self.findings();
         let (is_listed, retained) = (findings.due.contains(&segment), findings.retained.get(&segment).copied());
         drop(findings);
-        let is_unexamined = |live: Live| live.coverage.is_some_and(|known| known.stamp == 0);
+        // A file without any record may be one that is just being restored.
+        let has_changed =
+            |known: Coverage| matches!(self.segments.state(segment), Ok(Some(now)) if now.stamp != known.stamp);
+        let is_unexamined = |live: Live| {
+            live.coverage.is_some_and(|known| known.stamp == 0 || (known.length == 0 && has_changed(known)))
+        };
         is_listed
             || match retained {
                 Some(state) => state != self.segments.state(segment).unwrap_or_default(),

@@ -25,7 +25,7 @@ use rustix::io::Errno;
 
 pub(in super::super) use self::files::FileRow;
 pub(super) use self::rows::{Coverage, Live, Row};
-use self::rows::{Levels, decode, get, put_segment, segment_key, write};
+use self::rows::{Levels, counts_match_rows, decode, get, put_segment, segment_key, write};
 use super::super::{CopyRecord, StoreError, disk};
 use super::record::{Head, Place};
 use super::segments::Segments;
@@ -60,6 +60,8 @@ pub(super) struct Index {
     making: Mutex<()>,
     /// How often something that it knew, or was to know, was lost.
     losses: AtomicU64,
+    /// The opening of the database whose counts were found to match its rows.
+    verified: AtomicU64,
 }
 
 impl Index {
@@ -73,6 +75,7 @@ impl Index {
             writing: Mutex::default(),
             making: Mutex::default(),
             losses: AtomicU64::new(0),
+            verified: AtomicU64::new(0),
         };
         match index.reopen(segments, 0, false) {
             Ok(()) | Err(StoreError::Unready) => Ok(index),
@@ -83,6 +86,11 @@ impl Index {
     /// The segments that something of use is in, as far as is known.
     pub(super) fn segments(&self) -> Vec<u32> {
         self.levels().live.iter().filter(|(_, live)| live.copies > 0).map(|(segment, _)| *segment).collect()
+    }
+
+    /// All segments that have a row, with or without live copies.
+    pub(super) fn rows(&self) -> Vec<(u32, Live)> {
+        self.levels().live.iter().map(|(segment, live)| (*segment, *live)).collect()
     }
 
     pub(super) fn get(&self, segments: &Segments, blob_id: BlobId) -> Result<Option<Row>, StoreError> {
@@ -203,6 +211,23 @@ impl Index {
         })
     }
 
+    /// Compares the counts with the rows, once after each opening. If they differ, as when one file of the database was replaced
+    /// by an older one, the index is rebuilt. Returns whether the counts can be trusted.
+    pub(super) fn verify_counts(&self, segments: &Segments) -> Result<bool, StoreError> {
+        let openings = self.open.read().unwrap_or_else(PoisonError::into_inner).openings;
+        if self.verified.load(Ordering::Relaxed) == openings {
+            return Ok(true);
+        }
+        if self.ask(segments, counts_match_rows)? {
+            self.verified.store(openings, Ordering::Relaxed);
+            return Ok(true);
+        }
+        match self.reopen(segments, openings, true) {
+            Ok(()) | Err(StoreError::Unready) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Whether it is being made anew.
     pub(super) fn is_lost(&self) -> bool {
         self.open.read().unwrap_or_else(PoisonError::into_inner).is_lost
@@ -297,10 +322,10 @@ impl Index {
         self.reopen(segments, openings, false)
     }
 
-    /// Stores a segment's row as the releases before [`Coverage`] did.
+    /// Overwrites the stored row of a segment.
     #[cfg(test)]
-    pub(super) fn drop_coverage(&self, segment: u32) {
-        self.note(|db| put_segment(db, segment, Live { coverage: None, ..self.live(segment) }));
+    pub(super) fn change_row(&self, segment: u32, change: impl FnOnce(Live) -> Live) {
+        self.note(|db| put_segment(db, segment, change(self.live(segment))));
     }
 
     /// Opens it where the disk has no room left to open it for writing. Nothing where it may not know all that is here.

@@ -1,6 +1,6 @@
 use super::keys::{self, Ending};
 use super::{delete_expiry, put_expiry, read, stretch, write};
-use crate::machine::record::{Nothing, Number, Record};
+use crate::machine::record::{Nothing, Number};
 use crate::machine::rows::{Grant, Lock, Token, User};
 use crate::machine::{Fault, Fence, FileId, Permission, ReadStore, Sha256, Store, Table, UserId};
 

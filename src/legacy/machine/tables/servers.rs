@@ -1,5 +1,5 @@
 use super::keys;
-use super::{read, stretch, write};
+use super::{read, write};
 use crate::machine::record::{Record, RingOrder};
 use crate::machine::rows::{Placement, Server};
 use crate::machine::{BlobId, Fault, ReadStore, ServerId, Store, Table};

@@ -1,8 +1,7 @@
 use super::keys::{self, Ending};
-use super::{delete_expiry, put_expiry, read, stretch, write};
-use crate::machine::record::Record;
+use super::{delete_expiry, put_expiry, read, write};
 use crate::machine::rows::{Garbage, Hold, Repair, Sweep, SweepKind};
-use crate::machine::{BlobId, CopyAt, CopyId, Fault, FileId, HoldId, ReadStore, ServerId, Store, Table};
+use crate::machine::{BlobId, CopyId, Fault, FileId, HoldId, ReadStore, ServerId, Store, Table};
 
 pub(crate) fn garbage(
     store: &dyn ReadStore,

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rocksdb::{DB, Direction, IteratorMode, WriteBatch};
+use rocksdb::{DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
 use super::super::record::{FIELDS, Head, Kind, Place};
 use super::AT_ONCE;
@@ -81,12 +81,13 @@ impl Default for Live {
 }
 
 impl Live {
+    /// A count that would fall below zero was wrong before, which [`counts_match_rows`] finds before a segment is unlinked.
     const fn count(&mut self, head: &Head, is_new: bool) {
         let (bytes, length) = (head.copy.size, head.length());
         (self.copies, self.bytes, self.length) = if is_new {
             (self.copies + 1, self.bytes + bytes, self.length + length)
         } else {
-            (self.copies - 1, self.bytes - bytes, self.length - length)
+            (self.copies.saturating_sub(1), self.bytes.saturating_sub(bytes), self.length.saturating_sub(length))
         };
     }
 
@@ -216,6 +217,27 @@ pub(super) fn decode(value: &[u8]) -> Option<Row> {
 
 pub(super) fn segment_key(segment: u32) -> Vec<u8> {
     [&SEGMENTS[..], &segment.to_be_bytes()].concat()
+}
+
+/// Whether the stored counts of all segments are those of the rows. It reads the whole index, as of one moment.
+pub(super) fn counts_match_rows(db: &DB) -> Result<bool, rocksdb::Error> {
+    let mut options = ReadOptions::default();
+    options.fill_cache(false);
+    options.set_iterate_upper_bound(marker(2));
+    let (mut counted, mut stored) = (BTreeMap::<u32, Live>::new(), BTreeMap::new());
+    for row in db.iterator_opt(IteratorMode::Start, options) {
+        let (key, value) = row?;
+        if key.len() == size_of::<BlobId>() {
+            let Some(row) = decode(&value) else { return Ok(false) };
+            counted.entry(row.place.segment).or_default().count(&row.head, true);
+        } else if key.starts_with(&SEGMENTS)
+            && let (Some(segment), Some(live)) = (key.last_chunk::<4>(), Live::decode(&value))
+            && live.copies > 0
+        {
+            stored.insert(u32::from_be_bytes(*segment), Live { coverage: Live::default().coverage, ..live });
+        }
+    }
+    Ok(counted == stored)
 }
 
 pub(super) fn put_segment(db: &DB, segment: u32, live: Live) -> Result<(), rocksdb::Error> {

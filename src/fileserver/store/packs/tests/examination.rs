@@ -155,11 +155,20 @@ fn an_older_version_of_a_segment_is_noticed_without_a_scrub() {
 #[test]
 fn the_rows_of_an_earlier_release_are_counted_down_as_before() {
     let (root, segment, first, second) = two_segments();
-    open(&packs_in(&root)).index.drop_coverage(1);
+    open(&packs_in(&root)).index.change_row(1, |live| Live { coverage: None, ..live });
     let packs = open(&packs_in(&root));
     assert_eq!(packs.index.live(1).coverage, None);
     clear_up(&packs, |_| {});
     assert!(!segment.exists());
+    holds(&packs, &both(&first, &second));
+}
+
+#[test]
+fn a_count_that_is_too_low_unlinks_nothing() {
+    let (root, _, first, second) = two_segments();
+    open(&packs_in(&root)).index.change_row(1, |live| Live { copies: 0, bytes: 0, length: 0, ..live });
+    let packs = open(&packs_in(&root));
+    clear_up(&packs, |_| {});
     holds(&packs, &both(&first, &second));
 }
 
