@@ -56,7 +56,11 @@ pub(super) struct RebuildGate<G> {
 
 impl<G: Inbound> Inbound for RebuildGate<G> {
     fn serve(&self, arrived: Arrived) -> BoxFuture<'static, Result<Bytes, String>> {
-        let is_ours = || arrived.cluster.is_some() && arrived.cluster == self.node.identity.cluster_id();
+        // The next gate refuses callers of another cluster or generation.
+        let is_ours = || {
+            let own = &self.node.identity;
+            arrived.cluster.is_some() && arrived.cluster == own.cluster_id() && arrived.generation == own.generation()
+        };
         let Some(refusal) = self.node.refusal().filter(|_| is_ours()) else { return self.next.serve(arrived) };
         let (node, from) = (Arc::clone(&self.node), arrived.from);
         let before_raft = node.raft.get().is_none();
