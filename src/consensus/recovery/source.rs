@@ -4,21 +4,19 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use futures_util::future::BoxFuture;
-use openraft::EntryPayload;
 use openraft::storage::RaftLogReader;
 
+use super::super::apply::apply_to;
 use super::super::files;
 use super::super::log::{LogOptions, LogStore};
-use super::super::machine::Machine;
 use super::super::records::AppliedRecord;
 use super::super::snapshot::Snapshots;
 use super::super::state::{Pace, StateStore};
 use super::super::stopper::Stopper;
 use super::super::tasks::{Executor, Tasks, Work};
-use super::super::types::{Entry, StoredMembership};
 use super::staging::Staging;
 use super::{Summary, machine};
-use ringmaster_domain::{NodeId, Overlay, ReadStore, Table};
+use ringmaster_domain::{NodeId, ReadStore, Table};
 use ringmaster_rocks::Shared;
 
 /// Bytes of log entries that are applied in one write.
@@ -112,8 +110,7 @@ pub(super) fn replay(
             let entries = log.limited_get_log_entries(next, end).await?;
             let is_next = entries.first().is_some_and(|entry| entry.log_id.index == next);
             ensure!(is_next, "the log lacks entry {next}");
-            apply(&state, &entries)?;
-            next += entries.len() as u64;
+            next += apply_to(&state.db(), &machine(), &entries, Pace::Patient)?.answers.len() as u64;
         }
         Ok(())
     })?;
@@ -133,26 +130,6 @@ fn rebuild(dir: &Path, staging: &Staging, node: NodeId, purged: Option<u64>) -> 
     }
     ensure!(state.applied().index >= purged, "no snapshot reaches the start of the log: choose another node");
     Ok(state)
-}
-
-fn apply(state: &StateStore, entries: &[Entry]) -> anyhow::Result<()> {
-    let (db, machine) = (state.db(), machine());
-    let latest = db.latest(Pace::Patient);
-    let (mut last, mut membership) = db.applied_state()?;
-    let mut used = db.roster()?.used;
-    let mut rows = Overlay::new(&latest);
-    for entry in entries {
-        match &entry.payload {
-            EntryPayload::Blank => {}
-            EntryPayload::Normal(proposals) => drop(machine.apply(&mut rows, entry.log_id.index, &proposals.0)?),
-            EntryPayload::Membership(change) => {
-                used.extend(change.nodes().map(|(id, _)| *id));
-                membership = StoredMembership::new(Some(entry.log_id), change.clone());
-            }
-        }
-        last = Some(entry.log_id);
-    }
-    Ok(db.write(rows.into_changes(), &AppliedRecord::new(last.as_ref(), &membership), Some(used), Pace::Patient)?)
 }
 
 /// Stages a state with all of `rows`.

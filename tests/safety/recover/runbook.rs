@@ -10,9 +10,6 @@ use serde_json::{Value, json};
 use super::{finish, kill_nodes, run, setup, shell, three_nodes, wait_readable, write};
 use ringmaster_harness::{Cluster, PASSWORD, Port, Process, RESERVE, files_below, until};
 
-/// Whether the binary has `ringmaster safe-mode`.
-const HAS_SAFE_MODE_COMMAND: bool = false;
-
 const BEFORE: &str = "Before a disaster";
 const MAJORITY: &str = "A majority of the directory nodes";
 const INDEX: &str = "The whole index";
@@ -49,10 +46,8 @@ fn the_page_has_no_commands_besides_those_that_are_run_here() {
 fn leave_safe_mode(cluster: &Cluster) {
     let prune = "ringmaster backup backups/later --index-only --prune 1";
     run(cluster, prune).refused("safe mode");
-    if HAS_SAFE_MODE_COMMAND {
-        run(cluster, &block(LEAVE, 0)).succeeded();
-        run(cluster, prune).succeeded();
-    }
+    run(cluster, &block(LEAVE, 0)).succeeded();
+    run(cluster, prune).succeeded();
 }
 
 /// Starts node 4, which waits to be added by node 1. Returns its peer address.
