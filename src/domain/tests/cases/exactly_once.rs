@@ -28,7 +28,8 @@ fn at_second_schema() -> Cluster {
 /// Proposes `command` under an operation of `user`, on a copy of the cluster.
 fn request(cluster: &Cluster, user: UserId, command: Command) -> Result<(), RejectionKind> {
     let (id, fingerprint) = ("request".to_owned(), Sha256([1; 32]));
-    let operation = Operation { user, id, fingerprint, from: String::new(), shown: Vec::new(), until: None };
+    let operation =
+        Operation { keeps_parents: false, user, id, fingerprint, from: String::new(), shown: Vec::new(), until: None };
     let proposal = Proposal { operation: Some(operation), key: None, session: None, command };
     cluster.clone().propose(proposal).map(drop).map_err(|rejection| rejection.kind)
 }

@@ -447,8 +447,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
 }
 
 fn orphan(s: &mut Source<'_>) -> command::Orphan {
-    let copy = s.copy();
-    command::Orphan { blob_id: copy.blob_id, copy_id: copy.copy_id, size: s.number() }
+    command::Orphan { blob_id: s.blob(), copy_id: s.copy_id(), size: s.number() }
 }
 
 fn registration(s: &mut Source<'_>) -> command::RegisterServer {
