@@ -69,8 +69,14 @@ pub(crate) fn record_manifest(dir: &Path) {
 /// tables at an earlier point than others, and deletes the table files that the lost records named.
 ///
 /// # Errors
-/// [`Damaged`], if it has.
+/// [`Damaged`], if it has; the cause, if the file `CURRENT` cannot be read.
 pub(crate) fn check_manifest(dir: &Path) -> anyhow::Result<()> {
+    // RocksDB takes some errors for a missing file, and would replace it by that of a new database.
+    if let Err(error) = fs::read(dir.join("CURRENT"))
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
+        return Err(error).with_context(|| format!("cannot read {}", dir.join("CURRENT").display()));
+    }
     let recorded = || {
         let text = fs::read_to_string(dir.join(OPENED)).ok()?;
         let (name, size) = text.strip_suffix('\n')?.split_once(' ')?;
