@@ -91,6 +91,7 @@ async fn serve_stops_when_a_data_folder_is_not_mounted() {
     for is_of_earlier_release in [false, true] {
         for missing in [&["directory"][..], &["files"], &["directory", "files"]] {
             if is_of_earlier_release {
+                fs::remove_file(serve.path(".has-markers")).expect("removed");
                 fs::remove_file(serve.path("directory.toml.used")).expect("removed");
                 fs::remove_file(serve.path("fileserver.toml.used")).expect("removed");
             }
@@ -106,6 +107,14 @@ async fn serve_stops_when_a_data_folder_is_not_mounted() {
     fs::rename(serve.path("fileserver.toml.used"), serve.home.path().join("marker")).expect("moved");
     serve.expect_start().await;
     assert!(serve.path("files/server.json").exists());
+
+    // And then both folders.
+    for (folder, marker) in [("directory", "directory.toml.used"), ("files", "fileserver.toml.used")] {
+        fs::remove_dir_all(serve.path(folder)).expect("removed");
+        fs::create_dir(serve.path(folder)).expect("made");
+        fs::rename(serve.path(marker), serve.home.path().join(marker)).expect("moved");
+    }
+    serve.expect_start().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

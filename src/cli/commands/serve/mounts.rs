@@ -9,6 +9,9 @@ use std::path::{Path, PathBuf};
 use crate::error::CliError;
 use ringmaster_platform::local;
 
+/// In the folder of `serve`: from now on only the markers count, so that moving them aside has an effect.
+const HAS_MARKERS: &str = ".has-markers";
+
 /// The data directory of one server.
 pub(super) struct DataFolder<'a> {
     path: &'a Path,
@@ -45,15 +48,9 @@ impl<'a> DataFolder<'a> {
             )))
     }
 
-    /// Records that the folder is in use. A failure is only logged, because a server has to start on a full disk.
+    /// Records that the folder is in use.
     pub(super) fn mark(&self) {
-        if is_there(&self.marker) {
-            return;
-        }
-        let created = local::private().create(true).truncate(false).open(&self.marker);
-        if let Err(error) = created.and_then(|_| local::sync_folder(local::folder_of(&self.marker))) {
-            tracing::warn!(file = %self.marker.display(), %error, "cannot record that a data directory is in use");
-        }
+        create_marker(&self.marker);
     }
 
     fn has_identity(&self) -> bool {
@@ -70,7 +67,8 @@ pub(super) fn check_both(
     files: &DataFolder<'_>,
     has_completed_setup: bool,
 ) -> Result<(), CliError> {
-    if !is_there(&directory.marker) && !is_there(&files.marker) {
+    let has_markers = directory.marker.with_file_name(HAS_MARKERS);
+    if !is_there(&has_markers) {
         // Earlier releases left no markers. The file server is started after the node, and a mount point exists even when it
         // is empty. Configuration files that were only copied to a new folder show no earlier use.
         let has_folders = directory.path.symlink_metadata().is_ok() && files.path.symlink_metadata().is_ok();
@@ -78,9 +76,21 @@ pub(super) fn check_both(
             directory.mark();
             files.mark();
         }
+        create_marker(&has_markers);
     }
     directory.check()?;
     files.check()
+}
+
+/// A failure is only logged, because a server has to start on a full disk.
+fn create_marker(marker: &Path) {
+    if is_there(marker) {
+        return;
+    }
+    let created = local::private().create(true).truncate(false).open(marker);
+    if let Err(error) = created.and_then(|_| local::sync_folder(local::folder_of(marker))) {
+        tracing::warn!(file = %marker.display(), %error, "cannot record that a data directory is in use");
+    }
 }
 
 /// An error other than "not found" is left to the server, which reports it when it opens the folder.
