@@ -106,6 +106,8 @@ async fn upgraded_cluster_serves_its_data(late: &str, commits_the_last_entries: 
     })
     .await;
 
+    // A replica that differed would be replaced by a snapshot, which only safe mode reveals.
+    assert_eq!(session.get("/safe-mode").await["causes"], json!([]));
     let [first, second, third] = stop_at_one_log_index(&mut cluster, &mut session, NODES).await;
     assert_eq!(first, second, "converting a state and converting the log that leads to it give the same rows");
     assert_eq!(first, third);
