@@ -60,18 +60,36 @@ pub(super) fn remove(dir: &Path) -> anyhow::Result<Vec<Removed>> {
         let bytes = read(&dir.join(name))?;
         // RocksDB starts a new log before it syncs the previous one, so logs without data may follow the torn one.
         if bytes.iter().any(|byte| *byte != 0) {
-            removed.extend(cut(dir, name, bytes)?);
+            if let Some(tear) = find_tear(&bytes) {
+                removed.push(cut(dir, name, bytes, tear.from)?);
+            }
             break;
         }
     }
     if let Some((name, _)) = super::super::damage::manifest(dir) {
-        removed.extend(cut(dir, &name, read(&dir.join(&name))?)?);
+        let bytes = read(&dir.join(&name))?;
+        // RocksDB syncs the manifest after each change, so zeros that cover further records are not from a power cut.
+        if let Some(tear) = find_tear(&bytes).filter(|tear| tear.is_last_fragment) {
+            link_data_files(dir, &dir.join(format!("torn-{name}-files")))?;
+            removed.push(cut(dir, &name, bytes, tear.from)?);
+        }
     }
     Ok(removed)
 }
 
-fn cut(dir: &Path, name: &str, mut bytes: Vec<u8>) -> anyhow::Result<Option<Removed>> {
-    let Some(keep) = torn_from(&bytes) else { return Ok(None) };
+/// Keeps the table files and write-ahead logs in `saved`, because RocksDB deletes those that only a removed record names.
+fn link_data_files(dir: &Path, saved: &Path) -> anyhow::Result<()> {
+    files::make_dir(saved)?;
+    for name in files::list_names(dir)?.iter().filter(|name| name.ends_with(".sst") || name.ends_with(".log")) {
+        let (from, to) = (dir.join(name), saved.join(name));
+        if !to.exists() {
+            fs::hard_link(&from, &to).with_context(|| format!("cannot link {} to {}", from.display(), to.display()))?;
+        }
+    }
+    files::sync_dir(saved)
+}
+
+fn cut(dir: &Path, name: &str, mut bytes: Vec<u8>, keep: usize) -> anyhow::Result<Removed> {
     let (file, saved) = (dir.join(name), dir.join(format!("torn-{name}-from-{keep}.bytes")));
     let bytes = bytes.split_off(keep);
     files::write_atomically(&saved, |out| out.write_all(&bytes))?;
@@ -81,11 +99,18 @@ fn cut(dir: &Path, name: &str, mut bytes: Vec<u8>) -> anyhow::Result<Option<Remo
         file.sync_all()
     };
     truncate().with_context(|| format!("cannot truncate {}", file.display()))?;
-    Ok(Some(Removed { file, saved, bytes }))
+    Ok(Removed { file, saved, bytes })
 }
 
-/// The offset of the first invalid record, if zeros run from a sector boundary inside it to the end of the file.
-fn torn_from(file: &[u8]) -> Option<usize> {
+struct Tear {
+    /// The offset of the torn record.
+    from: usize,
+    /// The file does not extend beyond the fragment in which the zeros begin.
+    is_last_fragment: bool,
+}
+
+/// The first invalid record, if zeros run from a sector boundary inside it to the end of the file.
+fn find_tear(file: &[u8]) -> Option<Tear> {
     let zeros = file.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1).next_multiple_of(SECTOR);
     let (mut at, mut record) = (0, 0);
     loop {
@@ -102,7 +127,7 @@ fn torn_from(file: &[u8]) -> Option<usize> {
         let end = at + length;
         let stored = u32::from_le_bytes([header[0], header[1], header[2], header[3]]);
         if file.get(at + HEADER - 1..end).is_none_or(|covered| checksum(covered) != stored) {
-            return (zeros < end.min(file.len())).then_some(record);
+            return (zeros < end.min(file.len())).then_some(Tear { from: record, is_last_fragment: file.len() <= end });
         }
         at = end;
         if !matches!(header[6], FIRST | MIDDLE) {
@@ -160,12 +185,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (log, ends) = write(dir.path(), &[485, 3_000, 70_000, 10, 25_000, 6_000]);
         let sound = fs::read(log).unwrap();
-        assert_eq!(torn_from(&sound), None);
+        assert!(find_tear(&sound).is_none());
         for boundary in (0..sound.len()).step_by(SECTOR) {
             let mut torn = sound.clone();
             torn[boundary..].fill(0);
             let complete = ends.iter().copied().rfind(|end| *end <= boundary).unwrap_or(0);
-            assert_eq!(torn_from(&torn), Some(complete), "{boundary}");
+            assert_eq!(find_tear(&torn).map(|tear| tear.from), Some(complete), "{boundary}");
         }
     }
 
@@ -206,6 +231,37 @@ mod tests {
             assert!(open(dir.path()).is_err(), "{what}");
             assert!(fs::read(&log).unwrap() == bytes && saved(dir.path()).is_empty(), "{what}");
         }
+    }
+
+    #[test]
+    fn a_manifest_is_cut_only_in_its_last_record_and_its_files_are_kept() {
+        for (further_zeros, opens) in [(0, true), (200, false)] {
+            let dir = tempfile::tempdir().unwrap();
+            let (log, _) = write(dir.path(), &[100]);
+            let name = crate::damage::manifest(dir.path()).unwrap().0;
+            let mut bytes = fs::read(dir.path().join(&name)).unwrap();
+            // The header of a record of 1,024 bytes that were never written.
+            bytes.extend([1, 2, 3, 4, 0, 4, 1]);
+            bytes.resize(bytes.len() + 1_024 + further_zeros, 0);
+            fs::write(dir.path().join(&name), &bytes).unwrap();
+            assert_eq!(open(dir.path()).ok().map(|medium| rows(&medium)), opens.then_some(1));
+            let kept = dir.path().join(format!("torn-{name}-files")).join(log.file_name().unwrap());
+            assert_eq!(kept.exists(), opens);
+            assert!(opens || fs::read(dir.path().join(&name)).unwrap() == bytes);
+        }
+    }
+
+    #[test]
+    fn a_log_whose_current_file_was_unreadable_for_one_start_opens_again() {
+        let dir = tempfile::tempdir().unwrap();
+        write(dir.path(), &[100]);
+        let (current, away) = (dir.path().join("CURRENT"), dir.path().join("away"));
+        fs::rename(&current, &away).unwrap();
+        std::os::unix::fs::symlink(&current, &current).unwrap();
+        assert!(!open(dir.path()).err().unwrap().is::<crate::damage::Damaged>());
+        assert!(current.is_symlink());
+        fs::rename(&away, &current).unwrap();
+        assert_eq!(rows(&open(dir.path()).unwrap()), 1);
     }
 
     #[test]
