@@ -44,7 +44,8 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot(on: On) {
 
 /// Snapshots come and go meanwhile; the log behind them stays.
 async fn a_node_that_was_away_for_a_while_gets_what_it_lacks(on: On) {
-    let tuning = Tuning { snapshot_after: 100, ..Tuning::default() };
+    // With the default reserve, a machine with less than a tenth of its disk free keeps no log.
+    let tuning = Tuning { snapshot_after: 100, disk_reserve: Some(1 << 20), ..Tuning::default() };
     let mut cluster = Cluster::started(on, 3, tuning).await;
     let away = cluster.follower().await;
     cluster.kill(away);
