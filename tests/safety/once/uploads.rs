@@ -119,3 +119,17 @@ async fn a_repeated_multipart_upload_undoes_nothing() {
     assert_eq!(cluster.post(admin, 0, &complete, &list).await, (200, stat));
     assert_eq!(cluster.read(admin, 0, "/f").await, Err(404));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_key_may_begin_and_finish_an_upload() {
+    let cluster = forgetful().await;
+    let admin = &cluster.admin;
+    let keyed = |method, call: &str| tus(&cluster, admin, method, call).header("Idempotency-Key", "key");
+    let location = header(&send(keyed(Method::POST, "/uploads?path=/f").header("Upload-Length", 5)).await, "location");
+    assert_eq!(cluster.insist_put(admin, 0, "/write?path=/f", b"other").await.0, 201);
+    let patch = keyed(Method::PATCH, &location).header("Content-Type", OFFSET_OCTETS).header("Upload-Offset", 0);
+    assert_eq!(send(patch.body("bytes")).await.status(), 409);
+    let finish = json!({"upload_id": location.rsplit('/').next(), "path": "/g"});
+    assert_eq!(send(keyed(Method::POST, "/uploads/finish").json(&finish)).await.status(), 200);
+    assert_eq!(cluster.read(admin, 0, "/g").await, Ok(b"bytes".to_vec()));
+}

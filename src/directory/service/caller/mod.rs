@@ -10,7 +10,7 @@ mod proof;
 mod signing;
 
 pub(crate) use actor::Actor;
-pub(super) use operation::{OperationName, check_key, entry, fingerprint};
+pub(super) use operation::{KeySpace, OperationName, check_key, entry, fingerprint};
 pub use proof::{Proof, SecretKey};
 
 use std::net::IpAddr;

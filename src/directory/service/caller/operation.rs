@@ -15,6 +15,15 @@ const LONGEST_KEY: usize = 250;
 /// where copies have to be made anew, and nobody else knows the name.
 const KEPT_MS: u64 = 10 * 60 * 1000;
 
+/// The namespaces of a client's idempotency keys. The beginnings of uploads have their own, because a client may send one key
+/// with every request of an upload, including the one that finishes it.
+#[derive(Clone, Copy)]
+pub(crate) enum KeySpace {
+    Changes,
+    Uploads,
+    UploadsInParts,
+}
+
 impl Caller {
     /// The client names the change itself, so that it may send it again. What it names is one change: the next one of the same
     /// request needs a name of its own.
@@ -35,9 +44,18 @@ impl Caller {
     /// The name of the next change: a fresh one where the client gave none, so that the node's own retry after a change of
     /// leader is safe.
     pub(crate) fn name(&self) -> OperationName {
-        // A client's names and the node's own live in two name spaces, so that neither can take the other's.
+        self.name_in(KeySpace::Changes)
+    }
+
+    fn name_in(&self, space: KeySpace) -> OperationName {
+        // A client's names and the node's own have different prefixes, so that neither can take the other's.
+        let prefix = match space {
+            KeySpace::Changes => 'c',
+            KeySpace::Uploads => 'u',
+            KeySpace::UploadsInParts => 'm',
+        };
         match &self.change_name {
-            Some(key) => self.with_terms(OperationName::of_client(format!("c:{key}"), &self.by)),
+            Some(key) => self.with_terms(OperationName::of_client(format!("{prefix}:{key}"), &self.by)),
             None => self.fresh_name(),
         }
     }
@@ -65,6 +83,12 @@ impl Caller {
     /// The same for a user who was asked for already.
     pub(crate) async fn change_of(&self, user: UserId, command: Command) -> ApiResult<Outcome> {
         let operation = self.name().operation(&self.node, user, &Asked::change(command.clone()));
+        self.propose(operation, command).await
+    }
+
+    /// Makes a change once, under the client's key in `space`.
+    pub(crate) async fn change_in(&self, space: KeySpace, command: Command) -> ApiResult<Outcome> {
+        let operation = self.name_in(space).operation(&self.node, self.user().await?, &Asked::change(command.clone()));
         self.propose(operation, command).await
     }
 

@@ -11,7 +11,7 @@ use super::look::Paging;
 use super::target::Target;
 use super::uploads::{IDLE_MS, begun};
 use crate::error::{ApiError, ApiResult};
-use crate::service::caller::Caller;
+use crate::service::caller::{Caller, KeySpace};
 use crate::transfer::store_file::{self, StoredPart, complete_parts, put_part};
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{self, PartPage, PartsStat, PieceStat};
@@ -46,7 +46,7 @@ impl Caller {
             idle_ms: IDLE_MS,
             purpose: target.purpose(self.shown_locks()),
         };
-        let (upload_id, expires_at) = begun(self.change(|_| command.clone().into()).await?)?;
+        let (upload_id, expires_at) = begun(self.change_in(KeySpace::UploadsInParts, command.clone().into()).await?)?;
         let open = self.read(move |store, who| query::upload_in_parts(store, who.user, upload_id)).await?;
         // A retry after the end of the upload gets the response of the first attempt.
         let now = self.node().handle().cluster_time();

@@ -13,7 +13,7 @@ use super::described::Described;
 use super::look::Paging;
 use super::target::Target;
 use crate::error::{ApiError, ApiResult};
-use crate::service::caller::{Caller, OperationName, entry};
+use crate::service::caller::{Caller, KeySpace, OperationName, entry};
 use crate::transfer::digest::HashState;
 use crate::transfer::retry::hash_only;
 use crate::transfer::store_file::{Begin, Last, Sending, finish_empty, receive, too_large, upload_error};
@@ -74,7 +74,8 @@ impl Caller {
             idle_ms: IDLE_MS,
             purpose: target.purpose(self.shown_locks()),
         };
-        let (upload_id, expires_at) = begun(self.change(|user| begin.command(user).into()).await?)?;
+        let command = begin.command(self.user().await?).into();
+        let (upload_id, expires_at) = begun(self.change_in(KeySpace::Uploads, command).await?)?;
         let open = self.read(move |store, who| query::upload(store, who.user, upload_id)).await?.ok();
         Ok(Begun { upload_id, expires_at, open })
     }
