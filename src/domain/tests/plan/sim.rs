@@ -404,7 +404,8 @@ impl Sim {
         let (uuid, last) = (host.disk.uuid, host.disk.last);
         // Kept on the disk before it is told.
         host.disk.last = Some(next);
-        let url = format!("http://machine{machine}");
+        // One host per disk, so the ring stays in the order of the ids. `cases::machines` covers shared machines.
+        let url = format!("http://disk{}", uuid.0);
         let register = Command::RegisterServer(command::RegisterServer {
             uuid,
             url,
