@@ -6,8 +6,8 @@ use crate::node::App;
 use crate::service::caller::Caller;
 use ringmaster_config::{BaseUrl, MemberUrl};
 use ringmaster_consensus::{MembershipChange, MembershipError, MembershipProgress, Stage};
+use ringmaster_domain::Schema;
 use ringmaster_domain::command::CheckState;
-use ringmaster_domain::{Proposal, Schema};
 use ringmaster_protocol::admin::{MemberProgress, MemberStage, NodeCheck, ReplicaCheck};
 use ringmaster_protocol::problem::Code;
 
@@ -61,7 +61,7 @@ impl Caller {
                 "the cluster cannot check its replicas yet: upgrade every directory node first",
             ));
         }
-        handle.propose(Proposal { operation: None, key: None, session: None, command: CheckState {}.into() }).await??;
+        self.change(|_| CheckState {}.into()).await?;
         self.replica_check().await
     }
 
