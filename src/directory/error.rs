@@ -7,6 +7,10 @@ use ringmaster_consensus::{AskError, ProposeError, ReadError};
 use ringmaster_domain::{Outcome, PathError, Rejection, RejectionKind};
 use ringmaster_protocol::problem::Code;
 
+/// For status lines and errors.
+pub(crate) const SAFE_MODE_IS_ON: &str =
+    "safe mode is on, so deleted data keeps its disk space: see `ringmaster safe-mode status`";
+
 /// A refused or failed request. `detail` is for the client and says what to do; `cause` is for the log alone.
 #[derive(Clone, Debug)]
 pub struct ApiError {

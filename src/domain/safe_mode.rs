@@ -66,6 +66,8 @@ record! {
         pub(crate) highest_era_seen: u64 = 2,
         /// At most one per file server.
         pub(crate) orphans: Vec<OrphanCount> = 3,
+        /// When safe mode was last turned off. Every quarantine starts again then.
+        pub(crate) accepted_at: ClusterTime = 4,
     }
 }
 

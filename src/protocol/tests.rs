@@ -71,6 +71,7 @@ const BODIES: &[(&str, Reader)] = readers! {
     "RestoreTrashed": versions::RestoreTrashed,
     "RestoreVersion": versions::RestoreVersion,
     "RevokeInvite": accounts::RevokeInvite,
+    "SafeModeChange": crate::safe_mode::SafeModeChange,
     "Scrub": admin::Scrub,
     "SetAccount": accounts::SetAccount,
     "SetAddress": admin::SetAddress,

@@ -60,7 +60,7 @@ fn details(state: &SafeMode) -> String {
     let at_least = if state.truncated { "at least " } else { "" };
     format!(
         "{}{}:\n  {at_least}{} copies of deleted, replaced or moved data\n  \
-         {at_least}{} copies ({}) that belong to no file in the index, {} after they were found\n",
+         {at_least}{} copies ({}) that belong to no file in the index, after a quarantine of {}\n",
         causes.collect::<Vec<_>>().concat(),
         if state.on { "to be deleted once safe mode is off" } else { "to be deleted" },
         state.released_copies,

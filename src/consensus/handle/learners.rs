@@ -27,7 +27,7 @@ fn ready(node: &Node, raft: &RaftNode) -> Vec<u64> {
 }
 
 /// The learners whose votes would together make a cluster of one or two voters fault-tolerant.
-pub(super) fn due(node: &Node, raft: &RaftNode) -> Vec<u64> {
+fn due(node: &Node, raft: &RaftNode) -> Vec<u64> {
     let voters = membership(raft).voter_ids().count();
     let ready = if voters < TOLERANT { ready(node, raft) } else { Vec::new() };
     if voters + ready.len() >= TOLERANT { ready } else { Vec::new() }
@@ -46,6 +46,10 @@ impl Node {
 }
 
 impl Task<'_> {
+    pub(super) fn due_learners(&self) -> Vec<u64> {
+        due(self.node, self.raft)
+    }
+
     /// Makes voters of those of `ids` that are learners, in one change.
     pub(super) async fn promote(&self, ids: impl IntoIterator<Item = u64>) -> Result<(), Obstacle> {
         let ids: BTreeSet<u64> = ids.into_iter().filter(|id| !transfer::is_voter(self.raft, *id)).collect();

@@ -27,7 +27,7 @@ use super::RaftNode;
 use super::changes::ChangeState;
 use super::leaders::Leader;
 use super::node::Node;
-use super::{learners, transfer};
+use super::transfer;
 use ringmaster_domain::{NodeId, Schema};
 
 /// How long an answer waits for the end of a change before it says how far it is.
@@ -196,13 +196,13 @@ impl Task<'_> {
             MembershipChange::Add { node, url, peer } => {
                 self.add_learner(*node, &PeerNode { url: url.clone(), peer: peer.clone() }).await?;
                 self.tell(MembershipProgress::at(*node, Stage::Promoting));
-                self.promote(learners::due(self.node, self.raft).into_iter().chain([*node])).await?;
+                self.promote(self.due_learners().into_iter().chain([*node])).await?;
                 Ok(MembershipProgress::at(*node, Stage::Voter))
             }
             MembershipChange::Join { node, url, peer } => {
                 self.add_learner(*node, &PeerNode { url: url.clone(), peer: peer.clone() }).await?;
                 let has_peers = membership(self.raft).voter_ids().count() > 1;
-                self.promote(learners::due(self.node, self.raft).into_iter().chain(has_peers.then_some(*node))).await?;
+                self.promote(self.due_learners().into_iter().chain(has_peers.then_some(*node))).await?;
                 let votes = transfer::is_voter(self.raft, *node);
                 Ok(MembershipProgress::at(*node, if votes { Stage::Voter } else { Stage::Learner }))
             }

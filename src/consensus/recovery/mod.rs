@@ -25,7 +25,7 @@ use super::snapshot::Snapshots;
 use super::state::{Pace, StateStore};
 use super::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
 use ringmaster_domain::rows::{Server, WrappedKey};
-use ringmaster_domain::safe_mode::SafeModeReason;
+use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{ClusterId, NodeId, Overlay, ReadStore, Schema, Sha256, WallTime, check, query, recovery};
 use ringmaster_types::Generation;
@@ -74,6 +74,8 @@ pub struct Summary {
     pub servers: Vec<Server>,
     /// The highest generation counter that the node or its state has seen.
     pub counter: u32,
+    /// The state comes from a recovery that no operator has accepted yet by turning safe mode off.
+    pub is_freshly_recovered: bool,
     /// Damage that the recovery works around, and broken invariants, each in a sentence.
     pub warnings: Vec<String>,
 }
@@ -184,6 +186,9 @@ impl Recovery {
             self.cluster_id
         );
         self.summary.servers = query::servers(&view)?;
+        self.summary.is_freshly_recovered = safe_mode::causes(&view)?
+            .iter()
+            .any(|cause| matches!(cause.reason, SafeModeReason::Recovered | SafeModeReason::IndexRestored));
         self.summary.counter = self.summary.counter.max(recovery::generation_counter(&view)?);
         let violations = check(&view).context("the state cannot be read")?;
         if let Some(first) = violations.first() {

@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use openraft::storage::RaftLogReader;
 
 use super::super::apply::apply_to;
+use super::super::damage::Damaged;
 use super::super::files;
 use super::super::log::{LogOptions, LogStore};
 use super::super::records::AppliedRecord;
@@ -95,7 +96,15 @@ pub(super) fn replay(
     let state = match copied {
         Ok(state) => state,
         Err(error) => {
-            let state = rebuild(dir, staging, node, purged);
+            // Snapshots of a state that a quorum has contradicted are wrong too. A complete log needs no snapshot, which
+            // may share a damaged file with the state.
+            let disagreed = error.downcast_ref::<Damaged>().is_some_and(|damaged| damaged.disagreed);
+            let needs_snapshot = log.is_none() || purged.is_some();
+            ensure!(
+                !(disagreed && needs_snapshot),
+                "the other nodes have contradicted this state: choose another node"
+            );
+            let state = rebuild(needs_snapshot.then_some(dir), staging, node, purged);
             let state = state.with_context(|| format!("the state is unusable ({error:#}) and cannot be rebuilt"))?;
             summary.warnings.push(format!("the state is rebuilt from the snapshot and the log: {error:#}"));
             state
@@ -117,12 +126,11 @@ pub(super) fn replay(
     Ok((state, log.held().term))
 }
 
-/// Stages the node's newest snapshot as its state, or an empty state if the log is complete.
-fn rebuild(dir: &Path, staging: &Staging, node: NodeId, purged: Option<u64>) -> anyhow::Result<StateStore> {
+/// Stages the newest snapshot of the data directory `dir` as the state, or an empty state without one.
+fn rebuild(dir: Option<&Path>, staging: &Staging, node: NodeId, purged: Option<u64>) -> anyhow::Result<StateStore> {
     files::remove_dir(&staging.join("state"))?;
     let state = open_state(staging, node)?;
-    let snapshots = dir.join("snapshots");
-    if snapshots.is_dir()
+    if let Some(snapshots) = dir.map(|dir| dir.join("snapshots")).filter(|snapshots| snapshots.is_dir())
         && let Some(newest) = Snapshots::open(staging.copy(&snapshots, "old-snapshots")?)?.current()
     {
         let mark = AppliedRecord::new(newest.meta.last_log_id.as_ref(), &newest.meta.last_membership);

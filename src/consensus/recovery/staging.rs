@@ -84,7 +84,8 @@ pub(super) fn lock(dir: &Path) -> anyhow::Result<DataDir> {
 /// Refuses a data directory that holds anything but the leftovers of an earlier attempt.
 pub(super) fn ensure_vacant(dir: &Path) -> anyhow::Result<()> {
     let names = if exists(dir)? { files::list_names(dir)? } else { Vec::new() };
-    if let Some(name) = names.iter().find(|name| ![STAGING, "LOCK", "lost+found"].contains(&name.as_str())) {
+    if let Some(name) = names.iter().find(|name| ![STAGING, "LOCK", "lost+found", "node.new"].contains(&name.as_str()))
+    {
         bail!("{} is not empty (it holds {name}): stop its node and move the folder aside", dir.display());
     }
     Ok(())

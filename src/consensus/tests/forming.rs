@@ -60,7 +60,8 @@ async fn a_first_member_that_crashed_after_writing_the_id_goes_on_with_it(on: On
     let members: Vec<_> =
         cluster.members.iter().map(|m| serde_json::json!({"id": m.id.0, "url": m.url, "peer": m.peer})).collect();
     let identity = serde_json::json!({
-        "format": 1, "role": "directory", "node_id": 1, "cluster_name": "test", "cluster_id": id, "members": members
+        "format": 1, "role": "directory", "node_id": 1, "cluster_name": "test", "cluster_id": id, "members": members,
+        "promised_schema": 1
     });
     cluster.start(1).await;
     cluster.kill(1);

@@ -9,7 +9,7 @@ use super::peers::{PeerCall, PeerReply, decode, encode};
 use crate::health::monitor::HealthMonitor;
 use crate::health::timekeeping;
 use crate::placement::allocator::Allocator;
-use crate::repair::confirmation;
+use crate::repair::deletion;
 use crate::repair::progress::Progress;
 use crate::security::secrets::Secrets;
 use crate::transfer::active_reads::Reads;
@@ -69,7 +69,7 @@ impl PeerRouter {
             PeerCall::Secrets(call) => {
                 PeerReply::Secrets(self.secrets.clone().answer(call, handle.status().term).await)
             }
-            PeerCall::ConfirmDeletion(deletion) => PeerReply::Verdict(confirmation::judge(&handle, deletion).await),
+            PeerCall::ConfirmDeletion(intended) => PeerReply::Verdict(deletion::judge(&handle, intended).await),
             PeerCall::Reach(call) => PeerReply::Reach(self.lookout.answer(&handle, call).await),
         })
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::{ReachCall, ReachReply};
 use crate::placement::placer::message::{PlacerCall, PlacerReply};
-use crate::repair::confirmation::{Deletion, Verdict};
+use crate::repair::deletion::{Deletion, Verdict};
 use crate::repair::progress::JobStatus;
 use crate::security::secrets::{SecretsCall, SecretsReply};
 use ringmaster_consensus::{AskError, Handle};

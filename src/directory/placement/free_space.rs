@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, SAFE_MODE_IS_ON};
 use crate::membership::peers::{self, PeerCall, PeerReply, ask_leader};
 use crate::node::Node;
-use crate::service::admin::SAFE_MODE_IS_ON;
 use crate::transfer::active_reads::{LEAST_LINGER_MS, unread_before};
 use ringmaster_domain::plan;
 use ringmaster_domain::query::{self, Maintenance};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream;
 
-use super::confirmation::Deletion;
+use super::deletion::Deletion;
 use crate::health::monitor::address;
 use crate::node::App;
 use ringmaster_client::blobs::BlobError;

@@ -17,8 +17,9 @@
 pub(crate) mod adoption;
 mod assess;
 mod commit;
-pub(crate) mod confirmation;
+mod confirmation;
 pub(crate) mod damage;
+pub(crate) mod deletion;
 mod erase;
 pub(crate) mod expiry;
 pub(crate) mod leader;

@@ -64,7 +64,7 @@ impl Act for AdmitKey {
                     self.replaces,
                     RejectionKind::Forbidden,
                     "a file server with this UUID has another key: if its key is lost, make a join token with --replace \
-                     UUID; a disk that was copied must be emptied before it joins",
+                     UUID; if the disk is a copy of another, move its data directory aside",
                 )?;
                 row.used
             }

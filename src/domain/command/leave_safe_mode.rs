@@ -37,7 +37,7 @@ impl Act for LeaveSafeMode {
         if causes.iter().any(|cause| cause.reason.is_rewind()) {
             era = era.max(highest_era_seen).saturating_add(1);
         }
-        safe_mode::put_evidence(change.store, &Evidence { era, ..Evidence::default() })?;
+        safe_mode::put_evidence(change.store, &Evidence { era, accepted_at: change.now, ..Evidence::default() })?;
         change.store.delete(Table::Meta, keys::meta::SAFE_MODE)?;
         Ok(Outcome::Done)
     }

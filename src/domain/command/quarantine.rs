@@ -5,7 +5,7 @@ use crate::rows::{Garbage, Server};
 use crate::safe_mode::{self, OrphanCount, SafeModeReason};
 use crate::stop::{Stop, require};
 use crate::terms::MAX_COPIES_LISTED;
-use crate::{BlobId, CopyId, Fault, Outcome, RejectionKind, ServerId, query, tables};
+use crate::{BlobId, CopyId, Fault, Outcome, RejectionKind, ServerId, tables};
 
 const WINDOW_MS: u64 = 24 * 60 * 60 * 1000;
 /// A server's orphans within [`WINDOW_MS`] may be one part in this many of its copies or bytes.
@@ -53,7 +53,7 @@ impl Act for Quarantine {
         let (mut rows, mut bytes) = (0, 0_u64);
         for &Orphan { blob_id, copy_id, size } in &self.orphans {
             let listed = tables::garbage(change.store, self.server_id, blob_id, copy_id)?.is_some();
-            if !listed && query::extent_of_blob(change.store, &servers, blob_id)?.is_none() {
+            if !listed && tables::extent_of_blob(change.store, &servers, blob_id)?.is_none() {
                 let row = Garbage { since: change.now, deleted_at: None, orphan_bytes: Some(size) };
                 tables::put_garbage(change.store, self.server_id, blob_id, copy_id, &row)?;
                 rows += 1;

@@ -77,6 +77,7 @@ impl Planner<'_> {
         let (now, pressed) = (self.observed.now, &self.observed.pressed);
         let policy = tables::policy(self.store)?;
         let linger_ms = policy.garbage_linger_ms;
+        let accepted_at = safe_mode::evidence(self.store)?.accepted_at;
         if !std::mem::replace(&mut position.listed, true) {
             // The time for which all stay may be shorter by now.
             position
@@ -100,8 +101,11 @@ impl Planner<'_> {
             let mut due: Vec<CopyAt> = Vec::new();
             for (_, copy, row) in rows.iter().filter(|(.., row)| row.deleted_at.is_none()) {
                 let is_orphan = row.orphan_bytes.is_some();
-                let due_at =
-                    row.since.plus_ms(if is_orphan { linger_ms.max(policy.quarantine_ms()) } else { linger_ms });
+                let due_at = if is_orphan {
+                    row.since.max(accepted_at).plus_ms(linger_ms.max(policy.quarantine_ms()))
+                } else {
+                    row.since.plus_ms(linger_ms)
+                };
                 // One refused upload presses every server, which is not reason enough to end a quarantine.
                 let needs_space = pressed.contains(id) && (is_full || !is_orphan);
                 if due_at <= now || (row.since < self.observed.unread_before && needs_space) {

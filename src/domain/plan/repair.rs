@@ -218,7 +218,7 @@ impl ExtentRepair {
     }
 
     /// The copies that must be read and verified before `change` is proposed: those that it keeps unchecked while it
-    /// drops a copy from a server that is still there.
+    /// drops another one.
     #[doc(hidden)]
     pub fn relied_on(&self, change: &NewHome) -> Vec<(ServerId, CopyId)> {
         let server_of = |slot: &Slot| match slot {
@@ -226,8 +226,11 @@ impl ExtentRepair {
             Slot::Made(receipt) => receipt.server_id,
         };
         let stays = |id: ServerId| change.slots.iter().any(|slot| server_of(slot) == id);
-        let drops =
-            |(replica, state): &(Replica, ReplicaState)| *state != ReplicaState::Gone && !stays(replica.server_id);
+        // A copy that was just made or verified takes the place of one on a dead server.
+        let has_fresh = change.slots.iter().any(|slot| matches!(slot, Slot::Made(_)));
+        let drops = |(replica, state): &(Replica, ReplicaState)| {
+            !(stays(replica.server_id) || (has_fresh && *state == ReplicaState::Gone))
+        };
         if !self.replicas.iter().any(drops) {
             return Vec::new();
         }

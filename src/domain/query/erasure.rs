@@ -35,12 +35,7 @@ pub fn copy_state(store: &dyn ReadStore, copy: CopyAt) -> Result<CopyState, Faul
 /// # Errors
 /// When the storage fails.
 pub fn extent_of_blob(store: &dyn ReadStore, servers: &[Server], blob: BlobId) -> Result<Option<ExtentAt>, Fault> {
-    for server in servers {
-        if let Some(placement) = tables::placement(store, server.server_id, blob)? {
-            return Ok(Some(placement.at));
-        }
-    }
-    Ok(None)
+    tables::extent_of_blob(store, servers, blob)
 }
 
 /// The record at `at`, if it is still that of the blob.

@@ -28,6 +28,7 @@ mod uploads;
 mod versions;
 mod walk;
 
+pub use crate::rows::PartsStat;
 pub use absence::{AbsencePage, absence};
 pub use accounts::{
     Heard, SessionStat, UserPage, UserStat, answer_again, heard, invites, may_sign_up, opened_at, operation, session,
@@ -52,8 +53,7 @@ pub use locks::{Standing, StandingLock, locks, standing};
 pub use maintenance::{AtRisk, Maintenance, ToDelete, Viewer, at_risk, upkeep};
 pub use objects::{Object, ObjectPage, Wanted, objects};
 pub use parts::{
-    Judged, PartPage, PartsStat, PieceStat, completed, judge_parts, parts, parts_after, pieces, precheck_part,
-    upload_in_parts,
+    Judged, PartPage, PieceStat, completed, judge_parts, parts, parts_after, pieces, precheck_part, upload_in_parts,
 };
 pub use properties::{PropertyList, properties};
 pub use retention::{RetentionStat, retention, retentions};

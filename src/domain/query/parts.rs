@@ -6,7 +6,7 @@ use super::cursor::{Cursor, Paged};
 use super::{Asked, ExtentStat, MAX_PAGE};
 use crate::attributes::Checksum;
 use crate::response::{Outcome, Stat};
-use crate::rows::{Done, Layout, Part, PartDigest, Parts, Upload};
+use crate::rows::{Done, Layout, Part, PartDigest, PartsStat};
 use crate::rules;
 use crate::stop::{Stop, reject, settle};
 use crate::tables;
@@ -15,14 +15,6 @@ use crate::{Command, ContentId, ExtentAt, Fault, ReadStore, RejectionKind, Sha25
 
 /// Parts that are read at once.
 const PAGE: usize = 1000;
-
-/// An upload in parts as whoever sends it sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartsStat {
-    pub upload_id: ContentId,
-    pub upload: Upload,
-    pub parts: Parts,
-}
 
 /// A page of the parts of an upload that are no pieces yet, in the order of their numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]

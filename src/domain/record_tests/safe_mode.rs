@@ -8,8 +8,13 @@ pub(super) fn records(golden: &mut Golden) {
     golden.add("row.garbage.orphan", &Garbage { since, deleted_at: None, orphan_bytes: Some(0) });
     golden.add("row.safe_mode.cause", &Cause { reason, detail: "why".to_owned() });
     let orphans = vec![OrphanCount { server_id, since, copies: 3, bytes: 4 }];
-    golden.add("row.safe_mode.evidence", &Evidence { era: 5, highest_era_seen: 6, orphans });
+    golden
+        .add("row.safe_mode.evidence", &Evidence { era: 5, highest_era_seen: 6, orphans, accepted_at: ClusterTime(7) });
     golden.add("row.policy.growing", &Policy { raises_copies: true, raises_min_copies: true, ..Policy::default() });
+    golden.add(
+        "row.directory.stays",
+        &Entry { stays: true, ..entry(EntryKind::Directory(Span { components: 2, bytes: 30 })) },
+    );
     golden.command("check_state", command::CheckState {}.into());
     let enter = command::SetSafeMode { admin: Some(UserId(1)), ..command::SetSafeMode::on(reason, "why") };
     golden.command("set_safe_mode", enter.into());

@@ -85,3 +85,11 @@ record! {
         pub through: u32 = 4,
     }
 }
+
+/// An upload in parts as its sender sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartsStat {
+    pub upload_id: ContentId,
+    pub upload: super::Upload,
+    pub parts: Parts,
+}

@@ -85,3 +85,17 @@ pub(crate) fn placements_after(
     let rows = stretch(store, Table::Placements, &keys::server(server), &from, limit)?;
     rows.iter().map(|(key, value)| Ok((keys::read_placement(key)?.1, Placement::from_bytes(value)?))).collect()
 }
+
+/// The extent that has a copy of the blob on any of `servers`.
+pub(crate) fn extent_of_blob(
+    store: &dyn ReadStore,
+    servers: &[Server],
+    blob: BlobId,
+) -> Result<Option<crate::ExtentAt>, Fault> {
+    for server in servers {
+        if let Some(placement) = placement(store, server.server_id, blob)? {
+            return Ok(Some(placement.at));
+        }
+    }
+    Ok(None)
+}

@@ -132,19 +132,54 @@ async fn deleting_many_files_does_not_turn_safe_mode_on() {
     assert_eq!(state(&cluster).await["on"], false);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn lowering_copies_keeps_the_good_copy() {
-    let cluster = Cluster::set_up(quick(1, 2)).await;
-    let_garbage_collection_run(&cluster).await;
-    store(&cluster, 0..1).await;
+/// Stores one file on two servers and flips a bit in its first copy. Returns the position of the other server.
+async fn store_with_a_rotten_first_copy(cluster: &Cluster) -> usize {
+    // The scrubber's first pass must not find the damage.
+    let_garbage_collection_run(cluster).await;
+    store(cluster, 0..1).await;
     let first = cluster.get(0, "/stat?path=/0").await.1["replicas"][0]["server_id"].as_u64().unwrap();
-    let blobs = files_below(&cluster.servers[cluster.positions().await[&first]].data.join("blobs"));
+    let first = cluster.positions().await[&first];
+    let blobs = files_below(&cluster.servers[first].data.join("blobs"));
     let [copy] = &blobs[..] else { panic!("{blobs:?}") };
     let mut bytes = std::fs::read(copy).unwrap();
     bytes[1000] ^= 1;
     std::fs::write(copy, bytes).unwrap();
+    1 - first
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn lowering_copies_keeps_the_good_copy() {
+    let cluster = Cluster::set_up(quick(1, 2)).await;
+    store_with_a_rotten_first_copy(&cluster).await;
     admin(&cluster, "/admin/policy", json!({"copies": 1})).await;
     until("one copy is left", async || cluster.blobs_on_disks().len() == 1).await;
     assert_eq!(cluster.read(&cluster.admin, 0, "/0").await, Ok(noise(0, SIZE)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lowering_copies_keeps_the_good_copy_of_a_server_that_is_down() {
+    let mut cluster = Cluster::set_up(quick(1, 2).without_grace_periods()).await;
+    let good = store_with_a_rotten_first_copy(&cluster).await;
+    cluster.servers[good].kill();
+    cluster.wait_state(good, "down").await;
+    admin(&cluster, "/admin/policy", json!({"copies": 1})).await;
+    let_garbage_collection_run(&cluster).await;
+    cluster.servers[good].start();
+    wait_readable(&cluster, 0..1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_that_is_refused_in_its_commit_leaves_no_orphan() {
+    let cluster = Cluster::set_up(quick(1, 1)).await;
+    let user = cluster.user("guest").await;
+    let (sender, receiver) = tokio::sync::mpsc::channel::<std::io::Result<Vec<u8>>>(1);
+    let body = futures_util::stream::unfold(receiver, async |mut receiver| Some((receiver.recv().await?, receiver)));
+    let request = cluster.http.put(format!("{}/write?path=/late", cluster.url(0))).bearer_auth(&user.token);
+    let response = tokio::spawn(request.body(reqwest::Body::wrap_stream(body)).send());
+    sender.send(Ok(noise(1, 4 << 20))).await.unwrap();
+    until("the upload has begun", async || !files_below(&cluster.servers[0].data.join("tmp")).is_empty()).await;
+    assert_eq!(cluster.post(&user, 0, "/logout", &json!({})).await.0, 204);
+    drop(sender);
+    assert_eq!(response.await.unwrap().unwrap().status(), 401);
+    until("the copy is erased without a quarantine", async || cluster.blobs_on_disks().is_empty()).await;
 }

@@ -89,7 +89,7 @@ async fn recover(
 ) -> Result<(Source, Option<Recovered>), CliError> {
     let (preparing, without_log) = (dir.clone(), args.without_log);
     let recovery = blocking(move || Recovery::of_node(&preparing, without_log)).await?;
-    let Summary { last_entry, committed_index, members, servers, counter, mut warnings, .. } =
+    let Summary { last_entry, committed_index, members, servers, counter, is_freshly_recovered, mut warnings, .. } =
         recovery.summary().clone();
     let cluster_id = standing.cluster_id.ok_or_else(|| CliError::refused("the node has just changed: try again"))?;
     let (own, others): (Vec<Member>, Vec<Member>) = members.into_iter().partition(|it| it.id == standing.node_id);
@@ -109,7 +109,7 @@ async fn recover(
     let own_generation = standing.generation;
     let taken = met.filter(|met| *met != own_generation && met.counter() >= own_generation.counter());
     let taken = taken.max_by_key(|met| met.counter());
-    if taken.is_none() && !own_generation.is_original() && others.is_empty() && warnings.is_empty() {
+    if taken.is_none() && is_freshly_recovered && others.is_empty() && warnings.is_empty() {
         return Err(CliError::refused(format!(
             "{} was recovered already: node {} is the only member of generation {own_generation}",
             dir.display(),

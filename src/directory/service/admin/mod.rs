@@ -10,4 +10,3 @@ mod secret;
 mod servers;
 
 pub(crate) use nodes::add_node;
-pub(crate) use safe_mode::SAFE_MODE_IS_ON;

@@ -6,10 +6,6 @@ use ringmaster_domain::safe_mode::{self, MAX_DETAIL_BYTES, SafeModeReason};
 use ringmaster_domain::{command, query};
 use ringmaster_protocol::safe_mode::{SafeMode, SafeModeCause, SafeModeChange};
 
-/// For status lines and errors.
-pub(crate) const SAFE_MODE_IS_ON: &str =
-    "safe mode is on, so deleted data keeps its disk space: see `ringmaster safe-mode status`";
-
 const REASONS: [(SafeModeReason, &str); 6] = [
     (SafeModeReason::Operator, "operator"),
     (SafeModeReason::ReplicasDisagree, "replicas_disagree"),

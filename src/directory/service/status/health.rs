@@ -1,9 +1,8 @@
 //! The cluster's health, computed once for the command line, the web page and the metrics.
 
-use crate::error::ApiResult;
+use crate::error::{ApiResult, SAFE_MODE_IS_ON};
 use crate::node::Node;
 use crate::placement::machines::copies_share_a_machine;
-use crate::service::admin::SAFE_MODE_IS_ON;
 use crate::service::caller::Caller;
 use ringmaster_consensus::{QueryKind, Status};
 use ringmaster_domain::query::{self, Maintenance, Ring};

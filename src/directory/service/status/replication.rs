@@ -33,7 +33,7 @@ impl Caller {
         let told = describe(&upkeep, &at_risk, &job, node.handle().cluster_time());
         let to_delete = node.to_delete(&upkeep, &servers);
         let backup_until = node.backup_until(&upkeep);
-        let safe_mode = is_safe_mode.then(|| crate::service::admin::SAFE_MODE_IS_ON.to_owned());
+        let safe_mode = is_safe_mode.then(|| crate::error::SAFE_MODE_IS_ON.to_owned());
         let held_up =
             hindrance.filter(|_| owed).into_iter().chain(safe_mode).reduce(|one, other| format!("{one}; {other}"));
         Ok(Replication { to_delete, backup_until, held_up, ..told })

@@ -11,17 +11,17 @@ use crate::error::ApiResult;
 use crate::health::monitor::address;
 use crate::node::{App, Node};
 use crate::placement::leases::Placed;
-use crate::repair::confirmation::Deletion;
+use crate::repair::deletion::Deletion;
 use crate::transfer::digest::HashState;
 use crate::transfer::replay::Replay;
 use crate::transfer::upload::{Upload, UploadError, discard, upload};
 use ringmaster_client::blobs::{BlobError, ServerAddress, StoredCopy};
-use ringmaster_domain::query;
 use ringmaster_domain::terms::Receipt;
 use ringmaster_domain::{
     BlobId, ClusterTime, CommandResult, ContentId, CopyId, Outcome, Proposal, Rejection, RejectionKind, ServerId,
     Sha256,
 };
+use ringmaster_domain::{CopyAt, command, query};
 
 /// How often a commit whose receipts were refused is mended and tried again, before the client is asked to.
 const COMMIT_ATTEMPTS: u32 = 4;
@@ -149,10 +149,12 @@ impl BlobWriter<'_> {
             match answer {
                 Err(rejection) if rejection.kind == RejectionKind::StaleReceipt => {
                     last = rejection.detail;
-                    (copies, received_at) = self.mended(&blob, copies, &mut no_room, until).await?;
+                    let given = copies.clone();
+                    let mended = self.mended(&blob, copies, &mut no_room, until).await;
+                    (copies, received_at) = mended.inspect_err(|_| self.condemn(&blob, &given))?;
                 }
                 Err(rejection) => {
-                    self.discard_if_final(&blob, &copies, &rejection);
+                    self.release_refused(&blob, &copies, &rejection);
                     return Err(rejection.into());
                 }
                 Ok(outcome) => {
@@ -161,6 +163,7 @@ impl BlobWriter<'_> {
                 }
             }
         }
+        self.condemn(&blob, &copies);
         Err(servers_changed().because(last))
     }
 
@@ -169,16 +172,24 @@ impl BlobWriter<'_> {
         self.node.discard_copies(brought.blob.blob_id, brought.copies);
     }
 
-    /// The bytes of a change that was refused for good will never be named by a record: the operation's answer is
-    /// stored, or the upload has gone on without them, so that no late repeat of this proposal can name them either. Best
-    /// effort; what stays is found by inventory.
+    /// Frees the copies of a refused commit, so that they do not become orphans. Best effort.
     ///
-    /// The proposal may have been taken before, by an attempt whose answer was lost, and the upload may have gone on since: a
-    /// repeat of a command without a name is refused then, though a record names the bytes. So the records are asked first.
-    fn discard_if_final(&self, blob: &Blob, copies: &[StoredCopy], rejection: &Rejection) {
-        if rejection.kind.is_final() {
-            self.discard_if_unused(blob, copies);
-        }
+    /// After a final rejection no late repeat of the proposal can name them, but an earlier attempt whose response was lost
+    /// may have. After any other rejection a repeat can still succeed, so the log has to order the two.
+    fn release_refused(&self, blob: &Blob, copies: &[StoredCopy], rejection: &Rejection) {
+        if rejection.kind.is_final() { self.discard_if_unused(blob, copies) } else { self.condemn(blob, copies) }
+    }
+
+    /// Lists those of the copies as garbage that no record names.
+    fn condemn(&self, blob: &Blob, copies: &[StoredCopy]) {
+        let (node, blob_id) = (self.node.clone(), blob.blob_id);
+        let at = |copy: &StoredCopy| CopyAt { server_id: copy.server_id, blob_id, copy_id: copy.copy_id };
+        let copies = copies.iter().map(at).collect();
+        tokio::spawn(async move {
+            if let Err(error) = node.command(command::Condemn { copies }.into()).await {
+                tracing::debug!(%blob_id, ?error, "the copies of a refused upload are left to the inventory");
+            }
+        });
     }
 
     /// Deletes copies that a proposal has named, once a quorum has confirmed that no record does.

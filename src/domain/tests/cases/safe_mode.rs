@@ -113,3 +113,15 @@ fn an_accepted_rewind_begins_an_era_above_that_of_the_file_servers() {
     cluster.must(report.into());
     assert_eq!(reasons(&cluster), [], "a late report is void");
 }
+
+#[test]
+fn the_quarantine_starts_again_when_safe_mode_is_turned_off() {
+    let mut cluster = Cluster::new();
+    cluster.must(quarantine(500..600, 1));
+    cluster.now = 30 * DAY_MS;
+    leave(&mut cluster);
+    cluster.now += 7 * DAY_MS - 1;
+    assert_eq!(erased(&cluster, false), 0);
+    cluster.now += 1;
+    assert_eq!(erased(&cluster, false), 100);
+}

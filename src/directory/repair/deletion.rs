@@ -1,0 +1,62 @@
+//! A deletion that a directory node intends, and the verdict of one node's own state on it.
+
+use serde::{Deserialize, Serialize};
+
+use ringmaster_consensus::{Handle, QueryKind};
+use ringmaster_domain::query::{self, CopyState};
+use ringmaster_domain::{BlobId, CopyAt, CopyId, Fault, ReadStore, ServerId, safe_mode};
+
+/// A deletion that a node intends. Ids are plain numbers, so that a full batch fits into one peer call.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Deletion {
+    /// Copies on one file server that are listed as garbage, each by blob id and copy id.
+    Garbage { server_id: u64, copies: Vec<(u128, u128)> },
+    /// The copies of an upload whose commit was refused or had no effect.
+    Unused { blob_id: u128 },
+}
+
+impl Deletion {
+    pub(crate) fn garbage(server_id: ServerId, copies: &[CopyAt]) -> Self {
+        let copies = copies.iter().map(|copy| (copy.blob_id.0, copy.copy_id.0)).collect();
+        Self::Garbage { server_id: server_id.0, copies }
+    }
+
+    fn judge(&self, store: &dyn ReadStore) -> Result<Verdict, Fault> {
+        if safe_mode::is_on(store)? {
+            return Ok(Verdict::Abstain);
+        }
+        match self {
+            Self::Unused { blob_id } => {
+                Ok(if query::is_named(store, BlobId(*blob_id))? { Verdict::Named } else { Verdict::Confirm })
+            }
+            Self::Garbage { server_id, copies } => {
+                let mut verdict = Verdict::Confirm;
+                for &(blob, copy) in copies {
+                    let copy = CopyAt { server_id: ServerId(*server_id), blob_id: BlobId(blob), copy_id: CopyId(copy) };
+                    match query::copy_state(store, copy)? {
+                        CopyState::Named => return Ok(Verdict::Named),
+                        CopyState::Unknown => verdict = Verdict::Abstain,
+                        CopyState::Garbage => {}
+                    }
+                }
+                Ok(verdict)
+            }
+        }
+    }
+}
+
+/// One node's judgement of a whole [`Deletion`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Verdict {
+    Confirm,
+    /// A record names some of the bytes.
+    Named,
+    /// Safe mode is on, a row is missing, or the node cannot vouch for its state.
+    Abstain,
+}
+
+/// This node's verdict.
+pub(crate) async fn judge(handle: &Handle, deletion: Deletion) -> Verdict {
+    let verdict = handle.read_as(QueryKind::Job, move |store| deletion.judge(store)).await;
+    verdict.ok().filter(|_| handle.is_witness()).unwrap_or(Verdict::Abstain)
+}
