@@ -82,6 +82,8 @@ async fn set_up(node: &Arc<Node>, raft: &RaftNode, leader: LeaderId) -> bool {
             };
             // Every founding member has promised this schema, so the cluster serves no request at an older one.
             let schema = node.identity.get().promised;
+            // The configured policy may use a schema that some founding member does not know.
+            node.machine.admit(&first, schema)?;
             let raises = (Schema::SECOND.0..=schema.0).map(|to| node.machine.rise(Schema(to)));
             let proposals: Vec<_> = std::iter::once(first).chain(raises).collect();
             node.machine.stamp(at, wall, &mut proposals.iter().map(Vec::as_slice), schema).map(Some)
