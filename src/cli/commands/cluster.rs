@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -13,6 +13,8 @@ const WRONG_CLOCK_MS: u64 = ringmaster_platform::clock::WRONG_MS;
 
 /// Between two looks at a change that takes longer.
 const PAUSE: Duration = Duration::from_millis(300);
+/// A node that has just started counts as unreachable until the others have heard from it, which they try once a second.
+const RETURN: Duration = Duration::from_secs(4);
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -83,7 +85,8 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
         }
         Command::Check => {
             let mut check = directory.start_replica_check().await?;
-            while !check.done {
+            let started = Instant::now();
+            while !check.done || (started.elapsed() < RETURN && check.nodes.iter().any(|node| !node.reachable)) {
                 tokio::time::sleep(PAUSE).await;
                 check = directory.replica_check().await?;
             }
