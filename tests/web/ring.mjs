@@ -41,6 +41,18 @@ tell(async (page) => {
   await page.getByRole('menuitem', { name: 'Keep it' }).click();
   await until('it is in the ring', async () => (await page.locator('.ring .server.draining').count()) === 0);
 
+  step('safe mode is shown with its cause, and an admin turns it off');
+  await page.evaluate(async () => {
+    const { post } = await import(new URL('../calls/call.js', document.querySelector('script[type=module]').src));
+    await post('/admin/safe-mode', { on: true, note: '<b>disk migration</b>' });
+  });
+  await page.getByRole('heading', { name: 'Safe mode is on.' }).waitFor();
+  await page.locator('.safe-mode').getByText('<b>disk migration</b>').waitFor();
+  await page.screenshot({ path: `${given.pictures}/safe-mode.png` });
+  await page.locator('.safe-mode').getByRole('button', { name: 'Turn off safe mode' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Turn off safe mode' }).click();
+  await page.locator('.safe-mode').waitFor({ state: 'detached' });
+
   step('another node leads');
   const leader = await page.locator('.nodes .leads strong').innerText();
   await page.locator('.nodes').getByRole('button', { name: 'Let it lead' }).first().click();

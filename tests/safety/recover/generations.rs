@@ -9,7 +9,12 @@ async fn assert_stops(cluster: &mut Cluster, at: usize) {
     let node = &mut cluster.nodes[at];
     assert_eq!(node.wait_exit().await, Some(1), "{}", node.log_tail());
     let log = node.log_tail();
-    assert!(log.lines().last().is_some_and(|line| line.contains("recovered without this node")), "{log}");
+    assert!(
+        log.lines()
+            .rfind(|line| line.starts_with("error:"))
+            .is_some_and(|line| line.contains("recovered without this node")),
+        "{log}"
+    );
 }
 
 /// The status with which a file server responds to a directory node that names `generation`.
