@@ -165,5 +165,13 @@ async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
             assert_content(&directory, &path, content).await;
         }
         until("every file is fully replicated", async || cluster.get(0, "/replication").await.1["pending"] == 0).await;
+
+        // Both releases have applied the same entries, and must have stored the same rows.
+        let newest = ringmaster::domain::Schema::NEWEST.0;
+        until("the schema has risen", async || cluster.get(0, "/cluster").await.1["schema"] == newest).await;
+        let mut check = Command::new(this_release());
+        check.args(["--url", cluster.url(0), "cluster", "check"]).env("RINGMASTER_TOKEN", &cluster.admin.token);
+        assert!(output(&mut check).contains("all nodes agree"));
+        assert_eq!(cluster.get(0, "/safe-mode").await.1["on"], false);
     }
 }
