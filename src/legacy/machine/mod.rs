@@ -4,6 +4,7 @@
 //! Do not change its behavior: an entry must have exactly the effect that it had on the nodes that did apply it.
 
 #![allow(dead_code, reason = "replay discards the outcomes of commands")]
+#![cfg_attr(not(feature = "server"), allow(unused_imports, reason = "backups need the rows, and no replay"))]
 
 mod answer;
 mod apply;
