@@ -119,8 +119,8 @@ async fn user(node: &Handle, name: &str) -> UserId {
 }
 
 /// All rows of a node that the state machine owns.
-async fn content(node: &Handle) -> Vec<(Table, Vec<u8>, Vec<u8>)> {
-    let read = node.read(|store| {
+async fn content(node: &Handle) -> (u64, Vec<(Table, Vec<u8>, Vec<u8>)>) {
+    let read = node.read_whole(|store, index| {
         let mut all = Vec::new();
         for table in Table::ALL {
             for (key, value) in store.scan(table, b"", None, usize::MAX)? {
@@ -129,7 +129,7 @@ async fn content(node: &Handle) -> Vec<(Table, Vec<u8>, Vec<u8>)> {
                 }
             }
         }
-        Ok(all)
+        Ok((index, all))
     });
     read.await.unwrap()
 }
@@ -179,11 +179,20 @@ async fn an_operation_takes_effect_once_whoever_leads() {
         let listener = until(|| TcpListener::bind(&address).ok()).await;
         nodes[place] = Some(start(dir.path(), listener, &members, leads.0).await);
     }
-    let first = content(nodes[0].as_ref().unwrap()).await;
     for node in nodes.iter().flatten() {
         until(|| (node.status().ready).then_some(())).await;
-        assert!(content(node).await == first, "the nodes differ");
     }
+    // The leader proposes a full check by itself after a node has installed a snapshot, so compare at one log index.
+    let mut states = Vec::new();
+    for _ in 0..10 {
+        states = futures_util::future::join_all(nodes.iter().flatten().map(content)).await;
+        if states.iter().all(|(index, _)| *index == states[0].0) {
+            break;
+        }
+    }
+    let indexes: Vec<u64> = states.iter().map(|(index, _)| *index).collect();
+    assert!(states.iter().all(|state| *state == states[0]), "the nodes differ at the log indexes {indexes:?}");
+    let (_, first) = states.swap_remove(0);
     let mut copy = MemoryStore::new();
     for (table, key, value) in &first {
         copy.put(*table, key, value).unwrap();
