@@ -1,4 +1,4 @@
-# One image for every kind of process. docs/INSTALL.md says how it is started.
+# One image for every kind of process. docs/operate/install.md says how it is started.
 FROM rust:1.92-bookworm AS toolchain
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libclang-dev python3 \

@@ -3,7 +3,7 @@
 //! This crate is the stable Rust API. To use a cluster from a program, start with [`client::Directory`] and turn off the
 //! default `server` feature, which needs RocksDB and a C++ compiler.
 //!
-//! The code is in the `ringmaster-*` crates beside this file; `docs/ARCHITECTURE.md` describes them. They are internal and
+//! The code is in the `ringmaster-*` crates beside this file; `docs/develop/architecture.md` describes them. They are internal and
 //! may change in any release, as may every item that is hidden from this documentation.
 
 mod facade;

@@ -1,5 +1,5 @@
 # Three directory nodes and three file servers on one machine, for trying.
-# `docker compose up --build --wait` in this folder starts all of it; docs/INSTALL.md says how it is used.
+# `docker compose up --build --wait` in this folder starts all of it; docs/operate/install.md says how it is used.
 name: ringmaster
 
 x-node: &node

@@ -55,7 +55,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         # Makes a token to join with, which a server that the cluster knows has no use for. The server itself never sees the
-        # cluster secret, but its machine does: docs/SECURITY.md says what that means.
+        # cluster secret, but its machine does: docs/operate/security.md says what that means.
         - name: secrets
           image: ringmaster
           command:

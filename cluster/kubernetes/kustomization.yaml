@@ -1,4 +1,4 @@
-# `kubectl apply -k` takes this folder; docs/INSTALL.md has the commands before it.
+# `kubectl apply -k` takes this folder; docs/operate/install.md has the commands before it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 # The host names in the other four files contain the namespace and the cluster domain, cluster.local.

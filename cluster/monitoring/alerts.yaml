@@ -1,4 +1,4 @@
-# For Prometheus: rule_files: [alerts.yaml]. What each asks of you is in docs/OPERATIONS.md, by its name.
+# For Prometheus: rule_files: [alerts.yaml]. What each asks of you is in docs/operate/operations.md, by its name.
 groups:
   - name: ringmaster
     rules:

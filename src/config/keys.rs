@@ -1,5 +1,5 @@
 //! Every configuration key, once: what it takes, its default, and what it means. Loading, error messages and the
-//! reference in `docs/CONFIGURATION.md` all come from these two tables, so none of them can lag behind another.
+//! reference in `docs/operate/configuration.md` all come from these two tables, so none of them can lag behind another.
 
 mod edge;
 mod maintenance;
@@ -457,7 +457,7 @@ const FILE_SERVER: &[Key] = &[
     TEST_PLANT,
 ];
 
-/// The configuration reference, as Markdown tables. `docs/CONFIGURATION.md` holds exactly this text.
+/// The configuration reference, as Markdown tables. `docs/operate/configuration.md` holds exactly this text.
 pub fn reference() -> String {
     let mut text = String::new();
     for role in [Role::Directory, Role::FileServer] {

@@ -222,7 +222,7 @@ fn unknown(role: Role, key: &str, source: &str) -> String {
             sections.dedup();
             let sections = sections.join(", ");
             format!(
-                "`{key}`, set by {source}, is not a key that is known: the sections are {sections}, the keys stand in docs/CONFIGURATION.md"
+                "`{key}`, set by {source}, is not a key that is known: the sections are {sections}, the keys stand in docs/operate/configuration.md"
             )
         }
     }

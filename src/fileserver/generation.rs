@@ -59,7 +59,7 @@ impl GenerationGuard {
         Err(format!(
             "the directory node is of generation {theirs}, but a recovery has moved this file server to generation \
              {own}: stop that node, and list the recovered nodes in the file server's `cluster.directory` \
-             (docs/RECOVERY.md)"
+             (docs/operate/recovery.md)"
         ))
     }
 

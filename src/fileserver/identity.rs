@@ -302,13 +302,13 @@ impl Identity {
             Some((own, _)) if own != cluster_id => bail!(
                 "the data directory {} belongs to cluster {own}, but the directory nodes are those of cluster \
                  {cluster_id}: set `cluster.directory` to the nodes of its own cluster. If those have lost their \
-                 index, this folder may hold the only copies: keep it, and see docs/RECOVERY.md",
+                 index, this folder may hold the only copies: keep it, and see docs/operate/recovery.md",
                 self.dir.display()
             ),
             Some((_, own)) if own != server_id && generation == self.record.admitted_in => bail!(
                 "the data directory {} is that of file server {own}, but the directory knows it as {server_id}: \
                  the index was probably replaced by an older one. This folder may hold the only copies, so keep it. Put \
-                 the newer index back, or run `ringmaster cluster recover` on the older one (docs/RECOVERY.md)",
+                 the newer index back, or run `ringmaster cluster recover` on the older one (docs/operate/recovery.md)",
                 self.dir.display()
             ),
             _ => Ok(()),

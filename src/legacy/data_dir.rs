@@ -32,7 +32,7 @@ pub fn require_upgraded(dir: &Path) -> anyhow::Result<()> {
     if old_identity(dir).is_some() {
         bail!(
             "{shown} was written by release 279eb89 and has to be converted first. Nothing was changed. Stop the whole \
-             cluster and run `ringmaster upgrade {shown}` (see docs/UPGRADING.md)"
+             cluster and run `ringmaster upgrade {shown}` (see docs/operate/upgrading.md)"
         );
     }
     if is_half_switched(dir) {

@@ -2,7 +2,7 @@
 //! that says so. No other crate knows that release's formats, and this one uses no network.
 //!
 //! Start with [`convert_rows`], which both backups and nodes use. `node` upgrades a stopped node's data directory, and
-//! `file_server` upgrades a file server's configuration. `docs/UPGRADING.md` is the operator's guide.
+//! `file_server` upgrades a file server's configuration. `docs/operate/upgrading.md` is the operator's guide.
 //!
 //! The nodes of a stopped cluster are at different log positions, and each is upgraded without the others. They still end
 //! up with identical replicas, because a converted state depends only on the old state, and because each unapplied log

@@ -1,7 +1,7 @@
 //! SHA-256 of what is moved and stored.
 //!
 //! By ring, whose assembly takes three fifths of the time of the crate `sha2` on processors without instructions for SHA:
-//! `docs/SPEED.md`. Where there are such instructions both use them. `sha2` stays where a hash is kept half done, for another node
+//! `docs/operate/performance.md`. Where there are such instructions both use them. `sha2` stays where a hash is kept half done, for another node
 //! to go on with, and in `domain`, which nothing else stands below.
 
 use std::fmt;

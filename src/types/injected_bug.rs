@@ -3,7 +3,7 @@
 //! A suite that finds nothing says little unless it is known what it would have found. Each [`InjectedBug`] is a mistake that
 //! somebody could have made, at the place where it would have been made: `is_injected` guards the line that prevents it. A
 //! test plants one, by the hidden key `test.plant`, and the tests that are there for it have to fail;
-//! `docs/TESTING.md` says which do. A process has one bug at most, from its start to its end. Only a build with the feature
+//! `docs/develop/testing.md` says which do. A process has one bug at most, from its start to its end. Only a build with the feature
 //! `plants` can have one: in any other `is_injected` is false when it is compiled, and nothing is left of what it guards.
 
 use std::fmt;

@@ -185,7 +185,7 @@ async fn a_drive_grows_without_moving_a_file() {
     .await;
 }
 
-/// As docs/OPERATIONS.md says it, on a network of its own: users get TLS, and nobody has made a certificate.
+/// As docs/operate/operations.md says it, on a network of its own: users get TLS, and nobody has made a certificate.
 #[tokio::test(flavor = "multi_thread")]
 async fn three_machines_speak_tls_with_nothing_to_issue() {
     let Some(islands) = Islands::rise(3) else { return };

@@ -1,4 +1,4 @@
-//! Bugs that these tests have to catch, each planted. `docs/TESTING.md` has the list of all of them.
+//! Bugs that these tests have to catch, each planted. `docs/develop/testing.md` has the list of all of them.
 
 use ringmaster::domain::plant::Plant;
 

@@ -1,5 +1,5 @@
 //! What the command line does with the machine that it runs on: devices, pipes, sockets, links, hard links, sparse files,
-//! files that change or have no size, full disks, foreign modes and owners. `docs/CLI.md` has the table, each line with its
+//! files that change or have no size, full disks, foreign modes and owners. `docs/use/cli.md` has the table, each line with its
 //! test.
 
 mod cat;

@@ -1,4 +1,4 @@
-//! `docs/API.md` and `docs/openapi.json` at a real cluster: the examples work as they are written, and who may make a
+//! `docs/use/http-api.md` and `docs/openapi.json` at a real cluster: the examples work as they are written, and who may make a
 //! call, and how it is answered, is as the document says. `tests/docs/api_reference` compares them with the source.
 
 use std::path::Path;
@@ -23,7 +23,7 @@ async fn the_examples_of_the_page_work_as_they_are_written() {
     cluster.admin = cluster.user("ann").await;
     cluster.wait_for_servers(2).await;
 
-    let page = page("API.md");
+    let page = page("use/http-api.md");
     let mut script: String = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     // What was done above, and where this cluster is: a follower answers, and sends uploads on.
     let first = script.lines().find(|line| line.contains("/signup")).expect("the page signs up").to_owned();
@@ -191,5 +191,5 @@ async fn who_may_call_and_how_it_is_answered_is_as_the_document_says() {
     }
     let (status, answer) = cluster.get(0, "/no-such-call").await;
     assert_eq!((status, answer["code"].as_str()), (404, Some("not_found")));
-    assert!(answer["detail"].as_str().is_some_and(|detail| detail.contains("docs/API.md")), "{answer}");
+    assert!(answer["detail"].as_str().is_some_and(|detail| detail.contains("docs/use/http-api.md")), "{answer}");
 }

@@ -24,7 +24,7 @@ echo new >new.jpg
 head -c 3000000 /dev/urandom >photo.jpg
 eval "$(scripts/cluster env)"
 "#;
-/// `ann` is whom the calls of `docs/API.md` have made.
+/// `ann` is whom the calls of `docs/use/http-api.md` have made.
 const SHARED: &str = r#"
 HOME=$PWD/ann ringmaster login ann
 ringmaster signup carol
@@ -129,8 +129,8 @@ fn every_command_that_a_page_shows_runs() {
     let page = |name: &str| fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).expect("a page");
     let desk = Desk::new();
     desk.run("up", "scripts/cluster up --no-build");
-    desk.run("API.md", &commands(&page("docs/API.md"), &[]));
-    let tour = commands(&page("docs/CLI.md"), &["A tour"]).replacen("ringmaster signup carol\n", "", 1);
+    desk.run("API.md", &commands(&page("docs/use/http-api.md"), &[]));
+    let tour = commands(&page("docs/use/cli.md"), &["A tour"]).replacen("ringmaster signup carol\n", "", 1);
     assert!(tour.lines().count() > 30, "the tour was not found");
     desk.run("CLI.md", &[READER, SHARED, &tour].concat());
     let shell = commands(&page("README.md"), &["From a shell"]);

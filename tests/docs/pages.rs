@@ -10,19 +10,27 @@ fn page(name: &str) -> String {
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The README and everything in `docs/`, each by its name.
+/// The README, the changelog and every page below `docs/`, as paths relative to the repository.
 fn pages() -> Vec<String> {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
-    let names = std::fs::read_dir(docs).expect("docs/ is there").map(|entry| entry.expect("docs/ can be read"));
-    let names = names.map(|entry| format!("docs/{}", entry.file_name().to_string_lossy()));
-    let mut pages: Vec<_> = names.filter(|name| name.ends_with(".md")).collect();
-    pages.push("README.md".to_owned());
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut pages = vec!["README.md".to_owned(), "CHANGELOG.md".to_owned()];
+    let mut folders = vec!["docs".to_owned()];
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(root.join(&folder)).expect("the folder exists") {
+            let name = format!("{folder}/{}", entry.expect("the folder is readable").file_name().to_string_lossy());
+            if root.join(&name).is_dir() {
+                folders.push(name);
+            } else if name.ends_with(".md") {
+                pages.push(name);
+            }
+        }
+    }
     pages
 }
 
 #[test]
 fn the_reference_lists_exactly_the_keys_that_are_known() {
-    let page = page("docs/CONFIGURATION.md");
+    let page = page("docs/operate/configuration.md");
     let (_, rest) = page.split_once("<!-- configuration: begin -->\n").expect("the page has the reference's beginning");
     let (listed, _) = rest.split_once("<!-- configuration: end -->").expect("the page has the reference's end");
     assert!(listed == reference(), "put this between the page's two marks:\n\n{}", reference());
@@ -92,7 +100,7 @@ fn the_examples_for_systemd_load() {
 #[test]
 fn every_dependency_says_why_it_is_there() {
     let manifest = page("Cargo.toml");
-    let reasons = page("docs/DEPENDENCIES.md");
+    let reasons = page("docs/develop/dependencies.md");
     let mut in_dependencies = false;
     let mut silent = Vec::new();
     for line in manifest.lines() {
@@ -108,16 +116,16 @@ fn every_dependency_says_why_it_is_there() {
             }
         }
     }
-    assert!(silent.is_empty(), "docs/DEPENDENCIES.md does not say why these are there: {}", silent.join(", "));
+    assert!(silent.is_empty(), "docs/develop/dependencies.md does not say why these are there: {}", silent.join(", "));
 }
 
 #[test]
 fn the_page_says_of_every_planted_bug_which_test_catches_it() {
-    let rows = page("docs/TESTING.md");
+    let rows = page("docs/develop/testing.md");
     for bug in Plant::all() {
         let start = format!("| `{bug}` |");
         let row = rows.lines().find(|line| line.starts_with(&start));
-        let row = row.unwrap_or_else(|| panic!("docs/TESTING.md has no row for the bug {bug}"));
+        let row = row.unwrap_or_else(|| panic!("docs/develop/testing.md has no row for the bug {bug}"));
         // Where it is planted, and the test that has to fail then: that these are there is looked at below.
         let tests = row.split('`').filter(|quoted| quoted.contains("tests/") && quoted.contains("::")).count();
         assert!(tests >= 2, "the row for {bug} names no test by its function: {row}");

@@ -1,4 +1,4 @@
-//! Bugs that only whole clusters show, each planted and caught. `docs/TESTING.md` has the list of all of them.
+//! Bugs that only whole clusters show, each planted and caught. `docs/develop/testing.md` has the list of all of them.
 
 use std::time::{Duration, Instant};
 

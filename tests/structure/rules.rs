@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::source::{SourceFile, Used};
 
-/// The layers of `docs/ARCHITECTURE.md`, lowest first. Cargo rejects cycles, but not a client that depends on a server.
+/// The layers of `docs/develop/architecture.md`, lowest first. Cargo rejects cycles, but not a client that depends on a server.
 const LAYERS: &[&[&str]] = &[
     &["types", "telemetry", "rocks"],
     &["platform", "domain"],
@@ -71,7 +71,7 @@ fn dependencies(manifest: &str) -> impl Iterator<Item = (&str, usize)> {
 pub(crate) fn layers(name: &str, manifest: &str) -> Vec<String> {
     let layer = |name: &str| LAYERS.iter().position(|layer| layer.contains(&name));
     let Some(own) = layer(name) else {
-        let problem = format!("{name}/Cargo.toml: add the crate to a layer, here and in docs/ARCHITECTURE.md");
+        let problem = format!("{name}/Cargo.toml: add the crate to a layer, here and in docs/develop/architecture.md");
         return if TEST_SUPPORT.contains(&name) { Vec::new() } else { vec![problem] };
     };
     dependencies(manifest)

@@ -38,7 +38,9 @@ def freeze(binary: Path, checkout: Path, output: Path) -> None:
         [golden] = [*checkout.glob(f"tests/golden/{name}"), *checkout.glob(f"src/domain/tests/golden/{name}")]
         shutil.copyfile(golden, output / name)
     write("cli.json", command_tree(binary, source_aliases(checkout)), 1)
-    write("config.json", configuration_keys((checkout / "docs/CONFIGURATION.md").read_text()), 1)
+    # Release 33ec411 has the page at the second path.
+    pages = (checkout / "docs/operate/configuration.md", checkout / "docs/CONFIGURATION.md")
+    write("config.json", configuration_keys(next(page for page in pages if page.exists()).read_text()), 1)
     write("names.json", source_names(checkout), 1)
 
     with tempfile.TemporaryDirectory() as work:

@@ -138,7 +138,7 @@ def command_tree(binary: Path, aliases: Iterable[str] = (), known: Iterable[str]
 
 
 def configuration_keys(reference: str) -> dict[str, object]:
-    """Parse the tables of `docs/CONFIGURATION.md`, which a test of each release keeps equal to its code."""
+    """Parse the tables of the configuration reference, which a test of each release keeps equal to its code."""
     keys: dict[str, object] = {}
     role = ""
     for line in reference.splitlines():

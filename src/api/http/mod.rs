@@ -51,7 +51,7 @@ use ringmaster_directory::node::App;
 use ringmaster_directory::service::shedding::Class;
 use route::{Route, router_of};
 
-/// The endpoints of the users' port. `docs/openapi.json` and `docs/API.md` describe them, and a test compares them with this table.
+/// The endpoints of the users' port. `docs/openapi.json` and `docs/use/http-api.md` describe them, and a test compares them with this table.
 fn routes() -> Vec<Route> {
     vec![
         Route::post("/signup", accounts::signup).of(Class::Logins),

@@ -121,5 +121,5 @@ async fn other_method(method: Method, allowed: &'static str) -> Response {
 }
 
 async fn no_such_call(method: Method) -> HttpError {
-    ApiError::new(Code::NotFound, format!("there is no such call ({method}): docs/API.md lists them all")).into()
+    ApiError::new(Code::NotFound, format!("there is no such call ({method}): docs/use/http-api.md lists them all")).into()
 }

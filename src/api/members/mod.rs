@@ -34,7 +34,7 @@ use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, Regis
 /// How long the body of a machine that joins may take: it is a stranger.
 const JOIN_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Described in `docs/openapi.json` and `docs/API.md`, as the users' calls are.
+/// Described in `docs/openapi.json` and `docs/use/http-api.md`, as the users' calls are.
 fn routes() -> Vec<Route> {
     vec![
         Route::post("/join", join).of(Class::Cluster),

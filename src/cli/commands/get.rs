@@ -31,7 +31,7 @@ use ringmaster_protocol::api::{FileName, Kind, Stat};
 /// is interrupted, the same command resumes it.
 ///
 /// With -f a file keeps its owner and mode, a link stays and what it leads to is replaced, and a device or a pipe is
-/// written into. docs/CLI.md has the whole table.
+/// written into. docs/use/cli.md has the whole table.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     remote: Remote,

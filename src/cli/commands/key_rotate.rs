@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(300);
 ///
 /// After a directory node was stolen use --stolen, on one of the others: the thief has the secret, so the new one is written into
 /// the file of this machine alone, and you bring that file to the other directory nodes. All sessions, access keys, links and
-/// invitations end, and file servers need new join tokens. The steps are in docs/OPERATIONS.md.
+/// invitations end, and file servers need new join tokens. The steps are in docs/operate/operations.md.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Somebody else has the secret: make another one here, and believe the old one no more

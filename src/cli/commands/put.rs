@@ -26,7 +26,7 @@ use ringmaster_protocol::problem::Code;
 /// A file that is there is never overwritten, unless --update says so: that stores a new version of it.
 ///
 /// Pipes, devices and files without a size are read to their end first. A file that is changed while it is sent is refused.
-/// docs/CLI.md has the whole table.
+/// docs/use/cli.md has the whole table.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// What to store; - for standard input

@@ -13,7 +13,7 @@ use crate::session::Session;
 /// Stop the survivor first. Without --yes, this prints the node's last log entry and what may be lost, and changes nothing:
 /// run it on every survivor and choose the newest. With --yes, the node becomes a cluster of one with the same id, secret
 /// and certificates, in safe mode. Its previous files are kept. File servers rejoin by themselves, and the other directory
-/// nodes can no longer use them. See docs/RECOVERY.md.
+/// nodes can no longer use them. See docs/operate/recovery.md.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The node's data_dir, or the folder of `ringmaster serve`

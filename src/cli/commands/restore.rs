@@ -42,7 +42,7 @@ use ringmaster_protocol::restore::{Came, Done, Row, Rows, State, Status};
 /// off.
 ///
 /// With --index-only, it instead rebuilds one stopped directory node of the same cluster, whose file servers still hold the
-/// bytes. See docs/RECOVERY.md.
+/// bytes. See docs/operate/recovery.md.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]

@@ -8,7 +8,7 @@ pub(super) const ISSUER: Key = key(
     "oidc.issuer",
     Text,
     Absent("none: users log in with passwords"),
-    "issuer URL of an OpenID Connect identity provider, exactly as its discovery document has it. Give all nodes the same `[oidc]` section. See docs/SSO.md",
+    "issuer URL of an OpenID Connect identity provider, exactly as its discovery document has it. Give all nodes the same `[oidc]` section. See docs/operate/sso.md",
 );
 pub(super) const CLIENT_ID: Key = key(
     "oidc.client_id",

@@ -8,7 +8,7 @@ pub(super) const LISTEN: Key = key(
     "s3.listen",
     Address,
     Absent("none: S3 is not spoken"),
-    "address for clients of S3, with the same TLS as `node.listen`; see docs/S3.md",
+    "address for clients of S3, with the same TLS as `node.listen`; see docs/use/s3.md",
 );
 pub(super) const DOMAIN: Key = key(
     "s3.domain",

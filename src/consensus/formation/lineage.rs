@@ -34,6 +34,6 @@ pub(crate) fn superseded(own: Generation, other: Generation) -> String {
         "the cluster was recovered without this node: it is of generation {own} and has met generation {other}. It \
          stops and has deleted nothing. Its data_dir may hold changes that the recovered cluster lacks. To use this \
          machine again, move its data_dir aside and add it under a new id. To continue from this node's data instead, \
-         stop all other directory nodes and run `ringmaster cluster recover` on it (docs/RECOVERY.md)"
+         stop all other directory nodes and run `ringmaster cluster recover` on it (docs/operate/recovery.md)"
     )
 }

@@ -144,7 +144,7 @@ impl Forming {
                     "the disk of node {own} is empty, but cluster {cluster} has used this id: a node that lost its disk \
                      must not come back under its id. Remove it (`ringmaster cluster remove {own}`) and add it under a \
                      new id; or, if the disk is only not mounted, mount it. If most nodes have lost their disks, run \
-                     `ringmaster cluster recover` on a survivor (docs/RECOVERY.md)"
+                     `ringmaster cluster recover` on a survivor (docs/operate/recovery.md)"
                 );
             }
             return Ok(Some(if hello.begun {

@@ -99,7 +99,7 @@ impl Node {
             format!(
                 "a majority of the directory nodes: no answer from {}. Start them; where one has moved, write its new url and \
                  peer under [[cluster.members]] in the configuration of this node, and start it again. If they are \
-                 lost permanently, stop this node and run `ringmaster cluster recover` on it (docs/RECOVERY.md)",
+                 lost permanently, stop this node and run `ringmaster cluster recover` on it (docs/operate/recovery.md)",
                 silent.join(", ")
             )
         })

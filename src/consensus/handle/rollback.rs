@@ -219,6 +219,6 @@ fn went_back(node: NodeId, held: Acknowledged, owed: Acknowledged, who: &str) ->
          was put back and the newer one is there still, put that back. Else run `ringmaster cluster remove {node}` on the \
          cluster, move this data_dir aside, give this machine another id and join = true, start it, and run `ringmaster \
          cluster add ID --url URL --peer PEER`. Nothing that was acknowledged is lost while a majority of the members is \
-         sound. If no majority is left, run `ringmaster cluster recover` on the node with the newest log (docs/RECOVERY.md)"
+         sound. If no majority is left, run `ringmaster cluster recover` on the node with the newest log (docs/operate/recovery.md)"
     )
 }

@@ -181,7 +181,7 @@ impl Recovery {
         let view = db.view_once();
         ensure!(
             query::cluster_info(&view)?.is_some_and(|cluster| cluster.cluster_id == self.cluster_id),
-            "{} holds no index of cluster {}: choose another node, or restore a backup (docs/RECOVERY.md)",
+            "{} holds no index of cluster {}: choose another node, or restore a backup (docs/operate/recovery.md)",
             self.data.path().display(),
             self.cluster_id
         );

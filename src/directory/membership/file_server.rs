@@ -47,7 +47,7 @@ impl FileServer {
                  some files, so keep it. If the index was recovered or restored from before this server joined, run \
                  `ringmaster join-token --replace {uuid}`, put the token in `cluster.join_token_file` and start the server \
                  again. If the directory nodes started without their index (is a disk not mounted?), see \
-                 docs/RECOVERY.md. If the server was removed or replaced, move its data directory aside and give it a \
+                 docs/operate/recovery.md. If the server was removed or replaced, move its data directory aside and give it a \
                  new join token"
             ),
         ))

@@ -87,5 +87,5 @@ pub(crate) async fn compare(node: &App) {
     if rivals.len() >= ours {
         return node.handle().supersede(*rival, witness).await;
     }
-    tracing::error!(%rival, "{witness} belongs to a separate recovery of this cluster and is not used: see docs/RECOVERY.md");
+    tracing::error!(%rival, "{witness} belongs to a separate recovery of this cluster and is not used: see docs/operate/recovery.md");
 }

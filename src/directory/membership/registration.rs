@@ -165,7 +165,7 @@ async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
         return Err(ApiError::invalid(format!(
             "this data directory belongs to cluster {theirs}, and this is cluster {own}: correct server.data_dir or \
              cluster.directory. If the directory nodes started without their index (is a disk not mounted?), they have \
-             founded a new cluster: keep this data directory, which may hold the only copies, and see docs/RECOVERY.md"
+             founded a new cluster: keep this data directory, which may hold the only copies, and see docs/operate/recovery.md"
         )));
     }
     let servers = node.handle().read(|store| query::servers(store)).await?;
@@ -173,7 +173,7 @@ async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
         let Some(server_id) = asked.server_id else { return Ok(()) };
         return Err(ApiError::invalid(format!(
             "this data directory belonged to file server {server_id}, which was removed from the cluster: move it aside to \
-             join as a new server. If nobody removed it, the index is older than this server: see docs/RECOVERY.md"
+             join as a new server. If nobody removed it, the index is older than this server: see docs/operate/recovery.md"
         )));
     };
     let moved = known.url.trim_end_matches('/') != asked.url.trim_end_matches('/');

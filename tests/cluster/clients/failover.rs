@@ -142,5 +142,5 @@ fn alerts_fire_without_any_metric() {
     let alerts = include_str!("../../../cluster/monitoring/alerts.yaml");
     assert!(alerts.contains("or absent(ringmaster_raft_is_leader)"));
     assert!(alerts.contains("expr: up{job=\"ringmaster\"} == 0"));
-    assert!(include_str!("../../../docs/OPERATIONS.md").contains("job_name: ringmaster\n"));
+    assert!(include_str!("../../../docs/operate/operations.md").contains("job_name: ringmaster\n"));
 }

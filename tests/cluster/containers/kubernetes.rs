@@ -109,9 +109,9 @@ async fn the_pods_are_a_cluster() {
     let cluster = empty_cluster();
     let given = cluster.dir.path().join("given");
     fs::create_dir(&given).expect("made");
-    let page = committed("docs/INSTALL.md");
+    let page = committed("docs/operate/install.md");
     for (name, text) in [("cluster.secret", &*"5a".repeat(32)), ("metrics.token", METRICS_TOKEN)] {
-        assert!(page.contains(&format!("--from-literal={name}=")), "docs/INSTALL.md makes no {name}");
+        assert!(page.contains(&format!("--from-literal={name}=")), "docs/operate/install.md makes no {name}");
         fs::write(given.join(name), text).expect("written");
         // As Kubernetes gives it to the group of a pod.
         fs::set_permissions(given.join(name), fs::Permissions::from_mode(0o440)).expect("set");

@@ -1,4 +1,4 @@
-//! The table of `docs/CLI.md` and the tests here know one another.
+//! The table of `docs/use/cli.md` and the tests here know one another.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 #[test]
 fn each_line_names_a_test_and_each_test_has_a_line() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = fs::read_to_string(root.join("docs/CLI.md")).expect("the page is there");
+    let page = fs::read_to_string(root.join("docs/use/cli.md")).expect("the page is there");
     let mut missing = Vec::new();
     let mut known = 0;
     for file in ["cat", "folder", "get", "login", "put", "sync"] {
@@ -22,7 +22,7 @@ fn each_line_names_a_test_and_each_test_has_a_line() {
             }
         }
     }
-    assert!(known > 10 && missing.is_empty(), "docs/CLI.md does not name {missing:?}");
+    assert!(known > 10 && missing.is_empty(), "docs/use/cli.md does not name {missing:?}");
     let rows = page.lines().filter(|line| line.starts_with("| ") && !line.contains("---"));
     let without: Vec<_> = rows.filter(|row| !row.contains("::") && !row.ends_with("| test |")).collect();
     assert!(without.is_empty(), "{without:?}");

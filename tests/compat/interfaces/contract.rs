@@ -87,7 +87,7 @@ impl Contract {
         let violations = self.violations(current);
         assert!(
             violations.is_empty(),
-            "incompatible with release {} (see docs/COMPATIBILITY.md):\n{}",
+            "incompatible with release {} (see docs/develop/compatibility.md):\n{}",
             release.commit,
             violations.join("\n")
         );

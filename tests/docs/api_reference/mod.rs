@@ -1,4 +1,4 @@
-//! `docs/openapi.json` and `docs/API.md` against the code: every call and every error code is in both, nothing else is,
+//! `docs/openapi.json` and `docs/use/http-api.md` against the code: every call and every error code is in both, nothing else is,
 //! and the shapes are those that the program reads and writes.
 
 mod reading;
@@ -54,7 +54,7 @@ fn the_page_has_every_call_and_no_other() {
     let rows = page();
     let told = |row: &&reading::Row, whose: &str| row.whose == whose && row.call.method != "HEAD";
     let of = |whose: &str| rows.iter().filter(|row| told(row, whose)).map(|row| row.call.clone()).collect();
-    same("docs/API.md", &of("directory node"), &routed());
+    same("docs/use/http-api.md", &of("directory node"), &routed());
     let inner = rows.iter().filter(|row| row.is_internal && row.whose == "directory node");
     let inner: BTreeSet<&str> = inner.map(|row| row.call.path.as_str()).collect();
     assert_eq!(inner, BTreeSet::from(OF_FILE_SERVERS), "of the calls between the parts of a cluster");
@@ -71,7 +71,7 @@ fn the_page_has_every_call_and_no_other() {
             }
         }
     }
-    same("docs/API.md, of a file server's calls,", &of("file server"), &real);
+    same("docs/use/http-api.md, of a file server's calls,", &of("file server"), &real);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn every_error_code_is_told_and_no_other() {
     let listed = texts(&document["components"]["schemas"]["Problem"]["properties"]["code"]["enum"]);
     assert_eq!(listed, known, "docs/openapi.json, schema Problem");
 
-    let rows = source("docs/API.md");
+    let rows = source("docs/use/http-api.md");
     let rows = rows.split_once("\n## Errors\n").expect("the page has the errors").1;
     let rows = rows.split("\n## ").next().expect("a part");
     let told: Vec<(String, u16)> = reading::cells(rows)
@@ -124,7 +124,7 @@ fn every_error_code_is_told_and_no_other() {
         .filter_map(|row| Some((row[0].strip_prefix('`')?.strip_suffix('`')?.to_owned(), row[1].parse().ok()?)))
         .collect();
     let real: Vec<(String, u16)> = Code::ALL.iter().map(|code| (code.as_str().to_owned(), code.status())).collect();
-    assert_eq!(told, real, "docs/API.md, the table of the errors");
+    assert_eq!(told, real, "docs/use/http-api.md, the table of the errors");
 
     let mut used = BTreeSet::new();
     for (call, operation) in operations(&document) {

@@ -45,7 +45,7 @@ pub(crate) struct Row {
 
 /// The calls of the page. Those of users read `call | who | K | does`, those between the parts `call | of | is for`.
 pub(crate) fn page() -> Vec<Row> {
-    let page = source("docs/API.md");
+    let page = source("docs/use/http-api.md");
     let (open, internal) = page
         .split_once("\n## Calls between the parts of a cluster\n")
         .expect("the page has the calls between the parts");
@@ -64,7 +64,7 @@ pub(crate) fn page() -> Vec<Row> {
             }
         }
     }
-    assert!(rows.len() > 40, "the tables of docs/API.md were not found");
+    assert!(rows.len() > 40, "the tables of docs/use/http-api.md were not found");
     rows
 }
 

@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/RECOVERY.md` as written.
+//! Runs the commands of `docs/operate/recovery.md` as written.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -20,7 +20,7 @@ const EVERYTHING: &str = "Everything";
 
 /// The page's shell blocks, each with its heading.
 fn blocks() -> Vec<(String, String)> {
-    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/RECOVERY.md")).expect("the page");
+    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/operate/recovery.md")).expect("the page");
     let (mut blocks, mut heading, mut lines) = (Vec::new(), "", page.lines());
     while let Some(line) = lines.next() {
         if line.starts_with('#') {

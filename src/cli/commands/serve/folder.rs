@@ -195,7 +195,7 @@ fn configuration(place: Place, purpose: Purpose) -> (String, String) {
     let tls = if place.has_tls() { certificate::SECTION } else { "" };
     let copies = "# Read once. One copy for now; it rises to two when another machine joins.\n[replication]\ncopies = 1\ngrow = true\n\n";
     let directory = format!(
-        "# Made by `ringmaster serve`, and yours to change. docs/CONFIGURATION.md has all keys.\n\n{insecure}\
+        "# Made by `ringmaster serve`, and yours to change. docs/operate/configuration.md has all keys.\n\n{insecure}\
          [node]\nid = {id}\ndata_dir = \"directory\"\nlisten = \"{}\"\npeer_listen = \"{}\"\n\n\
          [s3]\nlisten = \"{}\"\n\n{tls}\
          [cluster]\nsecret_file = \"{SECRET}\"\n{join}\n{members}{}\
@@ -206,7 +206,7 @@ fn configuration(place: Place, purpose: Purpose) -> (String, String) {
         if joins { "" } else { copies },
     );
     let file_server = format!(
-        "# Made by `ringmaster serve`, and yours to change. docs/CONFIGURATION.md has all keys.\n\n\
+        "# Made by `ringmaster serve`, and yours to change. docs/operate/configuration.md has all keys.\n\n\
          [server]\ndata_dir = \"files\"\nlisten = \"{}\"\n\n\
          [cluster]\ndirectory = [{}]\n",
         place.at(3),

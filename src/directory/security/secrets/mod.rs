@@ -188,7 +188,7 @@ impl Secrets {
     fn by_hand(&self) -> String {
         format!(
             "{} cannot be written by the node: make its folder writable for it, or change the secret by hand \
-             (docs/OPERATIONS.md, \"The cluster secret\")",
+             (docs/operate/operations.md, \"The cluster secret\")",
             self.file.display()
         )
     }

@@ -1,4 +1,4 @@
-//! Bugs that the model has to catch, each planted. `docs/TESTING.md` has the list of all of them.
+//! Bugs that the model has to catch, each planted. `docs/develop/testing.md` has the list of all of them.
 
 use ringmaster_types::injected_bug::InjectedBug;
 

@@ -1,5 +1,5 @@
 /**
- * A large file, slice by slice (tus 1.0, `docs/API.md`): what has come is kept, and any node goes on with it. So a node that
+ * A large file, slice by slice (tus 1.0, `docs/use/http-api.md`): what has come is kept, and any node goes on with it. So a node that
  * dies costs one slice, and a page that is loaded again costs none.
  */
 import { freshKey, isPassing, pause, problemOf, query, unreachable } from '../calls/call.js';
