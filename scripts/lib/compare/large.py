@@ -31,4 +31,4 @@ up = [turn("-T", file.name, f"{url}/write?path=/large{number}") for number in ra
 down = [turn(f"{url}/read?path=/large{number}") for number in range(TURNS)]
 for way, turns in ("written", up), ("read", down):
     rate, seconds = map(statistics.median, zip(*turns))
-    print(f"A file of {MIB} MiB is {way} at {rate:.0f} MiB/s, for {seconds:.1f} s of processor time a GiB.")
+    print(f"A {MIB} MiB file is {way} at {rate:.0f} MiB/s, using {seconds:.1f} s of CPU time per GiB.")

@@ -3,10 +3,10 @@
 import collections, statistics, sys
 
 KINDS = [
-    ("changes of the index · puts", "commit", ["etcd"]),
-    ("files of 4 KiB written", "write", ["seaweedfs", "moosefs", "garage"]),
-    ("files of 4 KiB read often", "read", ["seaweedfs", "garage"]),
-    ("files of 4 KiB read from a file server", "fetch", ["seaweedfs"]),
+    ("metadata commits", "commit", ["etcd"]),
+    ("4 KiB writes", "write", ["seaweedfs", "moosefs", "garage"]),
+    ("4 KiB reads, cached", "read", ["seaweedfs", "garage"]),
+    ("4 KiB reads, uncached", "fetch", ["seaweedfs"]),
 ]
 NAMES = {"etcd": "etcd", "seaweedfs": "SeaweedFS", "moosefs": "MooseFS", "garage": "Garage", "baseline": "baseline"}
 
@@ -27,7 +27,7 @@ def cell(key):
     return f"{rate:,.0f} ({half:.1f}, {most:.0f})" + (f", {failed:.0f} failed" if failed else "")
 
 
-print("| | at once | ours | beside it | ours ÷ theirs |\n|---|---|---|---|---|")
+print("| | clients | Ringmaster | other system | ratio |\n|---|---|---|---|---|")
 for title, kind, others in KINDS:
     for at_once in sorted({key[1] for key in found if key[0] == kind}):
         ours = kind, at_once, "ours"
