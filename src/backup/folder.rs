@@ -52,13 +52,13 @@ impl Folder {
     pub fn open(root: &Path) -> anyhow::Result<Self> {
         let folder = Self { root: root.to_owned(), _lock: None };
         if !folder.label_path().is_file() || !folder.indexes().is_dir() {
-            bail!("{} is no backup: it has no backup.json and indexes/ in it", root.display());
+            bail!("{} is not a backup: it does not contain backup.json and indexes/", root.display());
         }
         let lock = local::open_file(&root.join(READERS)).ok();
         if let Some(lock) = &lock
             && matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock))
         {
-            bail!("old backups are just being removed from {}: try again in a moment", root.display());
+            bail!("old backups are being removed from {}: try again in a moment", root.display());
         }
         Ok(Self { _lock: lock, ..folder })
     }
@@ -83,7 +83,7 @@ impl Folder {
                     let of_the_disk = name == "lost+found" && entry.file_type().is_ok_and(|kind| kind.is_dir());
                     if !of_the_disk && !NAMES.iter().any(|ours| name == *ours) {
                         bail!(
-                            "{} holds something else than backups ({}): name an empty folder, or one that is not there yet",
+                            "{} contains files that are not backups ({}): specify an empty or new folder",
                             root.display(),
                             name.display()
                         );
@@ -92,7 +92,7 @@ impl Folder {
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if root.is_symlink() {
-                    bail!("{} is a link to nothing: remove it, or make the folder that it leads to", root.display());
+                    bail!("{} is a broken symbolic link: remove it, or create its target folder", root.display());
                 }
             }
             Err(error) => return Err(error).with_context(cannot),
@@ -104,7 +104,7 @@ impl Folder {
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
-                bail!("another backup writes to {}: wait until it has ended", root.display())
+                bail!("another backup is writing to {}: wait until it has finished", root.display())
             }
             Err(TryLockError::Error(error)) => return Err(error).with_context(cannot),
         }
@@ -233,7 +233,7 @@ impl Folder {
         let mut all = self.list()?;
         let (newest, older) = (all.pop(), all.len());
         let newest = newest.with_context(|| {
-            format!("{} has no finished backup in it: run `ringmaster backup` again", self.root.display())
+            format!("{} contains no completed backup: run `ringmaster backup` again", self.root.display())
         })?;
         // A crash between the two renames leaves an index that is newer than `latest` says, and whole.
         let known = match read_text(&path) {
@@ -246,8 +246,8 @@ impl Folder {
         };
         if !known {
             bail!(
-                "{} does not name an index that is there: the newest backup is gone. The newest that is there can be \
-                 verified and restored with --index {}",
+                "{} refers to an index that does not exist: the newest backup is missing. Use --index {} to verify \
+                 and restore the newest remaining one",
                 path.display(),
                 log_entry(&newest).unwrap_or_default()
             );
@@ -264,7 +264,7 @@ impl Folder {
         let found = all.iter().find(|path| log_entry(path) == Some(wanted)).cloned();
         found.with_context(|| {
             let there = all.iter().filter_map(|path| log_entry(path)).map(|entry| entry.to_string());
-            format!("there is no backup of log entry {wanted}, but of: {}", there.collect::<Vec<_>>().join(", "))
+            format!("there is no backup of log entry {wanted}; available: {}", there.collect::<Vec<_>>().join(", "))
         })
     }
 

@@ -182,7 +182,7 @@ impl<R: Read> Frames<R> {
         let mut magic = [0; 8];
         fill(&mut from, &mut magic)?;
         if magic != *MAGIC {
-            return Err("it does not begin as an index does".to_owned());
+            return Err("it does not start with the signature of an index".to_owned());
         }
         let mut hash = Hasher::new();
         hash.update(magic);
@@ -197,13 +197,13 @@ impl<R: Read> Frames<R> {
         fill(&mut self.from, &mut size)?;
         let size = u32::from_be_bytes(size) as usize;
         if size > MAX_FRAME_BYTES {
-            return Err(format!("its part at byte {at} has an impossible length"));
+            return Err(format!("its block at byte {at} has an invalid length"));
         }
         let mut bytes = vec![0; size + 5];
         fill(&mut self.from, &mut bytes)?;
         let crc = bytes.split_off(size + 1);
         if crc32c::crc32c(&bytes).to_be_bytes() != crc[..] {
-            return Err(format!("the checksum of its part at byte {at} does not match"));
+            return Err(format!("the checksum of its block at byte {at} does not match"));
         }
         self.hash.update((size as u32).to_be_bytes());
         self.hash.update(&bytes);
@@ -218,7 +218,7 @@ impl<R: Read> Frames<R> {
     pub(super) fn end(mut self) -> Result<(), String> {
         match self.from.read(&mut [0]) {
             Ok(0) => Ok(()),
-            Ok(_) => Err("something follows its end".to_owned()),
+            Ok(_) => Err("it has trailing data".to_owned()),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -226,23 +226,23 @@ impl<R: Read> Frames<R> {
 
 fn fill(from: &mut impl Read, bytes: &mut [u8]) -> Result<(), String> {
     from.read_exact(bytes).map_err(|error| match error.kind() {
-        ErrorKind::UnexpectedEof => "it is cut short".to_owned(),
+        ErrorKind::UnexpectedEof => "it is truncated".to_owned(),
         _ => format!("it cannot be read: {error}"),
     })
 }
 
 pub(super) fn read_head(frame: &Frame) -> Result<Head, String> {
     if frame.kind != HEAD {
-        return Err("it has no head".to_owned());
+        return Err("it has no header".to_owned());
     }
-    let head: Head = serde_json::from_slice(&frame.payload).map_err(|error| format!("its head: {error}"))?;
+    let head: Head = serde_json::from_slice(&frame.payload).map_err(|error| format!("its header is invalid: {error}"))?;
     if head.format != FORMAT {
-        return Err(format!("its format is {}, this release reads {FORMAT}: use a newer one", head.format));
+        return Err(format!("its format is {}, but this release reads format {FORMAT}: use a newer release", head.format));
     }
     if head.schema_version > Schema::NEWEST.0 {
         // Fields that are not known here would be lost without a word.
         return Err(format!(
-            "its rows are of schema {}, this release knows {}: use release {} or a newer one",
+            "its rows have schema {}, but this release supports only schema {}: use release {} or later",
             head.schema_version,
             Schema::NEWEST,
             head.release
@@ -256,7 +256,7 @@ pub(super) fn read_trailer(frame: &Frame) -> Result<Trailer, String> {
         let (extents, sha256) = rest.split_first_chunk::<8>()?;
         Some((u64::from_be_bytes(*rows), u64::from_be_bytes(*extents), Sha256(sha256.try_into().ok()?)))
     });
-    let (rows, extents, sha256) = parts.ok_or("its end is no end")?;
+    let (rows, extents, sha256) = parts.ok_or("its trailer is invalid")?;
     if sha256 != frame.sha256_before {
         return Err("its SHA-256 does not match".to_owned());
     }
@@ -270,7 +270,7 @@ pub(super) fn read_block(payload: &[u8]) -> Result<(Table, Vec<Row>), String> {
     let (name, mut rest) = rest.split_at_checked(usize::from(*size)).ok_or_else(bad)?;
     let name = String::from_utf8_lossy(name);
     let table = Table::named(&name)
-        .ok_or_else(|| format!("it has a table {name:?} that this release does not know: use a newer one"))?;
+        .ok_or_else(|| format!("it has a table {name:?} that this release does not support: use a newer release"))?;
     let mut rows = Vec::new();
     while !rest.is_empty() {
         let (key, after) = part(rest).ok_or_else(bad)?;

@@ -73,7 +73,7 @@ impl Index {
                 if frame.kind == TRAILER {
                     let trailer = read_trailer(&frame)?;
                     if trailer.rows != rows {
-                        return Err("it has another number of rows than it says".to_owned());
+                        return Err("its row count does not match the recorded count".to_owned());
                     }
                     frames.end()?;
                     return Ok((head, trailer.sha256, rows, trailer.extents, blocks));
@@ -188,7 +188,7 @@ impl Index {
 
 fn block_of(frame: &Frame) -> Result<(Table, Vec<Row>), String> {
     if frame.kind != BLOCK {
-        return Err("it has a part of an unknown kind: use a newer release".to_owned());
+        return Err("it has a block of an unknown type: use a newer release".to_owned());
     }
     let (table, rows) = read_block(&frame.payload)?;
     if rows.is_sorted_by(|a, b| a.0 < b.0) { Ok((table, rows)) } else { Err("its rows are not in order".to_owned()) }

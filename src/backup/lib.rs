@@ -33,9 +33,9 @@ pub use walk::{NamedContent, NamedExtent, contents, extents};
 use anyhow::Context;
 
 /// What to do about a damaged backup: said wherever one is found.
-pub const ADVICE: &str = "while the cluster lives, back up again with `ringmaster backup --check`, after moving the file aside \
-     if it is an index; if it is gone, restore from another copy of this folder, or an older backup (`--index N`, see \
-     `ringmaster verify`), or all but the damaged files (`--without-damaged`)";
+pub const ADVICE: &str = "if the cluster is still running, back up again with `ringmaster backup --check` (if the \
+    file is an index, move it aside first). Otherwise restore from another copy of this folder, restore an older \
+    backup (`--index N`, see `ringmaster verify`), or skip the damaged files (`--without-damaged`)";
 
 fn damaged(file: &std::path::Path, what: impl std::fmt::Display) -> anyhow::Error {
     anyhow::anyhow!("{} is damaged ({what}): {ADVICE}", file.display())

@@ -159,7 +159,7 @@ fn what_is_being_read_is_not_swept() {
     let reader = Folder::open(dir.path()).expect("it is a backup");
     let second = Folder::open(dir.path()).expect("readers share");
     let error = folder.sweep(1).expect_err("it is read").to_string();
-    assert!(error.contains("reads in"), "{error}");
+    assert!(error.contains("is reading"), "{error}");
     drop((reader, second));
     folder.sweep(1).expect("nobody reads any more");
 }

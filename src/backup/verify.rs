@@ -91,7 +91,7 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
     let path = index.path();
     folder.belongs(&index.head)?;
     if log_entry(path) != Some(index.head.applied_index) {
-        return Err(damaged(path, "its name is not the one of what is in it"));
+        return Err(damaged(path, "its name does not match its contents"));
     }
     let violations = check(index).map_err(|fault| damaged(path, fault.0))?;
     let index_only = folder.is_index_only()?;
@@ -109,7 +109,7 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
         let fault = match sum(&file, seen) {
             Ok(found) if found == (extent.size, extent.sha256) => None,
             Ok((size, sha256)) => Some(format!(
-                "{} is damaged: {} bytes with SHA-256 {} were backed up, here are {size} with {sha256}",
+                "{} is damaged: expected {} bytes with SHA-256 {}, found {size} bytes with SHA-256 {sha256}",
                 file.display(),
                 extent.size,
                 extent.sha256
@@ -126,7 +126,7 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
         Ok(())
     })?;
     if extents != index.extents {
-        return Err(damaged(path, "it has another number of extents than it says"));
+        return Err(damaged(path, "its extent count does not match the recorded count"));
     }
     let (faults, files) = name_faults(index, &found_damaged)?;
     let told = |violation: Violation| format!("{}: {}", violation.invariant, violation.detail);

@@ -53,7 +53,7 @@ fn walk<T: Send + 'static>(
 ) -> mpsc::Receiver<anyhow::Result<T>> {
     let (sender, receiver) = mpsc::channel(ahead);
     tokio::task::spawn_blocking(move || {
-        let give = |found| sender.blocking_send(Ok(found)).map_err(|_| anyhow::anyhow!("nobody asks for more"));
+        let give = |found| sender.blocking_send(Ok(found)).map_err(|_| anyhow::anyhow!("the reader has stopped"));
         if let Err(error) = walk(&give) {
             // Whoever has gone has no use for it.
             let _ = sender.blocking_send(Err(error));

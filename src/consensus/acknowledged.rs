@@ -43,7 +43,7 @@ impl Acknowledged {
 impl fmt::Display for Acknowledged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.index {
-            Some(index) => write!(f, "entry {index} under node {} in term {}", self.leader, self.term),
+            Some(index) => write!(f, "entry {index} (leader {}, term {})", self.leader, self.term),
             None => write!(f, "a vote for node {} in term {}", self.leader, self.term),
         }
     }

@@ -144,7 +144,7 @@ impl Drop for StateMachine {
     fn drop(&mut self) {
         self.store.db().set_running_check(None);
         if std::thread::panicking() {
-            self.stopper.stop("the state machine panicked: this is a bug, see the log for where");
+            self.stopper.stop("the state machine panicked: this is a bug, see the log for details");
         }
     }
 }
@@ -216,10 +216,10 @@ impl StateMachine {
         let message = damage::with_remedy(&*text);
         self.stopper.stop(if message == text {
             format!(
-                "{fault}. This node stops, because going on without that change would part it from the others. Nothing \
-                 acknowledged is lost: look at the disk, or start the version that the other nodes run. If the state is \
-                 damaged and there are other nodes, move this node's folders `state` and `snapshots` aside and start it: it \
-                 rebuilds them"
+                "{fault}. This node is stopping, because skipping the change would make it diverge from the other \
+                 nodes. No acknowledged write is lost. Check the disk, or start the release that the other nodes run. \
+                 If the state is damaged and there are other nodes, move this node's folders `state` and `snapshots` \
+                 aside and start it: it rebuilds them"
             )
         } else {
             message

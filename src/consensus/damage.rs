@@ -136,10 +136,10 @@ pub(crate) fn move_aside(root: &Path, names: &[String]) -> anyhow::Result<PathBu
 /// The message about a damaged store in `dir`.
 pub(crate) fn explain(store: &str, dir: &Path, node: u64, what: &str) -> String {
     format!(
-        "the {store} in {} is damaged: {what}. Nothing was deleted. A node must not go on without what it has \
-         acknowledged, so replace this node: move its data directory aside, remove it (`ringmaster cluster remove \
-         {node}`) and add it under a new id. If the cluster has lost its quorum, run `ringmaster cluster recover DIR --yes` \
-         on an undamaged node. In a cluster of one node, restore a backup",
+        "the {store} in {} is damaged: {what}. Nothing was deleted. A node that has lost acknowledged data must be \
+         replaced: move its data directory aside, remove it (`ringmaster cluster remove {node}`) and add it under a \
+         new id. If the cluster has lost its quorum, run `ringmaster cluster recover DIR --yes` on an undamaged node. \
+         In a single-node cluster, restore a backup",
         dir.display()
     )
 }
@@ -149,10 +149,10 @@ pub(crate) fn with_remedy(failure: impl Into<String>) -> String {
     let failure = failure.into();
     let says = |words: &[&str]| words.iter().any(|word| failure.contains(word));
     let remedy = if says(&["No space left on device", "Disk quota exceeded"]) {
-        "The disk is full: make room on it (`df -h` shows how much there is) and start this node again; it catches up by \
-         itself. Nothing that was acknowledged is lost"
+        "The disk is full: free some space (check with `df -h`) and restart this node; it catches up automatically. No \
+         acknowledged write is lost"
     } else if says(&["IO error", "Input/output error", "Read-only file system"]) {
-        "The disk may be failing: check it (dmesg, df) before you start this node again"
+        "The disk may be failing: check it (dmesg, df) before you restart this node"
     } else {
         return failure;
     };
@@ -176,7 +176,7 @@ mod tests {
     fn a_full_disk_and_a_failing_one_are_told_apart() {
         let full =
             with_remedy("cannot write to /d: IO error: No space left on device: While appending to file: /d/1.log");
-        assert!(full.ends_with("Nothing that was acknowledged is lost") && full.contains("df -h"), "{full}");
+        assert!(full.ends_with("No acknowledged write is lost") && full.contains("df -h"), "{full}");
         let failing = with_remedy("cannot write to /d: Input/output error (os error 5)");
         assert!(failing.contains("os error 5). The disk may be failing: check it (dmesg, df)"), "{failing}");
         assert_eq!(with_remedy("two members have the same id"), "two members have the same id");

@@ -40,8 +40,8 @@ impl std::fmt::Display for MembershipChange {
             Self::Add { node, .. } | Self::Join { node, .. } => write!(f, "adding node {node}"),
             Self::Remove { node, .. } => write!(f, "removing node {node}"),
             Self::SetAddress { node, .. } => write!(f, "changing the address of node {node}"),
-            Self::Transfer { .. } => write!(f, "handing over leadership"),
-            Self::Rise { schema } => write!(f, "rising to schema {schema}"),
+            Self::Transfer { .. } => write!(f, "transferring leadership"),
+            Self::Rise { schema } => write!(f, "upgrading to schema {schema}"),
         }
     }
 }
@@ -104,7 +104,7 @@ impl MembershipProgress {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
     /// Ask again later.
-    #[error("the cluster has no leader at the moment: {0}")]
+    #[error("the cluster currently has no leader: {0}")]
     NoLeader(String),
     /// As things stand, it cannot be. The sentence says what to do.
     #[error("{0}")]
@@ -112,7 +112,7 @@ pub enum MembershipError {
     /// Another change runs.
     #[error("{0}")]
     Busy(String),
-    #[error("this node stops: {0}")]
+    #[error("this node is stopping: {0}")]
     Stopped(String),
     /// It may be made yet. To ask for it again is harmless, and tells.
     #[error("the change may or may not have been made: {0}")]

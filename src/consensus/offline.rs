@@ -30,7 +30,7 @@ pub struct Inspection {
 pub fn inspect(data_dir: &Path) -> anyhow::Result<Inspection> {
     let state = data_dir.join("state");
     if !state.is_dir() {
-        bail!("{} is no directory node's data directory: it has no state in it", data_dir.display());
+        bail!("{} is not the data directory of a directory node: it contains no state", data_dir.display());
     }
     // Held to the end: a node that started meanwhile would write beneath us.
     let _lock = DataDir::take(data_dir)?;

@@ -71,7 +71,7 @@ impl Threads {
                 .thread_name(name)
                 .enable_all()
                 .build()
-                .context("cannot start Raft's threads")
+                .context("cannot start the Raft threads")
         };
         let runtimes = [start("raft-watchdog")?, start("raft")?];
         let [watchdog, raft] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
@@ -113,7 +113,7 @@ impl Executor for Threads {
         if let Ok(thread) = ending.spawn(move || runtimes.map(|runtime| runtime.shutdown_timeout(END_TIMEOUT)))
             && thread.join().is_err()
         {
-            tracing::warn!("Raft's threads did not end cleanly");
+            tracing::warn!("the Raft threads did not stop cleanly");
         }
     }
 }

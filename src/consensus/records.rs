@@ -24,7 +24,7 @@ const HEADER: usize = 5;
 pub(crate) enum RecordError {
     #[error("the record is damaged: its checksum does not match")]
     Checksum,
-    #[error("the record has format {0}, which this version does not know: start the newer version that wrote it")]
+    #[error("the record has format {0}, which this release does not support: start the newer release that wrote it")]
     Version(u8),
     #[error("the record is damaged: {0}")]
     Malformed(String),
@@ -43,7 +43,7 @@ pub(crate) fn seal(key: &[u8], record: &impl Message) -> Vec<u8> {
 /// The record in an envelope that was stored under `key`.
 pub(crate) fn open<M: Message>(key: &[u8], bytes: &[u8]) -> Result<M, RecordError> {
     let (Some(&version), Some(crc), Some(body)) = (bytes.first(), bytes.get(1..HEADER), bytes.get(HEADER..)) else {
-        return Err(RecordError::Malformed(format!("it has {} bytes only", bytes.len())));
+        return Err(RecordError::Malformed(format!("it has only {} bytes", bytes.len())));
     };
     // The version is read before the checksum, whose reach a later version may change.
     if version != VERSION {
@@ -79,7 +79,7 @@ record! {
 
 record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct EntryRecord as "entry of the log" {
+    pub(crate) struct EntryRecord as "log entry" {
         pub id: LogIdRecord = 1,
         pub payload: PayloadRecord = choice,
     }
@@ -124,7 +124,7 @@ record! {
 record! {
     /// The mark that the state machine and its snapshots carry.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
-    pub(crate) struct AppliedRecord as "mark of what is applied" {
+    pub(crate) struct AppliedRecord as "applied mark" {
         pub last: Option<LogIdRecord> = 1,
         pub membership_id: Option<LogIdRecord> = 2,
         pub membership: Option<MembershipRecord> = 3,
@@ -141,7 +141,7 @@ record! {
 
 record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct AcknowledgedRecord as "what a member has acknowledged" {
+    pub(crate) struct AcknowledgedRecord as "member acknowledgement" {
         pub member: u64 = 1,
         pub term: u64 = 2,
         pub leader: u64 = 3,

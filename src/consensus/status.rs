@@ -158,17 +158,19 @@ impl StepDownReason {
     pub(crate) const fn text(self) -> &'static str {
         match self {
             Self::SlowDisk => {
-                "the disk of this node takes very long to sync the Raft log: another node leads now. Check it (iostat, dmesg)"
+                "Raft log syncs are very slow on this node, so another node is now the leader. Check the disk (iostat, \
+                 dmesg)"
             }
-            Self::Asked => "an admin had another node lead",
+            Self::Asked => "an admin transferred leadership",
             Self::Removal => "it is being removed from the cluster",
             Self::Shutdown => "it is shutting down",
             Self::Overtaken => {
-                "the others elected another leader while it led, because they did not hear it in time: it was overloaded, \
-                 paused, waiting for its disk, or cut off. Look at its CPU, its disk (iostat) and its network"
+                "the other nodes elected a new leader after missing its heartbeats: it was overloaded, paused, waiting \
+                 for its disk, or disconnected. Check its CPU, disk (iostat) and network"
             }
             Self::NoMajority => {
-                "it hears no majority of the nodes: they are down, overloaded or cut off. See ringmaster cluster status"
+                "it cannot reach a quorum: the other nodes are down, overloaded or disconnected. See `ringmaster \
+                 cluster status`"
             }
             Self::StateDamaged => "its state disagrees with a quorum and is being rebuilt",
         }
@@ -237,7 +239,7 @@ pub struct Metrics {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Nothing was done, and trying again later may work.
-    #[error("the cluster has no leader at the moment: {0}")]
+    #[error("the cluster currently has no leader: {0}")]
     NoLeader(String),
     /// It may have been done or may yet be: repeat it under the same operation id.
     #[error("the outcome is unknown: {0}")]
@@ -249,32 +251,32 @@ pub enum ProposeError {
     #[error("the disks are nearly full: {0}")]
     Full(String),
     /// This node is ending.
-    #[error("this node stops: {0}")]
+    #[error("this node is stopping: {0}")]
     Stopped(String),
 }
 
 /// Why a read has no answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    #[error("the cluster has no leader at the moment: {0}")]
+    #[error("the cluster currently has no leader: {0}")]
     NoLeader(String),
     #[error(transparent)]
     Fault(#[from] Fault),
-    #[error("this node stops: {0}")]
+    #[error("this node is stopping: {0}")]
     Stopped(String),
 }
 
 /// Why another node did not answer a call of the floor above.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AskError {
-    #[error("the cluster has no leader at the moment: {0}")]
+    #[error("the cluster currently has no leader: {0}")]
     NoLeader(String),
     /// It may or may not have got the call.
     #[error("node {node} cannot be reached: {cause}")]
     Unreachable { node: NodeId, cause: String },
     /// It answered with an error.
-    #[error("node {node} refuses: {cause}")]
+    #[error("node {node} refused the call: {cause}")]
     Refused { node: NodeId, cause: String },
-    #[error("this node stops: {0}")]
+    #[error("this node is stopping: {0}")]
     Stopped(String),
 }

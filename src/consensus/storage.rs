@@ -74,9 +74,9 @@ pub(crate) fn open(data_dir: &Path, media: &dyn Media, opening: Opening<'_>) -> 
     // The log is there before node.json ever names a cluster. Without it this node has forgotten what it promised.
     ensure!(
         identity.cluster.is_none() || media.has_log(&within("raft")),
-        "the Raft log of node {node_id} is gone: {} is missing or empty. Bring it back (is a volume not mounted?). If it is \
-         lost, remove node {node_id} from the cluster (`ringmaster cluster remove {node_id}`) and add a new one under \
-         another id",
+        "the Raft log of node {node_id} is gone: {} is missing or empty. Check that its volume is mounted, or restore \
+         it. If it is lost, remove node {node_id} from the cluster (`ringmaster cluster remove {node_id}`) and add a \
+         node with a new id",
         within("raft").display()
     );
     let log = media.open_log(LogOptions {
@@ -101,7 +101,7 @@ pub(crate) fn open(data_dir: &Path, media: &dyn Media, opening: Opening<'_>) -> 
     }
     ensure!(
         identity.cluster.is_some() || log.is_pristine(),
-        "{} has a Raft log, but its node.json names no cluster: bring that file back from a backup of this directory",
+        "{} has a Raft log, but its node.json has no cluster id: restore that file from a backup of this directory",
         data.path().display()
     );
     let snapshots = Arc::new(snapshots);

@@ -38,10 +38,10 @@ pub(crate) trait Executor: Send + Sync + 'static {
 /// The work has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Ended {
-    #[error("the node has ended")]
+    #[error("the node has stopped")]
     Before,
     /// Or the work panicked.
-    #[error("the node ended meanwhile")]
+    #[error("the node stopped during the operation")]
     Meanwhile,
 }
 

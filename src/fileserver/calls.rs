@@ -33,9 +33,9 @@ const MAX_ANSWER_BYTES: usize = 2 * 1024 * 1024;
 pub(super) enum CallError {
     #[error("it cannot be reached: {0}")]
     Unreachable(String),
-    #[error("it refuses ({status}): {detail}")]
+    #[error("it refused the call ({status}): {detail}")]
     Refused { status: StatusCode, detail: String },
-    #[error("its answer is not understood: {0}")]
+    #[error("its response is invalid: {0}")]
     Nonsense(String),
     #[error("{0}")]
     Generation(String),
@@ -163,5 +163,5 @@ async fn read(mut response: Response) -> Result<Vec<u8>, CallError> {
 }
 
 fn chain(error: &reqwest::Error) -> String {
-    if error.is_timeout() { "no answer in time".to_owned() } else { ringmaster_trust::why(error) }
+    if error.is_timeout() { "the request timed out".to_owned() } else { ringmaster_trust::why(error) }
 }

@@ -17,11 +17,11 @@ pub(super) async fn run(store: Arc<Store>) {
         let more = match blocking(move || work.clear_up()).await {
             Ok(Ok(more)) => more,
             Ok(Err(error)) => {
-                tracing::warn!(%error, "what deleted copies took cannot be given back, will try again");
+                tracing::warn!(%error, "compaction cannot reclaim the space of deleted copies; retrying");
                 false
             }
             Err(error) => {
-                tracing::error!(%error, "giving back what deleted copies took has failed, and begins anew");
+                tracing::error!(%error, "the compaction task failed and is restarting");
                 false
             }
         };

@@ -15,7 +15,7 @@ use super::transfer::{IntakeError, ask, blocking};
 use ringmaster_types::BlobId;
 
 /// What the log calls it where the disk does not give something.
-const WHAT: &str = "who looks at what was written last";
+const WHAT: &str = "crash verification";
 /// After something that the disk did not give.
 const DISK_PAUSE: Duration = Duration::from_secs(5);
 /// How often it is looked whether the directory was told of all damage.
@@ -53,14 +53,15 @@ impl CrashVerification {
         }
         if self.store.misses() != misses {
             tracing::warn!(
-                "not all that may be missing here could be told: it is looked at again with the next inventory"
+                "crash verification could not report every copy that may be missing; it runs again with the next \
+                 inventory"
             );
             return;
         }
         while let Err(error) = self.settle().await {
             self.put_off(&error).await;
         }
-        tracing::info!(copies, damaged, "what was written last is looked at: all else counts again");
+        tracing::info!(copies, damaged, "crash verification finished: the remaining copies count as valid again");
     }
 
     /// Small copies, from a file on. How many there were, and how many are damaged.
@@ -91,7 +92,7 @@ impl CrashVerification {
     }
 
     async fn put_off(&self, error: &str) {
-        tracing::error!(error, "{WHAT} cannot go on, and will try again");
+        tracing::error!(error, "{WHAT} failed; retrying");
         tokio::time::sleep(DISK_PAUSE).await;
     }
 }

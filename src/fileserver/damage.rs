@@ -53,13 +53,13 @@ pub(super) async fn report_damage(
         if reporter.send(&report).await.is_some() {
             store.damage_reported(damage);
             metrics.damage_reported.inc();
-            tracing::warn!(%blob_id, copy_id = ?damage.copy_id, "a damaged copy was reported to the directory");
+            tracing::warn!(%blob_id, copy_id = ?damage.copy_id, "reported a damaged copy to the directory");
         }
     }
 }
 
 /// Where the disk does not say, whoever meets the damage again will note it again.
 fn unclear(store: &Store, damage: Damage, error: &dyn Display) {
-    tracing::warn!(blob_id = %damage.blob_id, %error, "whether a copy is damaged cannot be told");
+    tracing::warn!(blob_id = %damage.blob_id, %error, "cannot determine whether a copy is damaged");
     store.damage_unclear(damage);
 }

@@ -57,7 +57,7 @@ impl GenerationGuard {
             return Ok(());
         }
         Err(format!(
-            "the directory node is of generation {theirs}, but a recovery has moved this file server to generation \
+            "the directory node has generation {theirs}, but a recovery has moved this file server to generation \
              {own}: stop that node, and list the recovered nodes in the file server's `cluster.directory` \
              (docs/operate/recovery.md)"
         ))

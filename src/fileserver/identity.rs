@@ -118,11 +118,11 @@ impl Identity {
     /// # Errors
     /// When it belongs to a directory node, is in use, or cannot be read or written.
     pub(super) fn open(dir: &Path, clock: &SharedClock) -> anyhow::Result<Self> {
-        std::fs::create_dir_all(dir).with_context(|| format!("cannot make the data directory {}", dir.display()))?;
+        std::fs::create_dir_all(dir).with_context(|| format!("cannot create the data directory {}", dir.display()))?;
         local::close_folder(dir)?;
         if dir.join(DIRECTORY_IDENTITY).exists() {
             bail!(
-                "{} is the data directory of a directory node: give the file server one of its own (`server.data_dir`)",
+                "{} is the data directory of a directory node: give the file server its own `server.data_dir`",
                 dir.display()
             );
         }
@@ -132,8 +132,8 @@ impl Identity {
             None => {
                 if dir.join("blobs").exists() {
                     bail!(
-                        "{} holds blobs but no {IDENTITY}, so that it is not known whose they are: put the file back, \
-                         or move the folder aside and let this machine join as a new file server",
+                        "{} holds blobs but no {IDENTITY}, so their owner is unknown: restore the file, or move the \
+                         folder aside and let this machine join as a new file server",
                         dir.display()
                     );
                 }
@@ -169,12 +169,12 @@ impl Identity {
             return Ok(());
         }
         tracing::info!(
-            "the data directory is of an earlier release: it is migrated, and that release cannot use it any more"
+            "migrating the data directory from an earlier release, which can no longer use it afterwards"
         );
         self.save(Record { format: FORMAT.max(self.record.format), migrating: true, ..self.record.clone() })?;
         migrate(&self.dir).with_context(|| {
             format!(
-                "{} is half migrated, and nothing is lost: mend the cause, then start this release again",
+                "the migration of {} is incomplete, and no data is lost: fix the cause, then start this release again",
                 self.dir.display()
             )
         })?;
@@ -225,7 +225,8 @@ impl Identity {
         let doubts = self.went_down();
         if doubts {
             tracing::warn!(
-                "this machine went down while the file server ran: what is here is compared with the directory before it counts, and what was written last is read"
+                "the machine crashed while the file server was running: its copies do not count until they are \
+                 compared with the directory and the latest writes are verified"
             );
         }
         Ok(Coming { last: self.record.incarnation, next, doubts })
@@ -306,9 +307,10 @@ impl Identity {
                 self.dir.display()
             ),
             Some((_, own)) if own != server_id && generation == self.record.admitted_in => bail!(
-                "the data directory {} is that of file server {own}, but the directory knows it as {server_id}: \
-                 the index was probably replaced by an older one. This folder may hold the only copies, so keep it. Put \
-                 the newer index back, or run `ringmaster cluster recover` on the older one (docs/operate/recovery.md)",
+                "the data directory {} belongs to file server {own}, but the directory knows it as {server_id}: the \
+                 index was probably replaced by an older one. This folder may hold the only copies, so keep it. \
+                 Restore the newer index, or run `ringmaster cluster recover` on the older one \
+                 (docs/operate/recovery.md)",
                 self.dir.display()
             ),
             _ => Ok(()),
@@ -338,8 +340,8 @@ fn lock(dir: &Path) -> anyhow::Result<File> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => bail!(
-            "the data directory {} is in use by another file server: stop that one, or give this one a directory of \
-             its own (`server.data_dir`)",
+            "the data directory {} is in use by another file server: stop that server, or give this one its own \
+             `server.data_dir`",
             dir.display()
         ),
         Err(TryLockError::Error(error)) => {
@@ -356,10 +358,10 @@ fn read(dir: &Path) -> anyhow::Result<Option<Record>> {
         Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
     };
     let record: Record = serde_json::from_slice(&text).with_context(|| {
-        format!("{} is damaged: restore it from a backup; without it the blobs belong to nobody", path.display())
+        format!("{} is damaged: restore it from a backup, because it identifies the owner of the blobs", path.display())
     })?;
     if record.format > FORMAT_WITH_GENERATION {
-        bail!("{} was written by a newer release (format {}): start that one", path.display(), record.format);
+        bail!("{} was written by a newer release (format {}): start that release", path.display(), record.format);
     }
     Ok(Some(record))
 }

@@ -103,7 +103,7 @@ impl Inventory {
         self.metrics.inventories.inc();
         let ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         let Found { copies, listed, orphans, owed } = found;
-        tracing::info!(%epoch, copies, listed, orphans, owed, ms, "the directory knows what is here");
+        tracing::info!(%epoch, copies, listed, orphans, owed, ms, "inventory reported to the directory");
         true
     }
 

@@ -98,8 +98,9 @@ impl Joining {
         let asked = said.map(|token| token.authority);
         let record = match (read(&path)?, asked) {
             (Some(kept), Some(authority)) if !kept.knows(authority) && is_held => bail!(
-                "the join token is of another cluster than the one that {} belongs to: correct `cluster.join_token_file`, \
-                 or move this data directory aside. If the cluster's secret was changed, make a token with --replace {uuid}",
+                "the join token is for a different cluster than the one that {} belongs to: correct \
+                 `cluster.join_token_file`, or move this data directory aside. If the cluster secret was changed, \
+                 create a token with --replace {uuid}",
                 dir.display()
             ),
             (Some(kept), Some(authority)) if !kept.knows(authority) => {
@@ -111,8 +112,9 @@ impl Joining {
                 Record { format: FORMAT, seed, authorities, former: Vec::new(), given: None }
             }
             (None, None) => bail!(
-                "this file server has no key that a cluster knows. {} For a new file server, make a join token with \
-                 `ringmaster join-token` on a directory node, put it into a file and name that in `cluster.join_token_file`",
+                "this file server has no key registered with a cluster. {} For a new file server, create a join token \
+                 with `ringmaster join-token` on a directory node, save it to a file and set \
+                 `cluster.join_token_file` to that file",
                 lost_key_advice(&path)
             ),
         };
@@ -168,7 +170,7 @@ impl Joining {
     }
 
     fn show(&self, given: &Given) -> anyhow::Result<()> {
-        let certificate = BASE64_STANDARD.decode(&given.certificate).context("the certificate is no base64")?;
+        let certificate = BASE64_STANDARD.decode(&given.certificate).context("the certificate is not valid base64")?;
         self.credentials.show(certificate.into(), &self.seed)?;
         self.capabilities.send_replace(Some(given.capabilities));
         Ok(())
@@ -182,7 +184,7 @@ impl Joining {
 
     fn take(&self, answer: JoinAnswer) -> anyhow::Result<()> {
         let JoinAnswer { certificate, capabilities, authorities, .. } = answer;
-        ensure!((1..=MOST_KEYS).contains(&authorities.len()), "the directory node names no authority, or too many");
+        ensure!((1..=MOST_KEYS).contains(&authorities.len()), "the directory node sent no CA certificate, or too many");
         let given = Given { certificate, capabilities, at_ms: self.clock.agreed_ms() };
         let mut record = self.record().clone();
         let ended = record.authorities.into_iter().filter(|before| !authorities.contains(before));
@@ -231,7 +233,7 @@ impl Joining {
                     }
                     let this = self.clone();
                     blocking(move || this.take(answer)).await??;
-                    tracing::info!("the cluster knows this file server's key, and has certified it");
+                    tracing::info!("the cluster has issued a certificate for this file server's key");
                     backoff = FIRST_BACKOFF;
                     // Until the next word of the leader it may look as if there were another one to get.
                     tokio::time::sleep(FIRST_BACKOFF).await;
@@ -241,7 +243,7 @@ impl Joining {
                 }
                 Err(refusal) => {
                     if let Some(detail) = refusal {
-                        tracing::warn!(detail, "the certificate is not renewed");
+                        tracing::warn!(detail, "cannot renew the certificate");
                     }
                     tokio::time::sleep(backoff).await;
                     backoff = (backoff * 2).min(MAX_BACKOFF);
@@ -268,7 +270,7 @@ impl Joining {
                 Err(CallError::Refused { status: StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST, detail }) => {
                     refusal = Some(detail);
                 }
-                Err(error) => tracing::warn!(node, %error, "asked for a certificate, and will ask again"),
+                Err(error) => tracing::warn!(node, %error, "the certificate request failed; retrying"),
             }
         }
         Err(refusal)
@@ -285,8 +287,8 @@ impl Joining {
 
 fn damaged(path: &Path) -> String {
     format!(
-        "{} is damaged: restore it, or move it aside and give this file server a join token made with \
-         `ringmaster join-token --replace UUID` (the UUID is in server.json)",
+        "{} is damaged: restore it, or move it aside and give this file server a join token created with `ringmaster \
+         join-token --replace UUID` (the UUID is in server.json)",
         path.display()
     )
 }
@@ -294,8 +296,8 @@ fn damaged(path: &Path) -> String {
 /// For a file server whose key the cluster does not know.
 fn lost_key_advice(path: &Path) -> String {
     format!(
-        "If this file server has run before, check that the disk of {} is mounted; if only {FILE} was lost, restore it or \
-         use a join token made with --replace.",
+        "If this file server has run before, check that the disk of {} is mounted; if only {FILE} was lost, restore \
+         it or use a join token created with --replace.",
         ringmaster_platform::local::folder_of(path).display()
     )
 }
@@ -308,7 +310,7 @@ fn read(path: &Path) -> anyhow::Result<Option<Record>> {
     };
     let record: Record = serde_json::from_slice(&text).with_context(|| damaged(path))?;
     if record.format != FORMAT {
-        bail!("{} was written by a newer release (format {}): start that one", path.display(), record.format);
+        bail!("{} was written by a newer release (format {}): start that release", path.display(), record.format);
     }
     Ok(Some(record))
 }

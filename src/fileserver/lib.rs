@@ -119,7 +119,7 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
         monitoring,
     } = options;
     if directory.is_empty() {
-        bail!("no directory node is named: set `cluster.directory` to the URLs of at least one");
+        bail!("no directory node is configured: set `cluster.directory` to the URL of at least one");
     }
     let advertise = advertise.trim_end_matches('/').to_owned();
     let metrics = Arc::new(Metrics::default());
@@ -164,7 +164,7 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
         Arc::clone(&store),
         Arc::clone(&metrics),
         clock.clone(),
-        Reporter::new("a report of damage", calls.clone(), view.clone()),
+        Reporter::new("a damage report", calls.clone(), view.clone()),
     );
     let watching = disk_watch::run(Arc::clone(&store));
     let clearing = compaction::run(Arc::clone(&store));
@@ -246,7 +246,7 @@ async fn supervise(
                 )
                 .await;
             }
-            Err(error) => tracing::error!(error = format!("{error:#}"), "this file server cannot serve"),
+            Err(error) => tracing::error!(error = format!("{error:#}"), "this file server cannot serve requests"),
         }
         stop.cancelled().await;
         closed.cancel();
@@ -284,7 +284,7 @@ async fn supervise(
         Err(error) => Some(error.into()),
     };
     if let Some(error) = error {
-        tracing::error!(error = format!("{error:#}"), "the data directory was not closed in good order");
+        tracing::error!(error = format!("{error:#}"), "the data directory was not closed cleanly");
     }
     // Nobody may be left to hear it.
     let _ = report.send(Some(joined.map_err(Arc::new)));
@@ -295,7 +295,7 @@ async fn take_stock(store: Arc<Store>, mut view: watch::Receiver<View>, stop: Ca
     let (counted, stops) = (Arc::clone(&store), stop.clone());
     let counting = async { anyhow::Ok(transfer::blocking(move || counted.count(|| stops.is_cancelled())).await??) };
     if let Err(error) = counting.await {
-        tracing::error!(%error, "the blobs could not be counted: the totals stay too low");
+        tracing::error!(%error, "cannot count the stored blobs: the reported totals are too low");
     }
     // The admission writes down which packs were the last before a power cut. New ones would be taken for those.
     let admitted = async { view.wait_for(|view| view.epoch.is_some()).await.is_ok() };
@@ -303,7 +303,7 @@ async fn take_stock(store: Arc<Store>, mut view: watch::Receiver<View>, stop: Ca
         return;
     }
     if let Err(error) = transfer::blocking(move || store.migrate(|| stop.is_cancelled())).await {
-        tracing::error!(%error, "the migration has failed: the next start goes on with it");
+        tracing::error!(%error, "the migration failed: it resumes at the next start");
     }
 }
 
@@ -335,7 +335,7 @@ impl FileServer {
             Some(own) => Ok(own),
             None => {
                 self.stopped().await?;
-                bail!("the file server was stopped before it was admitted")
+                bail!("the file server was stopped before it had registered")
             }
         }
     }
@@ -346,7 +346,7 @@ impl FileServer {
     /// Why it cannot go on.
     pub async fn stopped(&self) -> anyhow::Result<()> {
         let mut outcome = self.outcome.clone();
-        let ended = outcome.wait_for(Option::is_some).await.map_err(|_| anyhow!("the file server was cut off"))?;
+        let ended = outcome.wait_for(Option::is_some).await.map_err(|_| anyhow!("the file server was aborted"))?;
         match ended.as_ref() {
             Some(Err(error)) => Err(anyhow!("{error:#}")),
             _ => Ok(()),

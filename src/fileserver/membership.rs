@@ -242,7 +242,7 @@ impl Membership {
                 match prepared {
                     Ok(coming) => self.register(coming),
                     Err(error) => {
-                        self.put_off("this server's own disk", &format!("cannot write that it comes: {error:#}"))
+                        self.put_off("the local disk", &format!("cannot record the registration attempt: {error:#}"))
                     }
                 }
             }
@@ -252,7 +252,7 @@ impl Membership {
                     Err(AdmitError::Foreign(error)) => return Err(error),
                     _ if self.is_late(&attempt) => {}
                     Err(AdmitError::Disk(error)) => {
-                        self.put_off(&attempt.url, &format!("admitted, but cannot write that down: {error:#}"));
+                        self.put_off(&attempt.url, &format!("registered, but cannot record the registration: {error:#}"));
                     }
                     Ok(()) => self.admitted(&attempt, *answer),
                 }
@@ -374,7 +374,7 @@ impl Membership {
         self.failures += 1;
         self.set_confirmed(false);
         if self.last_failure.as_deref() != Some(failure) {
-            tracing::warn!(asked, failure, "not admitted, will ask again");
+            tracing::warn!(asked, failure, "registration failed; retrying");
             self.last_failure = Some(failure.to_owned());
         }
         self.register_at = Some(Instant::now() + self.backoff());
@@ -408,7 +408,7 @@ impl Membership {
             self.gap = (self.gap * 2).min(MAX_GAP);
         } else {
             self.gap = FIRST_GAP;
-            tracing::info!(%cluster_id, %server_id, %epoch, "admitted to the cluster");
+            tracing::info!(%cluster_id, %server_id, %epoch, "registered with the cluster");
         }
         self.view.send_modify(|view| {
             view.bound = Some((cluster_id, server_id));

@@ -102,8 +102,8 @@ impl Metrics {
         registry.register("stored", "Copies stored", self.stored.clone());
         registry.register("stored_bytes", "Bytes of copies stored", self.stored_bytes.clone());
         registry.register("served_bytes", "Bytes of copies read", self.served_bytes.clone());
-        registry.register("user_calls", "Calls that read or write for users, not for repairs", self.user_calls.clone());
-        registry.register("user_bytes", "Bytes read and written for users, not for repairs", self.user_bytes.clone());
+        registry.register("user_calls", "Read and write requests for users, excluding repairs", self.user_calls.clone());
+        registry.register("user_bytes", "Bytes read and written for users, excluding repairs", self.user_bytes.clone());
         registry.register("deleted", "Copies deleted", self.deleted.clone());
         registry.register(
             "refused_deletions",
@@ -117,48 +117,49 @@ impl Metrics {
         );
         registry.register(
             "request_seconds",
-            "From the head of a request to the head of its answer, by call",
+            "Time from the request headers to the response headers, by call",
             self.seconds.0.clone(),
         );
-        registry.register("batch_copies", "Small copies that came in one call", self.batches.0.clone());
-        registry.register("registrations", "Times admitted by the directory", self.registrations.clone());
-        registry.register("heartbeats_failed", "Heartbeats without an answer", self.heartbeats_failed.clone());
-        registry.register("inventories", "Times the directory was told of everything held", self.inventories.clone());
+        registry.register("batch_copies", "Small copies received per batch request", self.batches.0.clone());
+        registry.register("registrations", "Successful registrations with the directory", self.registrations.clone());
+        registry.register("heartbeats_failed", "Heartbeats that got no response", self.heartbeats_failed.clone());
+        registry.register("inventories", "Complete inventories reported to the directory", self.inventories.clone());
         registry.register(
             "inventory_listed",
-            "Copies that were listed one by one, because a sum of about a thousand did not agree with the records",
+            "Copies listed individually because the checksum of their range (about 1,000 copies) did not match the \
+             index",
             self.inventory_listed.clone(),
         );
         registry.register(
             "damage_reported",
-            "Damaged copies that the directory was told of",
+            "Damaged copies reported to the directory",
             self.damage_reported.clone(),
         );
-        registry.register("scrubbed_blobs", "Copies that the scrubber looked at", self.scrubbed_blobs.clone());
-        registry.register("scrubbed_bytes", "Bytes that the scrubber found good", self.scrubbed_bytes.clone());
+        registry.register("scrubbed_blobs", "Copies checked by the scrubber", self.scrubbed_blobs.clone());
+        registry.register("scrubbed_bytes", "Bytes that the scrubber verified as intact", self.scrubbed_bytes.clone());
         registry.register("scrub_damaged", "Damaged copies that the scrubber found", self.scrub_damaged.clone());
         registry.register(
             "scrub_last_completed",
-            "When everything was last scrubbed, in seconds since 1970, 0 for never",
+            "Unix time in seconds of the last complete scrub, 0 if there was none",
             self.scrub_last_completed.clone(),
         );
-        registry.register("damaged", "Times a damaged copy was met since the start", self.damaged.clone());
+        registry.register("damaged", "Times that a damaged copy was detected since the process started", self.damaged.clone());
         registry.register(
             "damaged_segments",
             "Pack segments that are missing, too short, or retained because parts of them cannot be read",
             self.damaged_segments.clone(),
         );
-        registry.register("writable", "1 while the disk takes writes, 0 while it refuses them", self.writable.clone());
-        registry.register("blobs", "Blobs held", self.blobs.clone());
-        registry.register("used_bytes", "Bytes of the blobs held", self.used.clone());
-        registry.register("free_bytes", "Bytes that can still be stored", self.free.clone());
-        registry.register("capacity_bytes", "Bytes that can be held in all", self.capacity.clone());
-        registry.register("epoch", "Current epoch, 0 before admission", self.epoch.clone());
-        registry.register("pack_sync_seconds", "Syncs that small copies share", store.sync_seconds());
+        registry.register("writable", "1 while the disk accepts writes, otherwise 0", self.writable.clone());
+        registry.register("blobs", "Blobs currently stored", self.blobs.clone());
+        registry.register("used_bytes", "Size of the stored blobs in bytes", self.used.clone());
+        registry.register("free_bytes", "Free space available for blobs in bytes", self.free.clone());
+        registry.register("capacity_bytes", "Total capacity in bytes", self.capacity.clone());
+        registry.register("epoch", "Current epoch, 0 before registration", self.epoch.clone());
+        registry.register("pack_sync_seconds", "Duration of pack segment syncs, each shared by a group of small copies", store.sync_seconds());
         for (name, help, level) in [
-            ("index_memory_bytes", "Changes of the index of copies that are not in its files yet", &self.index_memory),
-            ("index_compaction_bytes", "What its compactions have still to go through", &self.index_compactions),
-            ("index_stopped", "1 while the index takes no changes: it is behind, or made anew", &self.index_stopped),
+            ("index_memory_bytes", "Bytes of copy index changes in memory that are not flushed yet", &self.index_memory),
+            ("index_compaction_bytes", "Bytes pending compaction in the copy index", &self.index_compactions),
+            ("index_stopped", "1 while writes to the copy index are stalled or the index is being rebuilt", &self.index_stopped),
         ] {
             registry.register(name, help, level.clone());
         }

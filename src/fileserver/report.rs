@@ -84,7 +84,7 @@ impl Reporter {
             Ok(answer) => {
                 self.failures = 0;
                 if self.last_failure.take().is_some() {
-                    tracing::info!(node, "{} is taken again", self.what);
+                    tracing::info!(node, "{} was accepted after a retry", self.what);
                 }
                 Some(answer)
             }
@@ -93,7 +93,7 @@ impl Reporter {
                 self.failures += 1;
                 let failure = error.to_string();
                 if self.last_failure.as_ref() != Some(&failure) {
-                    tracing::warn!(node, failure, "{} is not taken, will send it again", self.what);
+                    tracing::warn!(node, failure, "{} was not accepted; retrying", self.what);
                     self.last_failure = Some(failure);
                 }
                 let nodes = self.view.borrow().nodes.len();

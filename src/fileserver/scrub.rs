@@ -158,7 +158,7 @@ impl Scrubber {
     async fn begin(&mut self) {
         let demanded = self.demand.is_made();
         self.progress.begin(self.clock.wall_ms(), demanded);
-        tracing::info!(demanded, "a scrub of everything begins");
+        tracing::info!(demanded, "full scrub started");
         self.save().await;
     }
 
@@ -212,7 +212,7 @@ impl Scrubber {
         let Some(swept) = swept else { return false };
         let Swept { segment, copies, bytes, damaged } = swept;
         if damaged > 0 {
-            tracing::error!(segment, damaged, "the scrub found damaged copies in a file with small ones");
+            tracing::error!(segment, damaged, "the scrub found damaged copies in a pack segment");
         }
         self.note(copies, bytes, damaged);
         self.progress.swept(&swept);
@@ -286,7 +286,7 @@ impl Scrubber {
         if let Some(pass) = self.progress.finish(now) {
             let seconds = now.saturating_sub(pass.begun_wall_ms) / 1000;
             let (blobs, bytes, damaged) = (pass.blobs, pass.bytes, pass.damaged);
-            tracing::info!(blobs, bytes, damaged, seconds, "a scrub of everything is done");
+            tracing::info!(blobs, bytes, damaged, seconds, "full scrub finished");
             if pass.demanded {
                 self.demand.0.send_replace(false);
             }
@@ -308,8 +308,8 @@ impl Scrubber {
         self.file.was_saved();
         match blocking(move || file.write(&progress)).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "where the scrub is could not be saved"),
-            Err(error) => tracing::debug!(%error, "where the scrub is was not saved"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot save the scrub position"),
+            Err(error) => tracing::debug!(%error, "the scrub position was not saved"),
         }
     }
 }

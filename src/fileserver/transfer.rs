@@ -33,17 +33,17 @@ const FEW_BUSY: usize = 8;
 pub(super) enum IntakeError {
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("the body broke off: {0}")]
+    #[error("the request body was interrupted: {0}")]
     Broken(Box<dyn std::error::Error + Send + Sync>),
-    #[error("nothing came for {} s", .0.as_secs())]
+    #[error("no data arrived for {} s", .0.as_secs())]
     Stalled(Duration),
-    #[error("the body is larger than the {0} bytes allowed")]
+    #[error("the request body exceeds the limit of {0} bytes")]
     TooLarge(u64),
-    #[error("the body has {got} bytes, not {expected}")]
+    #[error("the request body has {got} bytes, expected {expected}")]
     WrongLength { got: u64, expected: u64 },
-    #[error("the body has the digest {got}, not {expected}")]
+    #[error("the request body has the digest {got}, expected {expected}")]
     WrongDigest { got: Sha256, expected: Sha256 },
-    #[error("the work was cut short: {0}")]
+    #[error("the operation was interrupted: {0}")]
     Interrupted(String),
 }
 
@@ -94,7 +94,7 @@ pub(super) async fn take_in<E: Into<Box<dyn std::error::Error + Send + Sync>>>(
     if let Some(expected) = new.length.filter(|expected| *expected != received) {
         return Err(IntakeError::WrongLength { got: received, expected });
     }
-    let writer = writer.0.take().ok_or_else(|| IntakeError::Interrupted("the writer was lost".to_owned()))?;
+    let writer = writer.0.take().ok_or_else(|| IntakeError::Interrupted("the writer task was lost".to_owned()))?;
     if let Some(expected) = terms.sha256 {
         let got = writer.sha256();
         if got != expected {
@@ -313,7 +313,7 @@ pub(super) async fn blocking_here<T: Send + 'static>(
         return blocking(work).await;
     }
     block_in_place(|| catch_unwind(AssertUnwindSafe(work)))
-        .map_err(|_| IntakeError::Interrupted("it panicked".to_owned()))
+        .map_err(|_| IntakeError::Interrupted("the task panicked".to_owned()))
 }
 
 /// Asks the store for what blocks, on behalf of work that has no end. Nothing, after a `pause`, where the disk did not give it;
@@ -330,7 +330,7 @@ pub(super) async fn ask<T: Send + 'static>(
         Ok(Err(error)) => error.to_string(),
         Err(error) => error.to_string(),
     };
-    tracing::error!(error, "{what} cannot look at what is here, and will try again");
+    tracing::error!(error, "{what} cannot read the store; retrying");
     tokio::time::sleep(pause).await;
     None
 }

@@ -50,9 +50,9 @@ impl View {
         if self.hangs {
             Some("the disk does not respond")
         } else if self.doubts {
-            Some("the stored copies are being verified after a power cut")
+            Some("the stored copies are being verified after a power failure")
         } else if !self.confirmed {
-            Some("the directory has not admitted this file server; see its log")
+            Some("this file server is not registered with the directory; see its log")
         } else {
             None
         }

@@ -62,7 +62,7 @@ impl Configuration {
         let kept = path.with_added_extension("before-upgrade");
         ensure!(
             !kept.try_exists()? || fs::read(&kept)? == self.text.as_bytes(),
-            "{} is in the way: move it aside, then run the command again",
+            "{} already exists: move it aside, then run the command again",
             kept.display()
         );
         let (token_file, like) = (folder.join(token_name), fs::metadata(&path)?);
@@ -79,7 +79,7 @@ fn unused_token_name(folder: &Path, secret: &Path, stem: &str) -> anyhow::Result
     let suffixes = std::iter::once(String::new()).chain((2..=MAX_TOKENS).map(|number| format!("-{number}")));
     let mut names = suffixes.map(|suffix| secret.with_file_name(format!("{stem}{suffix}.join-token")));
     names.find(|name| fs::symlink_metadata(folder.join(name)).is_err()).with_context(|| {
-        format!("{MAX_TOKENS} join tokens are beside {} already: remove the unused ones", folder.join(secret).display())
+        format!("there are already {MAX_TOKENS} join tokens next to {}: remove the unused ones", folder.join(secret).display())
     })
 }
 

@@ -95,9 +95,9 @@ impl Body for Arriving {
                 self.came();
                 self.lease.gives_up(if strange { "slow" } else { "paused" });
                 let text = if strange {
-                    "it came too slowly: send it in one go".to_owned()
+                    "it arrived too slowly: send it without pauses".to_owned()
                 } else {
-                    format!("nothing came for {} s", waited.as_secs())
+                    format!("no data arrived for {} s", waited.as_secs())
                 };
                 Poll::Ready(Some(Err(io::Error::new(io::ErrorKind::TimedOut, text).into())))
             }

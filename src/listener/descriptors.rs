@@ -9,10 +9,10 @@ pub fn raise() -> u64 {
     if before.current != before.maximum
         && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: before.maximum, ..before })
     {
-        tracing::warn!(%error, "the limit of open files stays as it is");
+        tracing::warn!(%error, "cannot raise the open file limit");
     }
     let allowed = allowed();
-    tracing::info!(allowed, before = before.current, "files and connections that may be open at once");
+    tracing::info!(allowed, before = before.current, "open file limit (files and connections)");
     allowed
 }
 

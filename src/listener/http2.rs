@@ -188,7 +188,7 @@ where
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(listener = lease.listener(), from = %lease.from(), %error, "a connection broke");
+        tracing::debug!(listener = lease.listener(), from = %lease.from(), %error, "connection failed");
     }
 }
 

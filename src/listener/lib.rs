@@ -100,7 +100,7 @@ where
     drop(listener);
     connections.close();
     if tokio::time::timeout(grace, connections.wait()).await.is_err() {
-        tracing::warn!(listener = gate.name(), "requests that were not done in time are cut off");
+        tracing::warn!(listener = gate.name(), "aborting requests that did not finish before the shutdown timeout");
         abort.cancel();
         // One that waits for a disk in its own task does not hear of it.
         _ = tokio::time::timeout(CUT_OFF, connections.wait()).await;
@@ -112,14 +112,14 @@ async fn let_in(gate: &Gate, accepted: io::Result<(TcpStream, SocketAddr)>) -> O
         Ok(accepted) => accepted,
         Err(error) => {
             gate.make_room();
-            tracing::warn!(listener = gate.name(), %error, "a connection could not be accepted");
+            tracing::warn!(listener = gate.name(), %error, "cannot accept a connection");
             tokio::time::sleep(ACCEPT_PAUSE).await;
             return None;
         }
     };
     // Without it a small answer waits up to 40 ms for the acknowledgement of the one before.
     if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(listener = gate.name(), %error, "a connection was gone at once");
+        tracing::debug!(listener = gate.name(), %error, "a connection closed immediately");
         return None;
     }
     Some((stream, gate.admit(from)?))
@@ -147,7 +147,7 @@ async fn greet<S, B>(
             if proven.is_some()
                 && let Err(crowded) = lease.is_of(Who::Member)
             {
-                tracing::warn!(?crowded, "a member of the cluster has no place: this is a bug");
+                tracing::warn!(?crowded, "no connection slot for a cluster member: this is a bug");
             }
             if tls::is_http2(&stream) {
                 return http2::hold(stream, lease, service, stop).await;
@@ -189,7 +189,7 @@ where
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(listener = lease.listener(), from = %lease.from(), %error, "a connection broke");
+        tracing::debug!(listener = lease.listener(), from = %lease.from(), %error, "connection failed");
     }
 }
 

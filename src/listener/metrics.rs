@@ -30,16 +30,16 @@ pub(crate) type Named = (&'static str, &'static str);
 
 impl Counts {
     #[doc(hidden)]
-    pub const OPEN: Named = ("ringmaster_connections", "Connections that are open, by listener and by who has them");
+    pub const OPEN: Named = ("ringmaster_connections", "Open connections, by listener and type of client");
     #[doc(hidden)]
     pub const CUT: Named = (
         "ringmaster_connections_cut_total",
-        "Connections that were cut for keeping us waiting or to make room, by why",
+        "Connections closed because of a timeout or to free a connection slot, by reason",
     );
     #[doc(hidden)]
     pub const REFUSED: Named = (
         "ringmaster_connections_refused_total",
-        "Connections that found no place, as members and users had all of them",
+        "Connections refused because cluster members and users held every connection slot",
     );
 
     #[doc(hidden)]

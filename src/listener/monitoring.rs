@@ -65,17 +65,17 @@ impl fmt::Debug for Token {
 impl Token {
     fn read(file: &Path) -> anyhow::Result<Self> {
         let shown = file.display();
-        let advice = "make one with `(umask 077; openssl rand -hex 32 >FILE)`";
+        let advice = "create one with `(umask 077; openssl rand -hex 32 >FILE)`";
         let text = local::read_secret(file).map_err(|error| {
             let is_missing = error.kind() == std::io::ErrorKind::NotFound;
             let advice = if is_missing { format!(": {advice}") } else { String::new() };
-            let context = format!("cannot read {shown}, the token that `metrics.token_file` names{advice}");
+            let context = format!("cannot read {shown} (`metrics.token_file`){advice}");
             anyhow::Error::new(error).context(context)
         })?;
         let token = text.trim();
         ensure!(
             TOKEN_BYTES.contains(&token.len()) && token.bytes().all(|byte| byte.is_ascii_graphic()),
-            "{shown}, which `metrics.token_file` names, does not hold a token of {} to {} letters, digits and signs: {advice}",
+            "{shown} (`metrics.token_file`) must contain a token of {} to {} letters, digits and symbols: {advice}",
             TOKEN_BYTES.start(),
             TOKEN_BYTES.end(),
         );
@@ -155,19 +155,19 @@ async fn readyz(State(readiness): State<Readiness>) -> Response {
 async fn metrics(State(watched): State<Arc<Watched>>, lease: Option<Extension<Lease>>, request: Request) -> Response {
     if let Some(token) = &watched.token {
         if !token.is_sent(request.headers()) {
-            let said = "send the token that `metrics.token_file` holds, as `Authorization: Bearer TOKEN`\n";
+            let said = "send the token from `metrics.token_file` as `Authorization: Bearer TOKEN`\n";
             return (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], said).into_response();
         }
         // Whoever has it keeps his place before strangers, and always finds one: members are never too many.
         if let Some(Err(crowded)) = lease.map(|Extension(lease)| lease.is_of(Who::Member)) {
-            tracing::warn!(?crowded, "who has the token for the metrics has no place: this is a bug");
+            tracing::warn!(?crowded, "no connection slot for an authenticated metrics client: this is a bug");
         }
     }
     match watched.shared.get((watched.page)()).await {
         Ok(text) => ([(header::CONTENT_TYPE, METRICS_MEDIA_TYPE)], text).into_response(),
         Err(error) => {
             tracing::error!(error, "the metrics cannot be read");
-            (StatusCode::INTERNAL_SERVER_ERROR, "the metrics cannot be read: the log says why\n").into_response()
+            (StatusCode::INTERNAL_SERVER_ERROR, "the metrics cannot be read: see the log for the reason\n").into_response()
         }
     }
 }

@@ -57,7 +57,7 @@ impl<S> Paced<S> {
         }
         ready!(timer.as_mut().poll(cx));
         self.lease.gives_up("silent");
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "no whole head of a request came in time")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for the request headers")))
     }
 
     fn patient_write(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
@@ -79,7 +79,7 @@ impl<S> Paced<S> {
         let Some(timer) = &mut self.writing else { return Poll::Pending };
         ready!(timer.as_mut().poll(cx));
         self.lease.gives_up("stalled");
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the other side has stopped reading")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client has stopped reading")))
     }
 }
 

@@ -35,18 +35,23 @@ impl Refusal {
         let (code, detail) = match self {
             Self::Unreadable => (
                 Code::InvalidRequest,
-                "the request cannot be read as HTTP: percent-encode what is not plain in its url (a quote is %22), and send \
-                 each header on a line of its own",
+                "the request is not valid HTTP: percent-encode special characters in the URL (a quote is %22), and \
+                 send each header on its own line",
             ),
             Self::TooLong => (
                 Code::HeadTooLarge,
-                "the request's line and headers are longer than is taken: send fewer or shorter headers, and a shorter url",
+                "the request line and headers are too long: send fewer or shorter headers, or a shorter URL",
             ),
-            Self::Plain => (Code::InvalidRequest, "this port speaks TLS: write https:// in place of http://"),
+            Self::Plain => (Code::InvalidRequest, "this port requires TLS: use https:// instead of http://"),
         };
         // The request was never read, so that it has no id of its own; the log has the same one.
         let id = format!("{}-{}", lease.listener(), lease.number());
-        tracing::debug!(request_id = id, from = %lease.from(), code = code.as_str(), "a head could not be read");
+        tracing::debug!(
+            request_id = id,
+            from = %lease.from(),
+            code = code.as_str(),
+            "cannot parse the request headers"
+        );
         let problem = Problem::new(code, detail, &id);
         let body = serde_json::to_string(&problem).unwrap_or_default();
         let reason = match self {

@@ -67,7 +67,7 @@ where
         }
         Err(error) => {
             lease.gives_up("handshake");
-            tracing::debug!(listener = lease.listener(), from = %lease.from(), %error, "a handshake failed");
+            tracing::debug!(listener = lease.listener(), from = %lease.from(), %error, "TLS handshake failed");
             None
         }
     }

@@ -51,7 +51,7 @@ impl Folder {
         // Without its label, the folder could be taken for another cluster's or kind, whose pruning would remove its backups.
         if let Some(newest) = self.list()?.pop() {
             let is_same = !index_only && Index::open(&newest)?.head.cluster_id == head.cluster_id;
-            ensure!(is_same, "{root} holds backups but no backup.json: put that file back, or use another folder");
+            ensure!(is_same, "{root} holds backups but no backup.json: restore that file, or use another folder");
         }
         let label = Label {
             format: index_only.then_some(INDEX_ONLY_FORMAT),
@@ -86,8 +86,8 @@ impl Folder {
         let (path, label) = (self.label_path(), self.label()?);
         if label.cluster_id != head.cluster_id || label.cluster_name != head.cluster_name {
             bail!(
-                "{} says that the folder is of cluster {} ({}), and this is cluster {} ({}): use another folder for each \
-                 cluster; if it is the same one, the file is damaged",
+                "{} assigns the folder to cluster {} ({}), but this is cluster {} ({}): use a separate folder for \
+                 each cluster. If it is the same cluster, the file is damaged",
                 path.display(),
                 label.cluster_name,
                 label.cluster_id,

@@ -41,8 +41,8 @@ impl Folder {
         let alone = private(&self.root.join(READERS))?;
         if alone.try_lock().is_err() {
             bail!(
-                "the backup is made, but nothing old was removed: a restore or a verification reads in {}. Run the same \
-                 command again when it has ended",
+                "the backup is complete, but old backups were not removed: a restore or verification is reading {}. \
+                 Run the same command again when it has finished",
                 self.root.display()
             );
         }

@@ -131,9 +131,9 @@ impl Identity {
     pub(crate) fn farewell(&self) -> String {
         let (id, name) = (self.node_id, &self.cluster_name);
         format!(
-            "this node was removed from the cluster: {name:?} has let node {id} go for good, and gives its id to nobody. \
-             What it holds is at the others. To have this machine take part again, move its data_dir aside, \
-             give it another id and join = true, and run `ringmaster cluster add` on the cluster"
+            "this node was removed from the cluster: {name:?} has permanently retired node id {id}. The other nodes \
+             have its data. To use this machine again, move its data_dir aside, configure a new id and join = true, \
+             and run `ringmaster cluster add` on the cluster"
         )
     }
 }
@@ -200,7 +200,7 @@ impl DataDir {
         local::close_folder(path)?;
         if path.join(FILE_SERVER_IDENTITY).exists() {
             bail!(
-                "{} is the data directory of a file server: give this directory node a data_dir of its own",
+                "{} is the data directory of a file server: give this directory node its own data_dir",
                 path.display()
             );
         }
@@ -209,11 +209,11 @@ impl DataDir {
             .create(true)
             .truncate(true)
             .open(&lock_path)
-            .with_context(|| format!("cannot make {}", lock_path.display()))?;
+            .with_context(|| format!("cannot create {}", lock_path.display()))?;
         match lock.try_lock() {
             Ok(()) => Ok(Self { path: path.to_owned(), _lock: lock }),
             Err(TryLockError::WouldBlock) => bail!(
-                "{} is in use by another process: stop that one first, or give this node a data_dir of its own",
+                "{} is in use by another process: stop that process, or give this node its own data_dir",
                 path.display()
             ),
             Err(TryLockError::Error(error)) => {
@@ -277,26 +277,26 @@ impl DataDir {
             Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
         };
         let file: IdentityFile = serde_json::from_str(&text)
-            .with_context(|| format!("{} is damaged: bring it back from a backup of this directory", path.display()))?;
+            .with_context(|| format!("{} is damaged: restore it from a backup of this directory", path.display()))?;
         if !(FORMAT..=FORMAT_WITH_LINEAGE).contains(&file.format) {
-            bail!("{} has format {}: start the version that wrote it", path.display(), file.format);
+            bail!("{} has format {}: start the release that wrote it", path.display(), file.format);
         }
         if file.role != ROLE {
-            bail!("{} belongs to a {}: give this node a data_dir of its own", dir.display(), file.role);
+            bail!("{} belongs to a {}: give this node its own data_dir", dir.display(), file.role);
         }
         let node_id = NodeId(file.node_id);
         let promised = Schema(file.promised_schema);
         if promised > Schema::NEWEST {
             bail!(
-                "node {node_id} has promised its cluster to understand schema {promised}, and this release knows {}: start \
-                 the release that the other directory nodes run, or a newer one",
+                "node {node_id} must support schema {promised} for its cluster, but this release supports only schema \
+                 {}: start the release that the other directory nodes run, or a newer one",
                 Schema::NEWEST
             );
         }
         let cluster = match file.cluster_id {
             Some(text) => {
                 let id = ClusterId::parse(&text);
-                let id = id.with_context(|| format!("{}: {text:?} is no cluster id", path.display()))?;
+                let id = id.with_context(|| format!("{}: {text:?} is not a valid cluster id", path.display()))?;
                 Some(Formed { id, members: file.members.into_iter().map(Into::into).collect() })
             }
             None => None,
@@ -318,7 +318,7 @@ impl DataDir {
         for name in files::list_names(&self.path)? {
             if name == "raft" || name == "state" {
                 bail!(
-                    "{} has data but no {IDENTITY}: bring that file back from a backup of this directory",
+                    "{} has data but no {IDENTITY}: restore that file from a backup of this directory",
                     self.path.display()
                 );
             }
@@ -353,7 +353,7 @@ impl Home for DataDir {
             owed: identity.owed,
             lineage,
         };
-        let text = serde_json::to_string_pretty(&file).context("an identity can be written as JSON")?;
+        let text = serde_json::to_string_pretty(&file).context("cannot encode the node identity as JSON")?;
         files::write_atomically(&self.path.join(IDENTITY), |out| writeln!(out, "{text}"))
     }
 

@@ -31,9 +31,9 @@ impl Lineage {
 /// The message of a node of generation `own` that has met generation `other`.
 pub(crate) fn superseded(own: Generation, other: Generation) -> String {
     format!(
-        "the cluster was recovered without this node: it is of generation {own} and has met generation {other}. It \
-         stops and has deleted nothing. Its data_dir may hold changes that the recovered cluster lacks. To use this \
-         machine again, move its data_dir aside and add it under a new id. To continue from this node's data instead, \
-         stop all other directory nodes and run `ringmaster cluster recover` on it (docs/operate/recovery.md)"
+        "the cluster was recovered without this node: its generation is {own}, but it has seen generation {other}. The \
+         node is stopping and has deleted nothing. Its data_dir may hold changes that the recovered cluster lacks. To \
+         use this machine again, move its data_dir aside and add it under a new id. To continue from this node's data \
+         instead, stop all other directory nodes and run `ringmaster cluster recover` on it (docs/operate/recovery.md)"
     )
 }

@@ -141,31 +141,31 @@ impl Forming {
         if let Some(cluster) = &hello.cluster_id {
             if hello.begun && hello.members.contains(&own) {
                 anyhow::bail!(
-                    "the disk of node {own} is empty, but cluster {cluster} has used this id: a node that lost its disk \
-                     must not come back under its id. Remove it (`ringmaster cluster remove {own}`) and add it under a \
-                     new id; or, if the disk is only not mounted, mount it. If most nodes have lost their disks, run \
-                     `ringmaster cluster recover` on a survivor (docs/operate/recovery.md)"
+                    "the disk of node {own} is empty, but cluster {cluster} has already used this id: a node that lost \
+                     its disk must not rejoin under the same id. If the disk is not mounted, mount it. Otherwise \
+                     remove the node (`ringmaster cluster remove {own}`) and add it under a new id. If most nodes have \
+                     lost their disks, run `ringmaster cluster recover` on a surviving node (docs/operate/recovery.md)"
                 );
             }
             return Ok(Some(if hello.begun {
                 format!(
-                    "node {} is part of cluster {cluster}, of which this node is no member: join it (set cluster.join = \
-                     true here and say `ringmaster cluster add {own} …` at one of its nodes), or correct the \
+                    "node {} belongs to cluster {cluster}, and this node is not a member: join it (set cluster.join = \
+                     true here and run `ringmaster cluster add {own} …` on one of its nodes), or correct \
                      [[cluster.members]]",
                     member.id
                 )
             } else {
                 format!(
-                    "node {} was told of cluster {cluster}, which this node does not know. If this node lost its disk \
-                     while the cluster formed, nothing is in it yet: stop all members, move their data_dir aside and start \
-                     them again",
+                    "node {} was initialized for cluster {cluster}, which this node does not know. If this node lost \
+                     its disk while the cluster was forming, the cluster holds no data yet: stop all members, move \
+                     each data_dir aside and restart them",
                     member.id
                 )
             }));
         }
         if hello.listed != self.listed() {
             return Ok(Some(format!(
-                "node {} lists the members {:?} and this node {:?}: write the same [[cluster.members]] in both \
+                "node {} lists the members {:?}, but this node lists {:?}: use the same [[cluster.members]] in both \
                  configurations",
                 member.id,
                 hello.listed,
@@ -204,7 +204,7 @@ pub(crate) fn listed(members: &[Member]) -> Vec<u64> {
 /// # Errors
 /// One sentence for the caller, when this node belongs to another cluster.
 pub(crate) fn accept(identity: &Identity, form: Form) -> Result<Identity, String> {
-    let id = ClusterId::parse(&form.cluster_id).ok_or("the cluster id is none")?;
+    let id = ClusterId::parse(&form.cluster_id).ok_or("the cluster id is invalid")?;
     if form.cluster_name != identity.cluster_name {
         return Err(format!(
             "node {} belongs to the cluster {:?}, not to {:?}: correct one of the configurations",
@@ -213,7 +213,7 @@ pub(crate) fn accept(identity: &Identity, form: Form) -> Result<Identity, String
     }
     match &identity.cluster {
         Some(formed) if formed.id == id => Ok(identity.clone()),
-        Some(formed) => Err(format!("node {} belongs to cluster {} already", identity.node_id, formed.id)),
+        Some(formed) => Err(format!("node {} already belongs to cluster {}", identity.node_id, formed.id)),
         None => {
             let members = form.members.into_iter().map(Into::into).collect();
             let promised = promise(identity, Schema(form.schema))?;
@@ -229,8 +229,8 @@ pub(crate) fn accept(identity: &Identity, form: Form) -> Result<Identity, String
 pub(crate) fn promise(identity: &Identity, schema: Schema) -> Result<Identity, String> {
     if schema > Schema::NEWEST {
         return Err(format!(
-            "node {} runs a release that knows schema {} at most, and the cluster is at {schema}: start the release that \
-             the other directory nodes run there, or a newer one",
+            "node {} runs a release that supports only schema {}, but the cluster uses schema {schema}: upgrade it to \
+             the release that the other directory nodes run, or a newer one",
             identity.node_id,
             Schema::NEWEST
         ));

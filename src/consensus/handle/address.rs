@@ -46,12 +46,12 @@ impl Node {
             match node.have_changed(&change, &others).await {
                 Ok(()) => tracing::info!(
                     old_url = known.url, old_peer = known.peer, url = own.url, peer = own.peer,
-                    "the cluster is told the new addresses of this node"
+                    "registered the new addresses of this node with the cluster"
                 ),
                 Err(why) => tracing::warn!(
                     known_url = known.url, known_peer = known.peer, url = own.url, peer = own.peer,
-                    "the cluster knows this node by other addresses than its configuration has, and does not take the new \
-                     ones yet: {why}. This node tries again"
+                    "the configured addresses of this node differ from those registered with the cluster, and the \
+                     update failed: {why}. Retrying"
                 ),
             }
             node.board.moving.store(false, Ordering::Relaxed);
@@ -70,7 +70,7 @@ impl Node {
         if self.submissions.leads() {
             return self.change_here(change.clone()).await.map(drop).map_err(|obstacle| obstacle.to_string());
         }
-        let mut why = "no other node answers".to_owned();
+        let mut why = "no other node responds".to_owned();
         for target in others {
             let answer = self.environment.peers.call(target, Call::Change, encode(change), TIMEOUT).await;
             match answer.map_err(|error| error.to_string()).and_then(|body| decode::<Attempt>(&body)) {
@@ -97,9 +97,9 @@ impl Node {
             .collect();
         (silent.len() * 2 >= voters.len() && !silent.is_empty()).then(|| {
             format!(
-                "a majority of the directory nodes: no answer from {}. Start them; where one has moved, write its new url and \
-                 peer under [[cluster.members]] in the configuration of this node, and start it again. If they are \
-                 lost permanently, stop this node and run `ringmaster cluster recover` on it (docs/operate/recovery.md)",
+                "a quorum of directory nodes: no response from {}. Start them. If one has moved, set its new url and \
+                 peer under [[cluster.members]] in this node's configuration and restart this node. If they are lost \
+                 permanently, stop this node and run `ringmaster cluster recover` on it (docs/operate/recovery.md)",
                 silent.join(", ")
             )
         })
@@ -111,7 +111,7 @@ impl Node {
         let slow_disks = status.slow_disks.map(|cause| format!("a leader, but {cause}"));
         let Some(waits) = slow_disks.or_else(|| self.missing_majority(&status.members)) else { return };
         if reminded.is_none_or(|at| at.elapsed() > REMIND) {
-            tracing::warn!(node = %self.id(), "this node waits for {waits}");
+            tracing::warn!(node = %self.id(), "this node is waiting for {waits}");
             *reminded = Some(Instant::now());
         }
     }
@@ -130,29 +130,29 @@ impl Task<'_> {
         let taken = |node: &PeerNode| [&node.peer, &node.url].iter().any(|at| **at == new.peer || **at == new.url);
         if let Some((other, _)) = members.nodes().find(|(other, node)| **other != id && taken(node)) {
             return refused(format!(
-                "node {other} is at that address already: each node needs addresses of its own. Where nodes have swapped \
-                 theirs, give one of them a third address first"
+                "node {other} already uses that address: each node needs its own addresses. To swap the addresses of \
+                 two nodes, first move one of them to a third address"
             ));
         }
         let target = Target { id: NodeId(id), address: new.peer.clone() };
         let hello: Hello = self.ask(&target, Call::Hello, encode(&())).await.map_err(|obstacle| match obstacle {
             Obstacle::Refused(text) => Obstacle::Refused(format!(
-                "node {id} must be up at its new address first ({text}): write it into its configuration and start it; it \
-                 then tells the cluster by itself"
+                "node {id} must be running at its new address first ({text}): set the address in its configuration and \
+                 start it; it then updates the cluster automatically"
             )),
             other => other,
         })?;
         let ours = self.node.identity.cluster_id().map(|id| id.to_string());
         if hello.node != id || hello.cluster_id != ours {
             return refused(format!(
-                "whoever answers at {} is not node {id} of this cluster: correct the address",
+                "the process at {} is not node {id} of this cluster: correct the address",
                 new.peer
             ));
         }
         if hello.url.as_ref() != Some(&new.url) || hello.peer.as_ref() != Some(&new.peer) {
             return refused(format!(
-                "node {id} says of itself that users reach it at {} and its peers at {}: correct node.advertise and \
-                 node.peer_advertise in its configuration and start it again; it then tells the cluster by itself",
+                "node {id} advertises the client address {} and the peer address {}: correct node.advertise and \
+                 node.peer_advertise in its configuration and restart it; it then updates the cluster automatically",
                 hello.url.unwrap_or_default(),
                 hello.peer.unwrap_or_default()
             ));
@@ -161,7 +161,7 @@ impl Task<'_> {
             let node = BTreeMap::from([(id, new.clone())]);
             self.raft.change_membership(ChangeMembers::SetNodes(node), true)
         };
-        self.commit("telling everybody its new address", moved).await?;
+        self.commit("the address change", moved).await?;
         self.node.learn_addresses(self.raft);
         Ok(())
     }

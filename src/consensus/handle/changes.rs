@@ -61,7 +61,7 @@ impl MembershipChanges {
             }
             if running.runs() {
                 return Err(Obstacle::Busy(format!(
-                    "the cluster is {} at the moment, and changes one thing at a time: try again when that is done",
+                    "the cluster is currently {}, and allows one change at a time: try again when that has finished",
                     running.change
                 )));
             }

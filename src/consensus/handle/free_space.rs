@@ -80,13 +80,13 @@ pub(super) fn judge(node: &Node) {
     if full {
         tracing::error!(
             nodes = short,
-            "the directory is full: fewer than a majority of its nodes are up and have room on their disks, so only deletions \
-             are taken. Delete files, or give those nodes larger disks"
+            "the directory is full: too few directory nodes are up with free disk space to form a quorum, so only \
+             deletions are accepted. Delete files, or give those nodes larger disks"
         );
     } else {
         tracing::info!(
             nodes = short,
-            "the directory has room again: a majority of its nodes has, and everything is taken"
+            "the directory is no longer full: a quorum of nodes has free disk space, and all writes are accepted"
         );
     }
 }
@@ -99,14 +99,14 @@ pub(super) fn tell(node: &Node, before: Room) -> Room {
     let dir = node.identity.path().display();
     match now {
         _ if now == before => {}
-        Room::Ample => tracing::info!("the disk of {dir} has room again: {free} MiB are free"),
+        Room::Ample => tracing::info!("the disk of {dir} has enough free space again: {free} MiB"),
         Room::Low => tracing::warn!(
-            "the disk of {dir} has {free} MiB left: make room on it or give it more, because below {floor} MiB on most \
-             of the nodes only deletions are taken"
+            "the disk of {dir} has {free} MiB left: free some space or enlarge it. When most nodes have less than \
+             {floor} MiB, only deletions are accepted"
         ),
         Room::Full => tracing::error!(
-            "the disk of {dir} has {free} MiB left, which is below its floor of {floor} MiB: make room on it or give it \
-             more now. While most of the nodes are so, only deletions are taken"
+            "the disk of {dir} has {free} MiB left, less than its reserve of {floor} MiB: free some space or enlarge \
+             it now. While most nodes are below their reserve, only deletions are accepted"
         ),
     }
     now

@@ -45,7 +45,7 @@ async fn supersede(node: &Arc<Node>, other: Generation, witness: &str) {
     };
     // If it cannot be stored, the node meets the same witness again after its next start.
     if let Ok(Err(error)) = node.environment.tasks.blocking(save).await {
-        tracing::warn!(%error, "cannot store that the cluster was recovered without this node");
+        tracing::warn!(%error, "cannot record that the cluster was recovered without this node");
     }
     node.stopper.stop(format!("according to {witness}, {}", superseded(node.identity.generation(), other)));
 }

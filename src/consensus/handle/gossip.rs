@@ -233,7 +233,7 @@ pub(super) async fn run(node: Arc<Node>, raft: RaftNode) {
             changed = server.changed() => if changed.is_err() {
                 watch_health(&node, &raft);
                 if !node.stopper.is_closing() {
-                    node.stopper.stop("consensus ended unexpectedly: this is a bug, see the log for where");
+                    node.stopper.stop("consensus stopped unexpectedly: this is a bug, see the log for details");
                 }
                 node.publish_status();
                 return;
@@ -365,7 +365,7 @@ async fn leave_for_good(node: &Arc<Node>) {
     let save = move || saver.identity.change(|identity| Ok(Identity { removed: true, ..identity.clone() }));
     // What cannot be written down is said again by the others after the next start.
     if let Ok(Err(error)) = node.environment.tasks.blocking(save).await {
-        tracing::warn!(%error, "that this node was removed could not be written down");
+        tracing::warn!(%error, "cannot record that this node was removed");
     }
     node.stopper.stop(farewell);
 }
@@ -377,8 +377,8 @@ fn watch_health(node: &Node, raft: &RaftNode) {
     {
         if errors > 0 {
             node.stopper.stop(format!(
-                "RocksDB could not write in the background in {}: the disk may be failing or full. Check it (dmesg, df; \
-                 the file LOG there has the details) before you start this node again",
+                "a RocksDB background write failed in {}: the disk may be failing or full. Check it (dmesg, df, and \
+                 the file LOG in that folder) before you restart this node",
                 node.identity.path().join(name).display()
             ));
         }

@@ -229,7 +229,7 @@ impl LeaderView {
             tokio::select! {
                 biased;
                 changed = server.changed() => if changed.is_err() {
-                    self.verdict.publish(Leader::Unknown("consensus has ended on this node".into()));
+                    self.verdict.publish(Leader::Unknown("consensus has stopped on this node".into()));
                     return;
                 },
                 () = self.news.notified() => {}
@@ -262,12 +262,12 @@ impl LeaderView {
         let unknown = |reason: &str| (Leader::Unknown(reason.to_owned()), None);
         let patience = self.patience();
         let Some(leader) = seen.leader else {
-            return unknown("an election is under way, or too few nodes are up for a majority");
+            return unknown("an election is in progress, or too few nodes are up for a quorum");
         };
         if leader == self.own {
-            let reason = "this node leads and hears no majority of the nodes";
+            let reason = "this node is the leader but cannot reach a quorum";
             return match seen.majority.map(|at| at + patience) {
-                _ if !seen.leads => unknown("an election is under way"),
+                _ if !seen.leads => unknown("an election is in progress"),
                 _ if seen.alone => (Leader::Here, None),
                 // Elected, and not confirmed yet.
                 None => unknown(reason),
@@ -276,17 +276,17 @@ impl LeaderView {
             };
         }
         let Some(until) = seen.heard.map(|at| at + patience).filter(|until| *until > now) else {
-            return unknown(&format!("node {leader} led last and is silent"));
+            return unknown(&format!("the last known leader, node {leader}, does not respond"));
         };
         if let Some(end) = seen.cut_off.map(|at| at + patience * 2).filter(|end| *end > now) {
             return (
-                Leader::Lost(format!("node {leader} leads and hears no majority of the nodes")),
+                Leader::Lost(format!("the leader, node {leader}, cannot reach a quorum")),
                 Some(until.min(end)),
             );
         }
         let verdict = match &seen.address {
             Some(address) => Leader::There(Target { id: leader, address: address.clone() }),
-            None => Leader::Unknown(format!("node {leader} leads and its address is not known yet")),
+            None => Leader::Unknown(format!("the address of the leader, node {leader}, is not known yet")),
         };
         (verdict, Some(until))
     }
@@ -364,7 +364,7 @@ mod tests {
         assert_eq!(view.judge(&follower(now), now), (there.clone(), Some(now + ms(1000))));
         assert_eq!(view.judge(&follower(now), now + ms(999)), (there.clone(), Some(now + ms(1000))));
         let silent = view.judge(&follower(now), now + ms(1000));
-        assert_eq!(silent, (Leader::Unknown("node 2 led last and is silent".into()), None));
+        assert_eq!(silent, (Leader::Unknown("the last known leader, node 2, does not respond".into()), None));
 
         assert_eq!(view.judge(&leading(Some(now)), now), (Leader::Here, Some(now + ms(1000))));
         assert!(matches!(view.judge(&leading(Some(now)), now + ms(1000)), (Leader::Lost(_), None)));

@@ -105,7 +105,7 @@ async fn set_up(node: &Arc<Node>, raft: &RaftNode, leader: LeaderId) -> bool {
     let write = raft.write(Blob::from(entry)).with_leader(leader).responder(responder).await;
     let done = write.is_ok() && matches!(tokio::time::timeout(SET_UP_TIMEOUT, is_written).await, Ok(Ok(Ok(_))));
     if done {
-        tracing::info!(%cluster, "a new cluster is set up");
+        tracing::info!(%cluster, "initialized a new cluster");
     }
     done
 }

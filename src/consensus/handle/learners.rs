@@ -57,7 +57,7 @@ impl Task<'_> {
             return Ok(());
         }
         let vote = || self.raft.change_membership(ChangeMembers::AddVoterIds(ids.clone()), true);
-        self.commit("giving it its vote", vote).await
+        self.commit("promoting the node to a voter", vote).await
     }
 
     /// Promotes a ready learner if this leader is the only voter: `wanted`, or the most advanced one.

@@ -100,7 +100,7 @@ impl Node {
             Some(Ok(body)) => decode::<Attempt>(&body),
             // Repeating it is harmless, whether it arrived or not.
             Some(Err(error)) => Err(format!("node {}: {error}", target.id)),
-            None => Err(format!("node {} stopped leading", target.id)),
+            None => Err(format!("node {} lost leadership", target.id)),
         };
         answer.unwrap_or_else(|text| Err(Obstacle::NotLeader(text)))
     }
@@ -108,7 +108,7 @@ impl Node {
     /// Begins a change on this node, which must lead, or says how far it is.
     pub(crate) async fn change_here(self: &Arc<Self>, change: MembershipChange) -> Attempt {
         let Some(raft) = self.raft.get().cloned().filter(|_| self.submissions.leads()) else {
-            return Err(Obstacle::NotLeader(format!("node {} does not lead", self.id())));
+            return Err(Obstacle::NotLeader(format!("node {} is not the leader", self.id())));
         };
         if let Leader::Lost(reason) = self.leaders.leader() {
             // A change that runs here is told about by the next leader, which may well go on with it.
@@ -146,8 +146,8 @@ impl Node {
                 let task = Task { node: &node, raft: &raft, told: &told };
                 let result = task.run(&change).await;
                 match &result {
-                    Ok(_) => tracing::info!(%change, "the cluster was changed"),
-                    Err(why) => tracing::info!(%change, ?why, "the cluster was not changed"),
+                    Ok(_) => tracing::info!(%change, "cluster change completed"),
+                    Err(why) => tracing::info!(%change, ?why, "cluster change failed"),
                 }
                 told.send_replace(ChangeState::Ended(result, Instant::now()));
             });
@@ -168,9 +168,9 @@ impl Node {
         self.environment.tasks.spawn(async move {
             let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
             match timeout(COMMIT_TIMEOUT, raft.change_membership(nothing, false)).await {
-                Ok(Ok(_)) => tracing::info!("a change of members that a former leader had begun is complete"),
-                Ok(Err(error)) => tracing::debug!(%error, "a change of members waits to be completed"),
-                Err(_) => tracing::warn!("a change of members waits for a majority of the old or of the new members"),
+                Ok(Ok(_)) => tracing::info!("completed a membership change that a previous leader started"),
+                Ok(Err(error)) => tracing::debug!(%error, "a membership change is still pending"),
+                Err(_) => tracing::warn!("a membership change is waiting for a quorum of the old or the new members"),
             }
         });
     }
@@ -224,7 +224,7 @@ impl Task<'_> {
                 let leader = leader.map_err(|error| Obstacle::Refused(format!("{error:#}")))?;
                 match to {
                     Some(to) if *to != leader => {
-                        refused(format!("node {leader} was elected before node {to} could take over: ask again"))
+                        refused(format!("node {leader} was elected before node {to} could take over: try again"))
                     }
                     _ => Ok(MembershipProgress::at(leader, Stage::Leads)),
                 }
@@ -242,7 +242,8 @@ impl Task<'_> {
         match members.get_node(&id) {
             Some(there) if there != new => {
                 return refused(format!(
-                    "node {id} is a member already, at {} and for its peers at {}: give a new node an id of its own",
+                    "node {id} is already a member, with the client address {} and the peer address {}: give the new \
+                     node an unused id",
                     there.url, there.peer
                 ));
             }
@@ -250,7 +251,7 @@ impl Task<'_> {
             Some(_) => {}
             None => {
                 self.greet(id, new, &members).await?;
-                self.commit("taking in the new node", || self.raft.add_learner(id, new.clone(), false)).await?;
+                self.commit("adding the new node", || self.raft.add_learner(id, new.clone(), false)).await?;
             }
         }
         self.catch_up(id).await
@@ -261,27 +262,28 @@ impl Task<'_> {
         let roster = self.node.storage.state.db().roster().map_err(|fault| Obstacle::Refused(fault.to_string()))?;
         if roster.used.contains(&id) {
             return refused(format!(
-                "the id {id} was used before, and no id is used twice: the node that had it may come back with what it \
-                 had. Give the new node another one, such as {}",
+                "the id {id} was used before and cannot be reused, because the old node could return with its old \
+                 data. Give the new node an unused id, such as {}",
                 roster.used.last().map_or(1, |last| last + 1)
             ));
         }
         if let Some((other, _)) = members.nodes().find(|(_, node)| node.peer == new.peer || node.url == new.url) {
-            return refused(format!("node {other} is at that address already: each node needs addresses of its own"));
+            return refused(format!("node {other} already uses that address: each node needs its own addresses"));
         }
         let target = Target { id: NodeId(id), address: new.peer.clone() };
         let hello: Hello = self.ask(&target, Call::Hello, encode(&())).await?;
         let ours = self.node.identity.cluster_id().map(|id| id.to_string()).unwrap_or_default();
         if hello.cluster_name != self.node.settings.cluster_name {
             return refused(format!(
-                "node {id} is of the cluster {:?}, and this is {:?}: correct cluster.name in its configuration",
+                "node {id} is configured for the cluster {:?}, but this is {:?}: correct cluster.name in its \
+                 configuration",
                 hello.cluster_name, self.node.settings.cluster_name
             ));
         }
         match &hello.cluster_id {
             Some(theirs) if *theirs == ours && hello.generation == self.node.identity.generation() => return Ok(()),
             Some(theirs) if *theirs == ours => {
-                return refused(format!("node {id} is of another generation of this cluster: move its data_dir aside"));
+                return refused(format!("node {id} belongs to another generation of this cluster: move its data_dir aside"));
             }
             Some(theirs) => {
                 return refused(format!("node {id} belongs to the cluster {theirs}: move its data_dir aside"));
@@ -291,14 +293,14 @@ impl Task<'_> {
         let schema = self.node.storage.state.applied().schema;
         if hello.supports < schema.0 {
             return refused(format!(
-                "node {id} runs a release that knows schema {} at most, and the cluster is at {schema}: start the release \
-                 that the other directory nodes run there, or a newer one",
+                "node {id} runs a release that supports only schema {}, but the cluster uses schema {schema}: upgrade \
+                 it to the release that the other directory nodes run, or a newer one",
                 hello.supports
             ));
         }
         if !hello.listed.is_empty() || hello.begun {
             return refused(format!(
-                "node {id} does not wait to be added: start it with an empty data_dir and join = true under [cluster]"
+                "node {id} is not waiting to join: start it with an empty data_dir and join = true under [cluster]"
             ));
         }
         let known = members.nodes().map(|(id, node)| (*id, node));
@@ -320,8 +322,8 @@ impl Task<'_> {
         let body = answer.map_err(|error| match error {
             CallError::Refused(text) => Obstacle::Refused(text),
             CallError::Unreachable(text) | CallError::Broken(text) => Obstacle::Refused(format!(
-                "node {} does not answer at {} ({text}): start it with join = true, and give --peer the address that \
-                 it listens on for its peers",
+                "node {} does not respond at {} ({text}): start it with join = true, and set --peer to its peer \
+                 address",
                 target.id, target.address
             )),
         })?;
@@ -355,8 +357,8 @@ impl Task<'_> {
             }
             if moved.elapsed() > STALLED {
                 return refused(format!(
-                    "node {id} is taken in without a vote, and has got nothing for {} s: see whether it runs, and run \
-                     `ringmaster cluster add` again",
+                    "node {id} was added as a non-voting member, but has made no progress for {} s: check that it is \
+                     running, then run `ringmaster cluster add` again",
                     STALLED.as_secs()
                 ));
             }
@@ -379,17 +381,18 @@ impl Task<'_> {
         let voters: BTreeSet<u64> = members.voter_ids().collect();
         if !voters.contains(&id) {
             let gone = || self.raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([id])), false);
-            return self.commit("removing it", gone).await;
+            return self.commit("removing the node", gone).await;
         }
         let left: Vec<u64> = voters.iter().copied().filter(|voter| *voter != id).collect();
         if left.is_empty() {
-            return refused(format!("node {id} is the last one that votes: add another one before you remove it"));
+            return refused(format!("node {id} is the last voter: add another node before you remove it"));
         }
         let up = left.iter().filter(|voter| self.is_up(**voter)).count();
         if up * 2 <= left.len() && !force {
             return refused(format!(
-                "without node {id}, {up} of the {} nodes that vote would be reachable, which is no majority, and the \
-                 cluster would stand still: start the others first, or say --force if you know that they come back",
+                "without node {id}, {up} of the {} voters would be reachable, which is not a quorum, so the cluster \
+                 would be unavailable: start the other nodes first, or use --force if you are sure that they will \
+                 return",
                 left.len()
             ));
         }
@@ -397,19 +400,19 @@ impl Task<'_> {
             // The successor removes this one: it must not be this one that counts the votes for its own removal.
             let to = transfer::hand_over(self.node, self.raft, None, StepDownReason::Removal).await;
             return match to {
-                Ok(to) => Err(Obstacle::NotLeader(format!("node {to} leads now, and goes on with it"))),
-                Err(error) => refused(format!("node {id} leads and cannot hand over: {error:#}")),
+                Ok(to) => Err(Obstacle::NotLeader(format!("node {to} is now the leader and continues the removal"))),
+                Err(error) => refused(format!("node {id} is the leader and cannot transfer leadership: {error:#}")),
             };
         }
         let there = self.node.target(NodeId(id));
         let gone = || self.raft.change_membership(ChangeMembers::RemoveVoters(BTreeSet::from([id])), false);
-        self.commit("removing it", gone).await?;
+        self.commit("removing the node", gone).await?;
         if let Some(there) = there {
             // It would hear of it within a second, and until then keep its clients waiting for entries that do not come.
             let told = self.node.environment.peers.call(&there, Call::Removed, encode(&()), CALL_TIMEOUT);
             self.node.environment.tasks.spawn(async move {
                 if let Err(error) = told.await {
-                    tracing::debug!(%error, "the removed node does not hear of it yet");
+                    tracing::debug!(%error, "cannot notify the removed node yet");
                 }
             });
         }
@@ -430,7 +433,7 @@ impl Task<'_> {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let Ok(written) = timeout(left, write()).await else {
-                return Err(Obstacle::Unknown(format!("{what} waits for a majority of the nodes")));
+                return Err(Obstacle::Unknown(format!("{what} is waiting for a quorum")));
             };
             let error = match written {
                 Ok(_) => return Ok(()),

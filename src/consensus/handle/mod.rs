@@ -281,7 +281,7 @@ impl Handle {
             };
             match self.node.environment.tasks.query(run).await {
                 Ok(answer) => Ok(answer?),
-                Err(error) => Err(ReadError::Stopped(format!("the query did not end: {error}"))),
+                Err(error) => Err(ReadError::Stopped(format!("the query did not complete: {error}"))),
             }
         }
         .boxed()
@@ -307,7 +307,7 @@ impl Handle {
         };
         match self.node.environment.tasks.query(run).await {
             Ok(answer) => Ok(answer?),
-            Err(error) => Err(ReadError::Stopped(format!("the query did not end: {error}"))),
+            Err(error) => Err(ReadError::Stopped(format!("the query did not complete: {error}"))),
         }
     }
 
@@ -407,7 +407,7 @@ impl Handle {
             .tasks
             .run(async move { transfer::leave(&node).await })
             .await
-            .context("nothing is handed over")?
+            .context("leadership was not transferred")?
     }
 
     /// Has the leader, wherever it is, make a change of who takes part, or say how far it is with it. It returns within
@@ -433,7 +433,7 @@ impl Handle {
     /// the last clone of this handle is dropped.
     pub async fn shutdown(&self) {
         if let Err(error) = self.transfer_leadership().await {
-            tracing::info!("shutting down without handing over leadership: {error:#}");
+            tracing::info!("shutting down without transferring leadership: {error:#}");
         }
         self.node.stopper.close();
         let tasks = self.node.environment.tasks.clone();
@@ -445,7 +445,7 @@ impl Handle {
         self.node.publish_status();
         let ending = tasks.clone();
         if let Err(error) = tasks.query(move || ending.end()).await {
-            tracing::warn!(%error, "Raft's tasks did not end cleanly");
+            tracing::warn!(%error, "the Raft tasks did not stop cleanly");
         }
     }
 

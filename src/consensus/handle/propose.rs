@@ -60,7 +60,7 @@ impl Node {
         let size = proposal.len();
         if size > MAX_PROPOSAL_BYTES {
             return Err(ProposeError::Refused(format!(
-                "it has {size} bytes where {MAX_PROPOSAL_BYTES} are allowed: split the request"
+                "it has {size} bytes, and the limit is {MAX_PROPOSAL_BYTES}: split the request"
             )));
         }
         let deadline = Instant::now() + self.settings.tuning.propose_deadline;
@@ -72,7 +72,7 @@ impl Node {
             let attempt = self.propose_once(proposal.clone(), deadline);
             let outcome = match timeout_at(deadline, attempt).await {
                 Ok(outcome) => outcome,
-                Err(_) => ProposeOutcome::Unknown("no answer in time".into()),
+                Err(_) => ProposeOutcome::Unknown("the request timed out".into()),
             };
             let reason = match outcome {
                 ProposeOutcome::Answer(answer) => return Ok(answer),
@@ -130,7 +130,7 @@ impl Node {
             Err(stopped) => return ProposeOutcome::Unknown(stopped),
         };
         let Some(answered) = answered else {
-            return ProposeOutcome::Unknown(format!("node {} stopped leading before it answered", target.id));
+            return ProposeOutcome::Unknown(format!("node {} lost leadership before it responded", target.id));
         };
         match answered {
             Ok(body) => decode::<ProposeReply>(&body).map_or_else(ProposeOutcome::Unknown, ProposeOutcome::from),
@@ -138,7 +138,7 @@ impl Node {
             // It refused to look at the call at all: it is starting, or of another cluster.
             Err(CallError::Refused(text)) => ProposeOutcome::NotLeader(text),
             Err(CallError::Broken(text)) => {
-                ProposeOutcome::Unknown(format!("node {} did not answer: {text}", target.id))
+                ProposeOutcome::Unknown(format!("node {} did not respond: {text}", target.id))
             }
         }
     }
@@ -150,7 +150,7 @@ impl Node {
         }
         match self.leaders.leader() {
             Leader::Here => {}
-            Leader::There(target) => return ProposeOutcome::NotLeader(format!("node {} leads", target.id)),
+            Leader::There(target) => return ProposeOutcome::NotLeader(format!("node {} is the leader", target.id)),
             Leader::Unknown(reason) | Leader::Lost(reason) => return ProposeOutcome::NotLeader(reason),
         }
         if self.stopper.is_closing() {
@@ -174,14 +174,14 @@ impl Node {
         };
         let Some(answered) = taken else {
             return ProposeOutcome::NotLeader(
-                "this node does not lead any more, or its leadership has not begun".into(),
+                "this node is no longer the leader, or is not ready to lead yet".into(),
             );
         };
         match self.leaders.unless_lost(answered).await {
             Some(Ok(outcome)) => outcome,
             Some(Err(_)) => ProposeOutcome::Unknown("the leader stopped".into()),
             // In the log, and nobody to commit it: another node may have done so, or may yet.
-            None => ProposeOutcome::Unknown("the leader hears no majority of the nodes any more".into()),
+            None => ProposeOutcome::Unknown("the leader can no longer reach a quorum".into()),
         }
     }
 
@@ -193,7 +193,7 @@ impl Node {
         }
         let call = self.environment.peers.call(target, Call::Ask, request, self.settings.tuning.propose_deadline);
         let answer = if self.leaders.leader() == Leader::There(target.clone()) {
-            let gone = || CallError::Broken("it stopped leading before it answered".to_owned());
+            let gone = || CallError::Broken("it lost leadership before it responded".to_owned());
             self.leaders.while_it_leads(target, call).await.unwrap_or_else(|| Err(gone()))
         } else {
             call.await

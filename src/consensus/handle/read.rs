@@ -44,12 +44,12 @@ impl Node {
                     let applied = self.unless_stopped(self.storage.state.wait_for_applied(index));
                     return match timeout_at(deadline, applied).await {
                         Ok(applied) => applied.map(|()| index).map_err(ReadError::Stopped),
-                        Err(_) => Err(late(format!("this node has not applied entry {index} in time"))),
+                        Err(_) => Err(late(format!("this node did not apply entry {index} in time"))),
                     };
                 }
                 Ok(Some(Err(reason))) => reason,
-                Ok(None) => "this node has known no leader for longer than an election takes".into(),
-                Err(_) => return Err(late("no majority answers".into())),
+                Ok(None) => "this node has had no leader for longer than an election takes".into(),
+                Err(_) => return Err(late("no quorum responds".into())),
             };
             if !self.is_worth_a_retry(deadline).await {
                 return Err(late(reason));
@@ -65,7 +65,7 @@ pub(super) async fn run_rounds(node: Arc<Node>, raft: RaftNode, mut waiters: mps
         node.reads.count_round();
         let result = match tokio::time::timeout(ROUND_TIMEOUT, round(&node, &raft)).await {
             Ok(result) => result,
-            Err(_) => Err("the leader does not answer".into()),
+            Err(_) => Err("the leader does not respond".into()),
         };
         for waiter in served.drain(..) {
             // Whoever gave up is gone.
@@ -83,7 +83,7 @@ async fn round(node: &Node, raft: &RaftNode) -> Result<u64, String> {
         Leader::There(target) => {
             let call = node.environment.peers.call(&target, Call::ReadIndex, encode(&()), ROUND_TIMEOUT);
             let Some(answer) = node.leaders.while_it_leads(&target, call).await else {
-                return Err(format!("node {} stopped leading before it answered", target.id));
+                return Err(format!("node {} lost leadership before it responded", target.id));
             };
             decode(&answer.map_err(|error| format!("node {}: {error}", target.id))?)
         }

@@ -139,8 +139,8 @@ impl Node {
                 db.set_disagrees(&reason)?;
                 anyhow::ensure!(
                     !again,
-                    "{reason}, after it was rebuilt {MOST_REBUILDS} times. Check this machine's memory and disk, and that \
-                     it runs the same release as the other nodes, before you start it again"
+                    "{reason}, although it was rebuilt {MOST_REBUILDS} times. Before you restart this node, check the \
+                     machine's memory and disk, and that it runs the same release as the other nodes"
                 );
                 Ok(())
             });

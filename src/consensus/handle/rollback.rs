@@ -56,7 +56,7 @@ impl Introduction for Node {
                 Ok(recalled) => recalled,
                 // It knows nothing of this cluster, or nothing of such questions.
                 Err(CallError::Refused(_)) => Recalled::default(),
-                Err(error) => return Err(format!("it must first say what it remembers of this node: {error}")),
+                Err(error) => return Err(format!("the rollback check with that node failed: {error}")),
             };
             // Others may have asked at the same time, and what has been acknowledged since is no news of the past.
             if self.is_introduced(to.id) {
@@ -66,7 +66,7 @@ impl Introduction for Node {
                 self.introductions.add(to.id);
                 return Ok(());
             }
-            Err("the disk of this node went back in time".to_owned())
+            Err("the disk of this node was rolled back".to_owned())
         })
     }
 }
@@ -87,7 +87,7 @@ impl Node {
         // By its own word alone: a question that comes late must not be held against what it has acknowledged since.
         let trouble = asked.owed.filter(|owed| asked.held < *owed).map(|known| {
             format!(
-                "its disk went back in time: it has {} and has acknowledged {known}. It does not take part any more: remove \
+                "its disk was rolled back: it has {}, but had acknowledged {known}. It no longer participates: remove \
                  it (`ringmaster cluster remove {from}`), move its data_dir aside and add it under a new id",
                 asked.held
             )
@@ -95,7 +95,7 @@ impl Node {
         if let Some(trouble) = &trouble
             && self.words.trouble(from).as_ref() != Some(trouble)
         {
-            tracing::error!(member = %from, "the disk of node {from} went back in time: {trouble}");
+            tracing::error!(member = %from, "the disk of node {from} was rolled back: {trouble}");
         }
         self.words.set_trouble(from, trouble);
         Recalled { acknowledged }
@@ -116,9 +116,9 @@ impl Node {
         };
         // What cannot be written down is said again by the others after the next start.
         if let Ok(Err(error)) = self.environment.tasks.blocking(save).await {
-            tracing::warn!(%error, "that this node's disk went back in time could not be written down");
+            tracing::warn!(%error, "cannot record that the disk of this node was rolled back");
         }
-        self.give_up(held, owed, &format!("node {witness} knows")).await;
+        self.give_up(held, owed, &format!("node {witness} reports")).await;
         false
     }
 
@@ -168,7 +168,7 @@ pub(super) async fn may_take_part(node: &Arc<Node>) -> bool {
     }
     let (held, owed) = (node.introductions.held(), node.identity.get().owed);
     if let Some(owed) = owed.filter(|owed| held < *owed) {
-        node.give_up(held, owed, "another node has told it").await;
+        node.give_up(held, owed, "another node has reported").await;
         return false;
     }
     let deadline = Instant::now() + node.patience();
@@ -199,9 +199,9 @@ async fn is_alone(node: &Arc<Node>) -> bool {
         let Ok(Ok(hello)) = answer.map(|body| decode::<Hello>(&body)) else { continue };
         if hello.process.is_some_and(|process| process != node.process) {
             node.stopper.stop(format!(
-                "another process runs as node {} at {}: a copy of a data_dir must not take part beside the original. Stop \
-                 one of the two permanently. To add a node, move the copied data_dir aside and start it with a new id and \
-                 join = true",
+                "another process is running as node {} at {}: a copy of a data_dir must not run alongside the \
+                 original. Stop one of the two permanently. To add a node, move the copied data_dir aside and start \
+                 the node with a new id and join = true",
                 node.id(),
                 target.address
             ));
@@ -214,11 +214,12 @@ async fn is_alone(node: &Arc<Node>) -> bool {
 /// What a node says whose disk went back in time.
 fn went_back(node: NodeId, held: Acknowledged, owed: Acknowledged, who: &str) -> String {
     format!(
-        "the disk of this node went back in time: it has {held}, and {who} that it has acknowledged {owed}. It may have \
-         voted for, and acknowledged, what it does not have any more, so it must not take part. If an older copy of data_dir \
-         was put back and the newer one is there still, put that back. Else run `ringmaster cluster remove {node}` on the \
-         cluster, move this data_dir aside, give this machine another id and join = true, start it, and run `ringmaster \
-         cluster add ID --url URL --peer PEER`. Nothing that was acknowledged is lost while a majority of the members is \
-         sound. If no majority is left, run `ringmaster cluster recover` on the node with the newest log (docs/operate/recovery.md)"
+        "the disk of this node was rolled back: it has {held}, but {who} that it had acknowledged {owed}. It may have \
+         lost votes and acknowledged entries, so it must not participate. If data_dir was replaced by an older copy \
+         and the newer one still exists, restore the newer one. Otherwise run `ringmaster cluster remove {node}` on \
+         the cluster, move this data_dir aside, configure a new id and join = true, start the node, and run \
+         `ringmaster cluster add ID --url URL --peer PEER`. No acknowledged write is lost while a quorum of members is \
+         intact. If the quorum is lost, run `ringmaster cluster recover` on the node with the newest log \
+         (docs/operate/recovery.md)"
     )
 }

@@ -40,7 +40,7 @@ impl Task<'_> {
     pub(super) async fn rise(&self, to: Schema) -> Result<(), Obstacle> {
         let node = self.node;
         if to > node.machine.newest() {
-            return refused(format!("this release does not know schema {to}"));
+            return refused(format!("this release does not support schema {to}"));
         }
         let saver = Arc::clone(node);
         let promise = move || saver.identity.change(|identity| super::super::formation::promise(identity, to));

@@ -81,7 +81,7 @@ impl Node {
     /// again and again, and nobody would know why.
     fn refuses(&self, error: &anyhow::Error) -> String {
         let text = format!("{error:#}");
-        let told = damage::with_remedy(format!("cannot take in a snapshot: {text}"));
+        let told = damage::with_remedy(format!("cannot receive a snapshot: {text}"));
         if told.ends_with(&text) {
             return text;
         }
@@ -120,12 +120,12 @@ async fn serve(node: Arc<Node>, arrived: Arrived) -> Result<Bytes, String> {
     if arrived.cluster != Some(ours) {
         return Err(match arrived.cluster {
             Some(theirs) => format!("node {} belongs to cluster {ours}, and the caller to cluster {theirs}", node.id()),
-            None => format!("node {} belongs to cluster {ours}, and the caller to none", node.id()),
+            None => format!("node {} belongs to cluster {ours}, but the caller belongs to no cluster", node.id()),
         });
     }
     let (own, theirs) = (node.identity.generation(), arrived.generation);
     if own != theirs {
-        return Err(format!("node {} is of generation {own}, and the caller of generation {theirs}", node.id()));
+        return Err(format!("node {} has generation {own}, but the caller has generation {theirs}", node.id()));
     }
     // While both of them start, too.
     if arrived.call == Call::Recall {
@@ -164,7 +164,7 @@ async fn serve_member(node: Arc<Node>, raft: &RaftNode, arrived: Arrived) -> Res
         Call::Transfer => reply(&body, |request| raft.handle_transfer_leader(request)).await,
         Call::ReadIndex => {
             if node.leaders.leader() != Leader::Here {
-                return Err(format!("node {} does not lead", node.id()));
+                return Err(format!("node {} is not the leader", node.id()));
             }
             node.pacing.note_read(from);
             node.reads.join().await.map(|index| encode(&index))
@@ -217,7 +217,7 @@ async fn serve_member(node: Arc<Node>, raft: &RaftNode, arrived: Arrived) -> Res
             blocking(&node, promise).await.map(|()| encode(&()))
         }
         Call::Change => Ok(encode(&node.change_here(decode(&body)?).await)),
-        Call::Hello | Call::Form | Call::Recall => Err("answered before".into()),
+        Call::Hello | Call::Form | Call::Recall => Err("the call should have been handled earlier".into()),
     }
 }
 

@@ -74,7 +74,7 @@ pub(crate) async fn start(start: Start) -> anyhow::Result<Handle> {
             let opened = open(Opening { settings: &settings, machine: &*machine, stopper, tasks })?;
             Ok::<_, anyhow::Error>((opened, settings))
         };
-        let opened = environment.tasks.blocking(open).await.context("opening the data directory failed")?;
+        let opened = environment.tasks.blocking(open).await.context("cannot open the data directory")?;
         opened.map_err(|error| anyhow::anyhow!(damage::with_remedy(format!("{error:#}"))))?
     };
     let (submissions, proposals) = Submissions::new();
@@ -129,14 +129,13 @@ fn check(settings: &Settings) -> anyhow::Result<()> {
     let listed = settings.members.iter().any(|member| member.id == settings.node_id);
     ensure!(
         settings.join || listed,
-        "node {} is not among the members: list it under [[cluster.members]], or say join = true to be added to a \
-         running cluster",
+        "node {} is not a listed member: add it to [[cluster.members]], or set join = true to join a running cluster",
         settings.node_id
     );
     let mut ids: Vec<_> = settings.members.iter().map(|member| member.id).collect();
     ids.sort_unstable();
     ids.dedup();
-    ensure!(ids.len() == settings.members.len(), "two members have the same id: give each its own");
+    ensure!(ids.len() == settings.members.len(), "two members have the same id: give each a unique id");
     Ok(())
 }
 
@@ -209,8 +208,9 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
                     saver.identity.change(|identity| match &identity.cluster {
                         // It must not form that one a second time.
                         Some(formed) => Err(format!(
-                            "node {} was told of cluster {} while it formed its own: write the same [[cluster.members]] in \
-                             the configurations of all members, move its data_dir aside and start it again",
+                            "node {} was initialized for cluster {} while it was forming its own: use the same \
+                             [[cluster.members]] in the configurations of all members, move its data_dir aside and \
+                             restart it",
                             identity.node_id, formed.id
                         )),
                         None => {
@@ -220,11 +220,11 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
                         }
                     })
                 };
-                let saved = node.environment.tasks.blocking(save).await.context("writing the identity failed")?;
+                let saved = node.environment.tasks.blocking(save).await.context("cannot write the node identity")?;
                 saved.map_err(anyhow::Error::msg)?;
                 break;
             }
-            _ if node.settings.join => "waiting to be added: `ringmaster cluster add` on a running node".to_owned(),
+            _ if node.settings.join => "waiting to be added: run `ringmaster cluster add` on a running node".to_owned(),
             Survey::AllEmpty(_) => "the first member to form the cluster".to_owned(),
             Survey::Wait(reason) => reason,
         };
@@ -240,7 +240,7 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
 
 /// Tells all members, then gives Raft its first entry. Done again after a crash, it comes to the same.
 async fn begin(node: &Arc<Node>, forming: &Forming, raft: &RaftNode) -> anyhow::Result<()> {
-    let id = node.identity.cluster_id().context("the cluster's id is written down before")?;
+    let id = node.identity.cluster_id().context("the cluster id has not been stored")?;
     loop {
         let missing = forming.tell_all(id, node.identity.get().promised).await;
         if missing.is_empty() {
@@ -302,7 +302,7 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
         tasks: node.environment.tasks.clone(),
     };
     let raft = Raft::new(node.id().0, Arc::new(config), network, node.storage.log.clone(), machine).await;
-    raft.with_context(|| format!("cannot take up consensus on {}", node.identity.path().display()))
+    raft.with_context(|| format!("cannot start consensus on {}", node.identity.path().display()))
 }
 
 /// The node, as its transport may ask it.
@@ -336,5 +336,5 @@ fn config(tuning: &Tuning, cluster_name: &str) -> anyhow::Result<Config> {
         backoff: "50ms 100ms 200ms ...500ms".into(),
         ..Config::default()
     };
-    config.validate().context("the tuning of consensus makes no sense")
+    config.validate().context("the Raft settings are invalid")
 }

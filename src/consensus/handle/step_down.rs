@@ -61,8 +61,8 @@ impl StepDown {
             self.complained = Some(Instant::now());
             tracing::warn!(
                 sync = ?median,
-                "the disk of this node, which leads, takes very long to sync the Raft log, and no other node has a clearly \
-                 better one: check it (iostat, dmesg)"
+                "Raft log syncs are very slow on this node, which is the leader, and no other node is clearly faster: \
+                 check the disk (iostat, dmesg)"
             );
             return;
         };
@@ -71,11 +71,15 @@ impl StepDown {
         node.environment.tasks.clone().spawn(async move {
             match transfer::hand_over(&node, &raft, Some(to), StepDownReason::SlowDisk).await {
                 // Told with the other changes of the leadership.
-                Ok(leader) => tracing::debug!(sync = ?median, to = leader, its_sync = ?theirs, "handed over"),
+                Ok(leader) => tracing::debug!(
+                    sync = ?median,
+                    to = leader,
+                    its_sync = ?theirs,
+                    "transferred leadership"
+                ),
                 Err(error) => tracing::warn!(
                     sync = ?median, to,
-                    "the disk of this node takes very long to sync the Raft log, and leadership was not handed over: \
-                     {error:#}"
+                    "Raft log syncs are very slow on this node, and the leadership transfer failed: {error:#}"
                 ),
             }
         });

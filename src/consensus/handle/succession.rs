@@ -35,10 +35,10 @@ impl Node {
             if former == own {
                 self.note_step_down(&mut pages, led_in, metrics.state == ServerState::Leader);
             } else {
-                let why = if why.is_empty() { "another one was elected".to_owned() } else { why };
+                let why = if why.is_empty() { "another node was elected".to_owned() } else { why };
                 if now.is_none() {
                     pages.counts.losses += 1;
-                    tracing::warn!(former = %former, term, reason = why, "no leader is known any more");
+                    tracing::warn!(former = %former, term, reason = why, "lost the leader");
                 }
                 pages.former = Some((former, why));
             }
@@ -46,13 +46,13 @@ impl Node {
         if let Some((leader, term)) = now {
             pages.counts.changes += 1;
             let (former, reason) = match &pages.former {
-                None => ("none".to_owned(), "this node knew of no leader before".to_owned()),
+                None => ("none".to_owned(), "this node had no previous leader".to_owned()),
                 Some((former, why)) => (former.to_string(), why.clone()),
             };
             if leader == own {
-                tracing::info!(term, former, reason, "this node leads now");
+                tracing::info!(term, former, reason, "this node is now the leader");
             } else {
-                tracing::info!(leader = %leader, term, former, reason, "another node leads");
+                tracing::info!(leader = %leader, term, former, reason, "another node is now the leader");
             }
         }
     }
@@ -71,13 +71,13 @@ impl Node {
         let (term, label) = (led_in, reason.label());
         match reason {
             StepDownReason::Asked | StepDownReason::Removal | StepDownReason::Shutdown => {
-                tracing::info!(term, label, "this node leads no more: {}", reason.text());
+                tracing::info!(term, label, "this node is no longer the leader: {}", reason.text());
             }
             StepDownReason::SlowDisk
             | StepDownReason::Overtaken
             | StepDownReason::NoMajority
             | StepDownReason::StateDamaged => {
-                tracing::warn!(term, label, ?sync, "this node leads no more: {}", reason.text());
+                tracing::warn!(term, label, ?sync, "this node is no longer the leader: {}", reason.text());
             }
         }
     }

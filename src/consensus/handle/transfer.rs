@@ -40,12 +40,12 @@ pub(super) async fn hand_over(
     let successor = match to {
         Some(to) if to == node.id().0 => return Ok(to),
         Some(to) => {
-            ensure!(is_voter(raft, to), "node {to} has no vote: see `ringmaster cluster status` for those that have");
-            ensure!(hears(node, raft, to), "node {to} does not answer: start it first, or name another one");
+            ensure!(is_voter(raft, to), "node {to} is not a voter: `ringmaster cluster status` lists the voters");
+            ensure!(hears(node, raft, to), "node {to} does not respond: start it first, or choose another node");
             let lacks = lacks(raft, to);
             ensure!(
                 lacks.is_some_and(|entries| entries <= CAUGHT_UP),
-                "node {to} lacks {} of the log: name another one, or wait until it has caught up",
+                "node {to} is missing {} of the log: choose another node, or wait until it has caught up",
                 lacks.map_or_else(|| "an unknown part".to_owned(), |entries| format!("{entries} entries"))
             );
             to

@@ -128,7 +128,7 @@ impl Flusher {
     pub(super) async fn sync(&self) -> io::Result<()> {
         let (sender, receiver) = oneshot::channel();
         self.enqueue(Waiter::Vote(sender));
-        receiver.await.unwrap_or_else(|_| Err(io::Error::other("the log is being closed")))
+        receiver.await.unwrap_or_else(|_| Err(io::Error::other("the Raft log is closing")))
     }
 
     pub(super) fn syncs(&self) -> u64 {
@@ -158,7 +158,7 @@ impl Drop for Flusher {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("the log's sync thread panicked");
+            tracing::error!("the Raft log's sync thread panicked");
         }
     }
 }

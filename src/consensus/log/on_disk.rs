@@ -44,7 +44,7 @@ impl OnDisk {
         }
         for Removed { file, saved, bytes } in removed {
             tracing::warn!(
-                "{} ended in an incomplete write, as after a power cut: {} bytes were moved to {}",
+                "{} ended with an incomplete write, probably from a power failure: {} bytes were moved to {}",
                 file.display(),
                 bytes.len(),
                 saved.display()
@@ -112,8 +112,8 @@ impl Medium for OnDisk {
         let from = range.start.to_be_bytes();
         let mut next = range.start;
         for row in self.0.iterator_cf_opt(self.entries(), options, IteratorMode::From(&from, Direction::Forward)) {
-            let (key, value) = row.map_err(|error| format!("at entry {next} or after it: {error}"))?;
-            let index = key.as_ref().try_into().map(u64::from_be_bytes).map_err(|_| "a key is no index".to_owned())?;
+            let (key, value) = row.map_err(|error| format!("at or after entry {next}: {error}"))?;
+            let index = key.as_ref().try_into().map(u64::from_be_bytes).map_err(|_| "a key is not a valid log index".to_owned())?;
             if !look(index, &value)? {
                 break;
             }
@@ -126,7 +126,7 @@ impl Medium for OnDisk {
     fn reclaim(&self, end: u64) {
         let last = end.saturating_sub(1).to_be_bytes();
         if let Err(error) = self.0.delete_file_in_range_cf(self.entries(), 0_u64.to_be_bytes(), last) {
-            tracing::warn!(%error, "purged log files are not deleted yet");
+            tracing::warn!(%error, "cannot delete purged log files yet");
         }
     }
 

@@ -177,10 +177,10 @@ fn scan(
             records::open(&index.to_be_bytes(), value).map_err(|error| format!("entry {index}: {error}"))?;
         let entry = record.into_entry().map_err(|error| format!("entry {index}: {error}"))?;
         if entry.log_id.index != index {
-            return Err(format!("entry {index} says that it is entry {}", entry.log_id.index));
+            return Err(format!("entry {index} is labelled as entry {}", entry.log_id.index));
         }
         if previous.is_some_and(|previous| previous >= entry.log_id) {
-            return Err(format!("entry {index} is of an earlier leader than what comes before it"));
+            return Err(format!("entry {index} is from an earlier leader than the entry before it"));
         }
         previous = Some(entry.log_id);
         next = index + 1;
@@ -190,7 +190,7 @@ fn scan(
 }
 
 fn missing(start: u64, end: u64) -> String {
-    format!("the entries {start} to {} are missing", end - 1)
+    format!("entries {start} to {} are missing", end - 1)
 }
 
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {

@@ -270,7 +270,7 @@ async fn a_missing_entry_is_an_error(home: &impl Home) {
         });
         let error = home.open().err().unwrap();
         assert_explains(&error, home.dir());
-        assert!(format!("{error:#}").contains(&format!("the entries {missing} to {missing} are missing")), "{error:#}");
+        assert!(format!("{error:#}").contains(&format!("entries {missing} to {missing} are missing")), "{error:#}");
         home.put_back(missing, removed);
     }
 }
@@ -287,7 +287,7 @@ async fn an_entry_of_an_earlier_leader_than_the_one_before_it_is_an_error(home: 
     drop(log);
     let error = home.open().err().unwrap();
     assert_explains(&error, home.dir());
-    assert!(format!("{error:#}").contains("entry 4 is of an earlier leader"), "{error:#}");
+    assert!(format!("{error:#}").contains("entry 4 is from an earlier leader"), "{error:#}");
 }
 
 /// The largest file with the given ending.
@@ -356,11 +356,11 @@ async fn damage_is_seen_by_whoever_reads_and_stops_the_node() {
     type Spoil = fn(&mut std::collections::BTreeMap<u64, Vec<u8>>);
     let cases: [(Spoil, &str); 5] = [
         (|entries| entries.get_mut(&3).unwrap()[20] ^= 1, "entry 3: the record is damaged"),
-        (|entries| drop(entries.remove(&3)), "the entries 3 to 3 are missing"),
+        (|entries| drop(entries.remove(&3)), "entries 3 to 3 are missing"),
         // At either end of what is read nothing but the range tells that something is missing.
-        (|entries| entries.retain(|index, _| *index >= 4), "the entries 2 to 3 are missing"),
-        (|entries| entries.retain(|index, _| *index < 6), "the entries 6 to 7 are missing"),
-        (|entries| entries.clear(), "the entries 2 to 7 are missing"),
+        (|entries| entries.retain(|index, _| *index >= 4), "entries 2 to 3 are missing"),
+        (|entries| entries.retain(|index, _| *index < 6), "entries 6 to 7 are missing"),
+        (|entries| entries.clear(), "entries 2 to 7 are missing"),
     ];
     for (spoil, says) in cases {
         let (disk, stopper) = (Memory::new(), Stopper::new());

@@ -155,7 +155,7 @@ impl Recovery {
         rows: &dyn ReadStore,
         (applied_index, sha256): (u64, Sha256),
     ) -> anyhow::Result<Self> {
-        let cluster = query::cluster_info(rows)?.context("the index names no cluster")?;
+        let cluster = query::cluster_info(rows)?.context("the index has no cluster record")?;
         staging::ensure_vacant(dir)?;
         let data = staging::lock(dir)?;
         staging::ensure_vacant(dir)?;
@@ -223,7 +223,7 @@ impl Recovery {
             self.identity.node_id,
             own.id
         );
-        ensure!(generation.counter() > self.summary.counter, "generation {generation} is not a new one");
+        ensure!(generation.counter() > self.summary.counter, "generation {generation} is not new");
         let (last, schema) = self.begin_generation(generation, &own, wall)?;
         // New members receive this snapshot, since the new log has no entries.
         Snapshots::open(self.staging.join("snapshots"))?.take(&self.state.db())?;
@@ -265,7 +265,7 @@ impl Recovery {
             machine.apply(&mut rows, index, &entry)?;
         }
         let schema = machine.schema(&rows)?;
-        ensure!(schema >= Schema::SECOND, "the state cannot be raised from schema {schema}");
+        ensure!(schema >= Schema::SECOND, "the state cannot be upgraded from schema {schema}");
         let detail = match self.reason {
             SafeModeReason::IndexRestored => format!("the index was restored from the backup of log entry {index}"),
             _ => format!("the cluster was recovered from node {} at log entry {index}", own.id),

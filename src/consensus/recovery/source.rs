@@ -102,7 +102,7 @@ pub(super) fn replay(
             let needs_snapshot = log.is_none() || purged.is_some();
             ensure!(
                 !(disagreed && needs_snapshot),
-                "the other nodes have contradicted this state: choose another node"
+                "this state disagreed with the other nodes: choose another node"
             );
             let state = rebuild(needs_snapshot.then_some(dir), staging, node, purged);
             let state = state.with_context(|| format!("the state is unusable ({error:#}) and cannot be rebuilt"))?;
@@ -118,7 +118,7 @@ pub(super) fn replay(
         while next < end {
             let entries = log.limited_get_log_entries(next, end).await?;
             let is_next = entries.first().is_some_and(|entry| entry.log_id.index == next);
-            ensure!(is_next, "the log lacks entry {next}");
+            ensure!(is_next, "entry {next} is missing from the log");
             next += apply_to(&state.db(), &machine(), &entries, Pace::Patient)?.answers.len() as u64;
         }
         Ok(())

@@ -78,7 +78,7 @@ pub(super) fn lock(dir: &Path) -> anyhow::Result<DataDir> {
         let (owner, user) = (found.uid(), rustix::process::geteuid().as_raw());
         ensure!(owner == user, "{} belongs to user {owner}: run this command as that user (`sudo -u`)", dir.display());
     }
-    DataDir::take(dir).context("a recovery needs a stopped node")
+    DataDir::take(dir).context("recovery requires a stopped node")
 }
 
 /// Refuses a data directory that holds anything but the leftovers of an earlier attempt.

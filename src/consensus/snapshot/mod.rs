@@ -90,7 +90,7 @@ impl Drop for Files {
         if self.obsolete.load(Ordering::Acquire)
             && let Err(error) = files::remove_dir(&self.dir)
         {
-            tracing::warn!(%error, "an old snapshot stays on the disk until the next start");
+            tracing::warn!(%error, "cannot delete an old snapshot: it remains on disk until the next start");
         }
     }
 }

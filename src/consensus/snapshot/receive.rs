@@ -94,7 +94,7 @@ impl Receiver {
         if left.is_none()
             && let Err(error) = files::remove_dir(&dir)
         {
-            tracing::warn!(%error, "what arrived of a snapshot stays on the disk until the next one arrives");
+            tracing::warn!(%error, "cannot delete a partial snapshot: it remains on disk until the next one arrives");
         }
         Self { snapshots, incoming: Mutex::new(left), received: AtomicU64::new(0), resumed: AtomicU64::new(0) }
     }
@@ -165,7 +165,7 @@ impl Receiver {
         let mut slot = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
         let incoming = expected(&mut slot, from, name)?;
         for (offered, progress) in incoming.offer.files.iter().zip(&incoming.progress) {
-            ensure!(progress.complete, "the snapshot's file {} is not complete", offered.name);
+            ensure!(progress.complete, "the snapshot file {} is incomplete", offered.name);
         }
         files::sync_dir(&incoming.dir.join(DATABASE))?;
         // Another name, so that the next offer, which may come before this is installed, finds its place free.
@@ -176,7 +176,7 @@ impl Receiver {
         *slot = None;
         let files = SnapshotFiles::received(dir, from);
         // It says what arrived, and this has arrived.
-        fs::remove_file(files.0.dir.join(OFFER)).context("cannot remove a snapshot's offer")?;
+        fs::remove_file(files.0.dir.join(OFFER)).context("cannot remove the snapshot offer")?;
         Ok(files)
     }
 }
@@ -187,7 +187,7 @@ impl Incoming {
         files::remove_dir(&dir)?;
         files::make_dir(&dir.join(DATABASE))?;
         let noted = Noted { from, offer };
-        let bytes = rmp_serde::to_vec_named(&noted).context("an offer cannot be encoded")?;
+        let bytes = rmp_serde::to_vec_named(&noted).context("cannot encode the snapshot offer")?;
         files::write_atomically(&dir.join(OFFER), |file| file.write_all(&bytes))?;
         let Noted { from, offer } = noted;
         let progress = vec![Progress::default(); offer.files.len()];
@@ -224,13 +224,13 @@ impl Incoming {
         let end = piece.offset + piece.data.0.len() as u64;
         ensure!(
             piece.offset == progress.received && end <= offered.size && !progress.complete,
-            "a piece of {} at {} where {} is expected",
+            "received a chunk of {} at offset {}, expected offset {}",
             offered.name,
             piece.offset,
             progress.received
         );
         let crc = crc32c::crc32c_append(progress.crc, &piece.data.0);
-        ensure!(crc == piece.crc, "a piece of {} at {} is damaged", offered.name, piece.offset);
+        ensure!(crc == piece.crc, "the chunk of {} at offset {} is damaged", offered.name, piece.offset);
         let path = self.dir.join(DATABASE).join(&offered.name);
         let complete = end == offered.size;
         write_at(&path, piece.offset, &piece.data.0, complete)
@@ -243,7 +243,7 @@ impl Incoming {
 fn expected<'a>(slot: &'a mut Option<Incoming>, from: u64, name: &str) -> anyhow::Result<&'a mut Incoming> {
     match slot {
         Some(incoming) if incoming.from == from && incoming.offer.name == name => Ok(incoming),
-        _ => bail!("snapshot {name} of node {from} is not under way here: offer it again"),
+        _ => bail!("no transfer of snapshot {name} from node {from} is in progress: offer it again"),
     }
 }
 
@@ -254,7 +254,7 @@ fn check(offer: &Offer) -> anyhow::Result<()> {
             && !file.name.starts_with('.')
             && !file.name.ends_with(PART)
             && file.name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
-        ensure!(plain, "the snapshot has a file with the name {:?}", file.name);
+        ensure!(plain, "the snapshot has an invalid file name: {:?}", file.name);
     }
     Ok(())
 }
@@ -291,7 +291,7 @@ fn discard(slot: &mut Option<Incoming>) {
     if let Some(incoming) = slot.take()
         && let Err(error) = files::remove_dir(&incoming.dir)
     {
-        tracing::warn!(%error, "what arrived of a snapshot stays on the disk until the next one arrives");
+        tracing::warn!(%error, "cannot delete a partial snapshot: it remains on disk until the next one arrives");
     }
 }
 

@@ -44,7 +44,7 @@ pub(crate) async fn send(
     let files = source.clone();
     let offer = blocking(tasks, move || offer_of(&files)).await?;
     let there = destination.begin(&offer).await?;
-    ensure!(there.len() == offer.files.len(), "the answer to the offer has another number of files");
+    ensure!(there.len() == offer.files.len(), "the response to the snapshot offer lists a different number of files");
     let transfer =
         Transfer { source, snapshot: &offer.name, pieces, tasks, destination, failed: AtomicBool::new(false) };
     let mut files = Vec::new();
@@ -81,7 +81,7 @@ impl Transfer<'_> {
         if there == size && size > 0 {
             return Ok(());
         }
-        ensure!(there <= size, "more of {} is there than was offered", offered.name);
+        ensure!(there <= size, "the receiver has more bytes of {} than were offered", offered.name);
         let path = self.source.database().join(&offered.name);
         let mut file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let (mut offset, mut crc) = (0, 0);
@@ -110,7 +110,7 @@ impl Transfer<'_> {
 
 fn read(mut file: File, count: usize) -> anyhow::Result<(File, Bytes)> {
     let mut data = vec![0; count];
-    file.read_exact(&mut data).context("cannot read a snapshot's file")?;
+    file.read_exact(&mut data).context("cannot read a snapshot file")?;
     Ok((file, data.into()))
 }
 
@@ -118,5 +118,5 @@ async fn blocking<T: Send + 'static>(
     tasks: &Tasks,
     work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
 ) -> anyhow::Result<T> {
-    tasks.blocking(work).await.context("reading a snapshot failed")?
+    tasks.blocking(work).await.context("cannot read the snapshot")?
 }

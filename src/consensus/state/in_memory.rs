@@ -99,7 +99,7 @@ fn load(checkpoint: &Path) -> anyhow::Result<MemoryStore> {
     let rows: Vec<(String, Vec<u8>, Vec<u8>)> = rmp_serde::from_slice(&bytes).context("a checkpoint is damaged")?;
     let mut store = MemoryStore::new();
     for (table, key, value) in rows {
-        let table = Table::named(&table).with_context(|| format!("a checkpoint has a table {table}"))?;
+        let table = Table::named(&table).with_context(|| format!("a checkpoint has the unknown table {table}"))?;
         store.put(table, &key, &value)?;
     }
     Ok(store)
@@ -195,7 +195,7 @@ impl Rows for Opened {
             generation.unsynced.clear();
             Arc::clone(&generation.now)
         })?;
-        fs::create_dir(dir).with_context(|| format!("cannot make {}", dir.display()))?;
+        fs::create_dir(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let list: Vec<(&str, &[u8], &[u8])> =
             rows.rows().map(|(table, key, value)| (table.name(), key, value)).collect();
         let bytes = rmp_serde::to_vec(&list)?;

@@ -197,7 +197,7 @@ impl StateStore {
         if mark.is_ok_and(|mark| mark == *expected) && continuity::last(&*copy).map_err(classify)?.is_some() {
             return Ok(());
         }
-        Err(Damaged::at(dir, "it does not hold what its mark says"))
+        Err(Damaged::at(dir, "its contents do not match its applied mark"))
     }
 
     /// Goes over to this node's own checkpoint in `source`, which stays as it is.
@@ -243,7 +243,7 @@ impl StateStore {
         let db = StateDb::of(self.medium.build(source)?)?;
         anyhow::ensure!(
             db.applied_record()? == *expected,
-            "the snapshot in {} does not hold what its mark says: it is not installed",
+            "the contents of the snapshot in {} do not match its applied mark: it was not installed",
             source.display()
         );
         db.change_verification(|it| *it = Verification { unverified: true, sender, result: None })?;
@@ -425,7 +425,7 @@ impl StateDb {
         let members: BTreeSet<u64> = membership.nodes().map(|(id, _)| *id).collect();
         let mut used = match view.get(Table::Meta, USED_KEY)? {
             Some(bytes) => records::open::<UsedRecord>(USED_KEY, &bytes)
-                .map_err(|error| Fault(format!("the ids used in {}: {error}", self.rows.place().display())))?
+                .map_err(|error| Fault(format!("the used node ids in {}: {error}", self.rows.place().display())))?
                 .ids
                 .into_iter()
                 .collect(),

@@ -85,7 +85,7 @@ impl Medium for OnDisk {
             Some(bytes) => String::from_utf8_lossy(&bytes)
                 .trim()
                 .parse()
-                .map_err(|_| Damaged::at(root, format!("its file {CURRENT} holds no number")))?,
+                .map_err(|_| Damaged::at(root, format!("its file {CURRENT} does not contain a number")))?,
             None if present.is_empty() => {
                 point_to(root, 1)?;
                 1
@@ -148,11 +148,11 @@ impl Medium for OnDisk {
 pub(super) fn look(shared: &ringmaster_rocks::Shared, root: &Path) -> anyhow::Result<Box<dyn Rows>> {
     let path = root.join(CURRENT);
     let text = fs::read_to_string(&path).with_context(|| {
-        format!("cannot read {}, which says where the state is: is this a directory node's data_dir?", path.display())
+        format!("cannot read {}, which points to the state: is this the data_dir of a directory node?", path.display())
     })?;
-    let generation: u64 = text.trim().parse().with_context(|| format!("{} holds no number", path.display()))?;
+    let generation: u64 = text.trim().parse().with_context(|| format!("{} does not contain a number", path.display()))?;
     let dir = root.join(generation.to_string());
-    anyhow::ensure!(dir.join("CURRENT").is_file(), "{} is named in {CURRENT} and not there", dir.display());
+    anyhow::ensure!(dir.join("CURRENT").is_file(), "{} is named in {CURRENT} but does not exist", dir.display());
     Ok(Box::new(Generation::to_be_read(shared, dir)?))
 }
 
@@ -275,7 +275,7 @@ impl Drop for Generation {
         if self.obsolete.load(Ordering::Acquire)
             && let Err(error) = discard(&self.dir)
         {
-            tracing::warn!(%error, "an old state database stays on the disk until the next start");
+            tracing::warn!(%error, "cannot delete an old state database: it remains on disk until the next start");
         }
     }
 }

@@ -93,7 +93,7 @@ impl<'a> Latest<'a> {
     fn count(&self, rows: usize) -> Result<(), Fault> {
         self.rows_read.set(self.rows_read.get() + rows);
         if self.pace == Pace::AtOnce && self.rows_read.get() > AT_ONCE_ROWS {
-            return Err(Fault("too many rows to be read at once".to_owned()));
+            return Err(Fault("too many rows for one read".to_owned()));
         }
         Ok(())
     }

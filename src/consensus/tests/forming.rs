@@ -133,7 +133,7 @@ async fn a_directory_of_another_node_role_cluster_or_process_is_refused() {
     first = cluster.options(1).await;
     first.node_id = NodeId(9);
     let text = cluster.try_start(first).await.err().unwrap().to_string();
-    assert!(text.contains("not among the members"), "{text}");
+    assert!(text.contains("not a listed member"), "{text}");
 
     std::fs::rename(dir.join("node.json"), dir.join("node.json.bak")).unwrap();
     first = cluster.options(1).await;

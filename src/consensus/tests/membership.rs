@@ -89,7 +89,7 @@ async fn one_node_becomes_three_and_one_again(on: On) {
     let removed = loop {
         match carry_out(cluster.node(2), &MembershipChange::remove(NodeId(1), false)).await {
             // The one that leads then has just begun, and has not heard the other yet.
-            Err(MembershipError::Refused(text)) if text.contains("no majority") => {
+            Err(MembershipError::Refused(text)) if text.contains("not a quorum") => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
             done => break done.unwrap(),
@@ -102,7 +102,7 @@ async fn one_node_becomes_three_and_one_again(on: On) {
     let removed = loop {
         match carry_out(cluster.node(2), &MembershipChange::remove(NodeId(1), false)).await {
             // The one that leads then has just begun, and has not heard the other yet.
-            Err(MembershipError::Refused(text)) if text.contains("no majority") => {
+            Err(MembershipError::Refused(text)) if text.contains("not a quorum") => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
             done => break done.unwrap(),
@@ -115,7 +115,7 @@ async fn one_node_becomes_three_and_one_again(on: On) {
     until(|| (voters(cluster.node(3)) == [3]).then_some(())).await;
     set(cluster.node(3), "b", "1").await.unwrap();
     let text = refusal(cluster.node(3), &MembershipChange::remove(NodeId(3), true)).await;
-    assert!(text.contains("the last one that votes"), "{text}");
+    assert!(text.contains("the last voter"), "{text}");
     // Neither comes back, and says why.
     for id in [1, 2] {
         let options = cluster.options(id).await;
@@ -133,7 +133,7 @@ async fn a_node_that_was_away_when_it_was_removed_hears_of_it(on: On) {
     let through = cluster.node(through).clone();
     carry_out(&through, &MembershipChange::remove(NodeId(away), false)).await.unwrap();
     cluster.start(away).await;
-    assert!(farewell(cluster.node(away)).await.contains(&format!("has let node {away} go for good")));
+    assert!(farewell(cluster.node(away)).await.contains(&format!("retired node id {away}")));
     cluster.kill(away);
     until(|| std::fs::remove_dir_all(cluster.data_dir(away)).ok()).await;
     cluster.kept[away as usize - 1] = Kept::new(on);
@@ -141,7 +141,7 @@ async fn a_node_that_was_away_when_it_was_removed_hears_of_it(on: On) {
     // Its id is nobody's any more, with an empty disk neither, and however it asks.
     cluster.start(away).await;
     let text = farewell(cluster.node(away)).await;
-    assert!(text.contains("has used this id"), "{text}");
+    assert!(text.contains("already used this id"), "{text}");
     cluster.kill(away);
     let text =
         refusal(&through, &MembershipChange::add(&Member { id: NodeId(away), ..cluster.members[3].clone() })).await;
@@ -166,15 +166,15 @@ async fn what_cannot_be_added_or_removed_is_refused_with_the_reason(on: On) {
     let member = |id: u64, at: &Member| Member { id: NodeId(id), ..at.clone() };
     let nobody = Member { id: NodeId(9), url: "http://user.invalid/9".into(), peer: "https://127.0.0.1:9".into() };
     for (change, expected) in [
-        (MembershipChange::add(&nobody), "does not answer"),
+        (MembershipChange::add(&nobody), "does not respond"),
         (MembershipChange::add(&member(9, &cluster.members[3])), "directory node 4 of this cluster answers there"),
-        (MembershipChange::add(&member(9, &cluster.members[0])), "at that address already"),
+        (MembershipChange::add(&member(9, &cluster.members[0])), "already uses that address"),
         (
             MembershipChange::add(&Member { url: "http://other.invalid".into(), ..cluster.members[0].clone() }),
-            "member already",
+            "already a member",
         ),
         (MembershipChange::remove(NodeId(9), false), "there is no node 9"),
-        (MembershipChange::Transfer { to: Some(9) }, "has no vote"),
+        (MembershipChange::Transfer { to: Some(9) }, "is not a voter"),
     ] {
         let text = refusal(&node, &change).await;
         assert!(text.contains(expected), "{change}: {text}");
@@ -194,7 +194,7 @@ async fn what_cannot_be_added_or_removed_is_refused_with_the_reason(on: On) {
     options.members = cluster.members[3..].to_vec();
     let own = cluster.try_start(options).await.unwrap();
     let text = refusal(&node, &cluster.add(4)).await;
-    assert!(text.contains("does not wait to be added"), "{text}");
+    assert!(text.contains("is not waiting to join"), "{text}");
     drop(own);
 
     // One change at a time.
@@ -257,7 +257,7 @@ async fn leadership_goes_to_the_node_that_is_named(on: On) {
             match carry_out(through, &change).await {
                 // The leader has just begun, and has not heard this one yet.
                 Err(MembershipError::Refused(text))
-                    if text.contains("does not answer") || text.contains("wait until it has caught up") =>
+                    if text.contains("does not respond") || text.contains("wait until it has caught up") =>
                 {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }

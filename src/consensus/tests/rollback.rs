@@ -51,7 +51,7 @@ async fn says_that_it_went_back(cluster: &mut Cluster, id: u64) {
         cluster.start(id).await;
         let mut stopped = cluster.node(id).stopped();
         let said = until(|| stopped.borrow_and_update().clone()).await;
-        assert!(said.contains("went back in time") && said.contains(&format!("cluster remove {id}")), "{said}");
+        assert!(said.contains("was rolled back") && said.contains(&format!("cluster remove {id}")), "{said}");
         cluster.kill(id);
     }
 }
@@ -120,7 +120,7 @@ async fn one_that_went_back_and_is_up_first_ends_when_it_hears_of_it() {
         cluster.start(other).await;
     }
     let said = until(|| stopped.borrow_and_update().clone()).await;
-    assert!(said.contains("went back in time"), "{said}");
+    assert!(said.contains("was rolled back"), "{said}");
     cluster.kill(id);
     let leader = cluster.leader().await;
     assert_eq!(get(cluster.node(leader), "b").await.as_deref(), Some("2"));
@@ -155,7 +155,7 @@ async fn two_that_went_back_end_both_and_nothing_is_elected_on_them() {
     for id in &two {
         let mut stopped = cluster.node(*id).stopped();
         let said = until(|| stopped.borrow_and_update().clone()).await;
-        assert!(said.contains("went back in time"), "{said}");
+        assert!(said.contains("was rolled back"), "{said}");
     }
 }
 
@@ -187,6 +187,6 @@ async fn a_copy_that_runs_beside_the_original_ends() {
     let twin = cluster.try_start(options).await.unwrap();
     let mut stopped = twin.stopped();
     let said = until(|| stopped.borrow_and_update().clone()).await;
-    assert!(said.contains("another process runs as node"), "{said}");
+    assert!(said.contains("another process is running as node"), "{said}");
     assert_eq!(*cluster.node(id).stopped().borrow(), None);
 }

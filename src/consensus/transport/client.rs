@@ -88,10 +88,10 @@ impl Peers for HttpPeers {
         Box::pin(async move {
             // The other side would end the channel, and the calls of others with it.
             if body.len() > MAX_BODY_BYTES {
-                return Err(CallError::Refused(format!("the call has more than {MAX_BODY_BYTES} bytes")));
+                return Err(CallError::Refused(format!("the call is larger than {MAX_BODY_BYTES} bytes")));
             }
             let answer = tokio::time::timeout(timeout, channel.call(call, body)).await;
-            answer.unwrap_or_else(|_| Err(CallError::Broken(format!("no answer in {timeout:.1?}"))))
+            answer.unwrap_or_else(|_| Err(CallError::Broken(format!("no response within {timeout:.1?}"))))
         })
     }
 }

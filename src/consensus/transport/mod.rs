@@ -46,8 +46,8 @@ fn check_protocol(theirs: u64) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "the caller speaks version {theirs} of the protocol between nodes, and this node {PROTOCOL}: upgrade the older of \
-         the two, one release after the other"
+        "the caller uses peer protocol version {theirs}, but this node uses version {PROTOCOL}: upgrade the older \
+         node, one release at a time"
     ))
 }
 
@@ -152,7 +152,7 @@ pub(crate) enum CallError {
     #[error("it cannot be reached: {0}")]
     Unreachable(String),
     /// It may have arrived.
-    #[error("it did not answer: {0}")]
+    #[error("it did not respond: {0}")]
     Broken(String),
     /// It arrived and was answered with an error.
     #[error("{0}")]

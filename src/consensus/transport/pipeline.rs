@@ -83,7 +83,7 @@ where
         let again = |why| Err(RPCError::Network(NetworkError::from_string(why)));
         let answer = answer.and_then(|answer| match answer {
             _ if sent.empty_ones != empty_ones.load(Ordering::Relaxed) => {
-                again("an answer would count for a later append")
+                again("a response could be attributed to a later append")
             }
             // It may have overtaken the one before, on a new connection. After that one's success openraft would take a conflict
             // for a follower that has lost entries, and stop.

@@ -116,14 +116,14 @@ impl Server {
 
     fn serve(&self, caller: &Caller, kind: u8, body: Bytes) -> Served {
         if !self.credentials.believes(&caller.proven) {
-            return Box::pin(err("the caller's certificate is of an authority that has ended".to_owned()));
+            return Box::pin(err("the caller's certificate was issued by a retired CA".to_owned()));
         }
         match Call::ALL.into_iter().find(|call| *call as u8 == kind) {
             Some(call) => {
                 let Caller { node: from, cluster, generation, .. } = *caller;
                 self.inbound.serve(Arrived { from, cluster, generation, call, body })
             }
-            None => Box::pin(err(format!("node {} knows no call {kind}: it may be of another version", self.node))),
+            None => Box::pin(err(format!("node {} does not support the call {kind}: it may run a different release", self.node))),
         }
     }
 
@@ -131,28 +131,28 @@ impl Server {
         let bad = |text: &str| (StatusCode::BAD_REQUEST, text.to_owned());
         let headers = request.headers();
         let Some(proven @ &Proven { identity: Identity::Directory(caller), .. }) = request.extensions().get() else {
-            let text = "this call is for directory nodes: show the certificate of one".to_owned();
+            let text = "this call requires the certificate of a directory node".to_owned();
             return Err((StatusCode::FORBIDDEN, text));
         };
-        let spoken = number(headers, SPOKEN).ok_or_else(|| bad("the call names no version of the protocol"))?;
+        let spoken = number(headers, SPOKEN).ok_or_else(|| bad("the call has no protocol version"))?;
         check_protocol(spoken).map_err(|text| (StatusCode::HTTP_VERSION_NOT_SUPPORTED, text))?;
         let path = request.uri().path();
         if path != PATH || request.method() != Method::POST {
-            let text = format!("node {} knows no call {path}: it may be of another version", self.node);
+            let text = format!("node {} does not support the call {path}: it may run a different release", self.node);
             return Err((StatusCode::NOT_FOUND, text));
         }
-        let from = number(headers, FROM).ok_or_else(|| bad("the call names no sender"))?;
+        let from = number(headers, FROM).ok_or_else(|| bad("the call has no sender id"))?;
         if from != caller.0 {
-            let text = format!("the caller says that it is node {from}, and its certificate is that of node {caller}");
+            let text = format!("the caller claims to be node {from}, but has the certificate of node {caller}");
             return Err((StatusCode::FORBIDDEN, text));
         }
-        let to = number(headers, TO).ok_or_else(|| bad("the call names no receiver"))?;
+        let to = number(headers, TO).ok_or_else(|| bad("the call has no receiver id"))?;
         if to != self.node.0 {
             let text = format!("this is node {}, not node {to}: correct its peer address", self.node);
             return Err((StatusCode::MISDIRECTED_REQUEST, text));
         }
         let cluster = match header(headers, CLUSTER) {
-            Some(text) => Some(ClusterId::parse(text).ok_or_else(|| bad("the call's cluster id is none"))?),
+            Some(text) => Some(ClusterId::parse(text).ok_or_else(|| bad("the call's cluster id is malformed"))?),
             None => None,
         };
         let generation = match header(headers, GENERATION) {

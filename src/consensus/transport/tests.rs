@@ -174,9 +174,9 @@ async fn a_channel_serves_only_who_is_believed() {
     let pair = Pair::new().await;
     let liar = HttpPeers::new(NodeId(3), &credentials(2), KnownCluster::default());
     let lie = || liar.call(&pair.target, Call::Ask, "hold".into(), DEADLINE);
-    until(async || matches!(lie().await, Err(CallError::Refused(why)) if why.contains("that of node 2"))).await;
+    until(async || matches!(lie().await, Err(CallError::Refused(why)) if why.contains("certificate of node 2"))).await;
     pair.answering.believe(vec![authority(8).public()]);
-    assert!(matches!(pair.ask("hold").await, Err(CallError::Refused(why)) if why.contains("has ended")));
+    assert!(matches!(pair.ask("hold").await, Err(CallError::Refused(why)) if why.contains("a retired CA")));
     assert_eq!(pair.held(), 0);
 }
 

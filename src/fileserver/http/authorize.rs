@@ -51,19 +51,19 @@ impl Caller {
                 let now_ms = context.clock.told_ms().ok_or_else(|| {
                     Failure::new(
                         Code::NoFileServer,
-                        "No directory node has told this file server the time yet: try again in a moment.",
+                        "This file server has not received the cluster time yet: try again in a moment.",
                     )
                 })?;
                 Ok(Bearer::Other { signer, now_ms })
             }
             Some(other) => {
                 let detail =
-                    format!("The certificate is that of {}: send the call to a directory node.", other.describe());
+                    format!("The certificate belongs to {}: send the request to a directory node.", other.describe());
                 Err(Failure::new(Code::Forbidden, detail))
             }
             None => Err(Failure::new(
                 Code::Unauthenticated,
-                "Show a certificate of this cluster: send the call to a directory node.",
+                "A certificate of this cluster is required: send the request to a directory node.",
             )),
         }
     }
@@ -108,7 +108,7 @@ pub(super) async fn authorize(
     blob_id: Option<BlobId>,
 ) -> Result<Granted, Failure> {
     let text = bearer(&caller.headers).ok_or_else(|| {
-        Failure::new(Code::Unauthenticated, "Every call of a blob needs a capability: send it to a directory node.")
+        Failure::new(Code::Unauthenticated, "Blob requests require a capability: send the request to a directory node.")
     })?;
     let refused = |error: ringmaster_protocol::capability::CapabilityError| {
         let code = if error.is_unauthenticated() { Code::Unauthenticated } else { Code::Forbidden };
@@ -143,5 +143,5 @@ pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
 }
 
 fn not_admitted() -> Failure {
-    Failure::new(Code::NoFileServer, "This file server is not admitted to its cluster yet: try again in a moment.")
+    Failure::new(Code::NoFileServer, "This file server has not registered with its cluster yet: try again in a moment.")
 }

@@ -122,7 +122,7 @@ async fn delete_all(context: &Context, caller: &Caller, body: &mut BodyDataStrea
     let outcomes = packed.into_iter().zip(copies).map(async |(packed, (blob_id, copy_id))| match packed {
         Some(outcome) => outcome.map_err(Failure::from),
         None if begun.elapsed() > IN_TIME => {
-            Err(Failure::new(Code::TooManyRequests, "The disk is slow, and others came first: ask for it again."))
+            Err(Failure::new(Code::TooManyRequests, "The disk is busy with earlier requests: try again."))
         }
         None => {
             let store = Arc::clone(&context.store);
@@ -185,5 +185,5 @@ fn read_part(store: &Arc<Store>, part: Part) -> Result<(Sha256, Bytes), Failure>
 }
 
 fn no_batch() -> Failure {
-    Failure::new(Code::InvalidRequest, "The body is no batch: see the first lines of protocol/batch.rs.")
+    Failure::new(Code::InvalidRequest, "The request body is not a valid batch: see src/protocol/batch.rs for the format.")
 }

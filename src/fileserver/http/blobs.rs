@@ -121,7 +121,7 @@ pub(super) async fn read(
             served.inc_by(piece.len() as u64);
         }
         // The connection is aborted: the reader learns that it broke off, this log why.
-        Err(error) => tracing::error!(%blob_id, %error, "a read was broken off"),
+        Err(error) => tracing::error!(%blob_id, %error, "a read was interrupted"),
     });
     answer.body(Body::from_stream(bytes)).map_err(internal)
 }
@@ -199,12 +199,12 @@ pub(super) async fn inventory(
 
 pub(super) fn parse_blob_id(text: &str) -> Result<BlobId, Failure> {
     BlobId::parse(text).ok_or_else(|| {
-        Failure::new(Code::InvalidRequest, "A blob id is 32 lower-case hexadecimal digits: copy it as it was given.")
+        Failure::new(Code::InvalidRequest, "The blob id is invalid: use 32 lower-case hexadecimal digits.")
     })
 }
 
 pub(super) fn invalid_query(rejection: QueryRejection) -> Failure {
-    Failure::new(Code::InvalidRequest, format!("Mend the query: {}.", rejection.body_text()))
+    Failure::new(Code::InvalidRequest, format!("Correct the query string: {}.", rejection.body_text()))
 }
 
 fn internal(error: axum::http::Error) -> Failure {

@@ -41,7 +41,7 @@ pub(super) async fn copy(
     let granted = authorize(&context, &caller, Method::Copy, Some(blob_id)).await?;
     let request: CopyRequest = read_json(body).await?;
     if request.size > granted.max_bytes {
-        let detail = format!("The capability allows {} bytes: ask for a larger one.", granted.max_bytes);
+        let detail = format!("The capability allows only {} bytes: request a larger one.", granted.max_bytes);
         return Err(Failure::new(Code::TooLarge, detail));
     }
     let replaces = match already_here(&context, blob_id, &request).await? {
@@ -96,10 +96,10 @@ fn source(context: &Context, request: &CopyRequest) -> Result<ServerAddress, Fai
     let view = context.view.borrow();
     let source_id = request.source_server_id;
     if view.bound.is_some_and(|(_, own)| own == source_id) {
-        return Err(Failure::new(Code::InvalidRequest, "Name another file server as the source than the target."));
+        return Err(Failure::new(Code::InvalidRequest, "The source and the target are the same file server: choose another source."));
     }
     let entry = view.servers.get(&source_id).ok_or_else(|| {
-        let detail = format!("File server {source_id} is not known here yet: try again after the next heartbeat.");
+        let detail = format!("File server {source_id} is not known to this server yet: try again after the next heartbeat.");
         Failure::new(Code::NoReplicaAvailable, detail)
     })?;
     Ok(ServerAddress { server_id: entry.server_id, epoch: entry.epoch, uuid: entry.uuid, url: entry.url.clone() })
@@ -119,7 +119,7 @@ fn copy_failed(error: IntakeError) -> Failure {
         }
         IntakeError::Store(_) | IntakeError::Interrupted(_) => return error.into(),
     };
-    Failure::new(code, format!("The source did not give the copy: {error}"))
+    Failure::new(code, format!("Cannot read the copy from the source: {error}"))
 }
 
 /// A blob on its way here.

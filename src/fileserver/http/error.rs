@@ -43,7 +43,7 @@ impl Failure {
     /// As one of several outcomes of a call.
     pub(super) fn of_one(self, request_id: &str) -> BatchFailure {
         let Self { code, detail, refusal, .. } = self;
-        tracing::warn!(request_id, code = code.as_str(), detail, "one of several copies could not be stored or read");
+        tracing::warn!(request_id, code = code.as_str(), detail, "cannot store or read a copy in a batch");
         BatchFailure { code: code.as_str().to_owned(), detail, refusal: refusal.map(|why| why.as_ref().to_owned()) }
     }
 
@@ -113,9 +113,16 @@ pub(super) async fn finish(State(context): State<Arc<Context>>, request: Request
         let Failure { code, detail, closes, refusal } = failure;
         let code_text = code.as_str();
         match code.status() {
-            500 => tracing::error!(request_id, %method, path, code = code_text, detail, "a call failed"),
-            501.. => tracing::warn!(request_id, %method, path, code = code_text, detail, "a call cannot be done now"),
-            _ => tracing::debug!(request_id, %method, path, code = code_text, detail, "a call was refused"),
+            500 => tracing::error!(request_id, %method, path, code = code_text, detail, "request failed"),
+            501.. => tracing::warn!(
+                request_id,
+                %method,
+                path,
+                code = code_text,
+                detail,
+                "request cannot be served at the moment"
+            ),
+            _ => tracing::debug!(request_id, %method, path, code = code_text, detail, "request rejected"),
         }
         let headers = std::mem::take(response.headers_mut());
         response = (response.status(), Json(Problem::new(code, detail, &request_id))).into_response();

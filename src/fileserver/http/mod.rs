@@ -100,7 +100,7 @@ pub(super) fn router(context: Arc<Context>) -> Router {
 }
 
 async fn unknown() -> Failure {
-    Failure::new(Code::NotFound, "There is no such call here: file servers answer to directory nodes, send it to one.")
+    Failure::new(Code::NotFound, "No such route: file servers serve only directory nodes, so send the request to a directory node.")
 }
 
 /// The framework adds the methods that the call does take, as `Allow`.
@@ -108,7 +108,7 @@ async fn other_method(method: AskedMethod) -> Response {
     if method == AskedMethod::OPTIONS {
         return StatusCode::NO_CONTENT.into_response();
     }
-    let detail = "This call takes the methods in Allow: use one of them.";
+    let detail = "Method not allowed: use one of the methods in the Allow header.";
     Failure::new(Code::MethodNotAllowed, detail).into_response()
 }
 
@@ -116,7 +116,7 @@ async fn other_method(method: AskedMethod) -> Response {
 async fn healthz(State(context): State<Arc<Context>>) -> Response {
     let view = context.view.borrow().clone();
     if view.hangs {
-        return Failure::new(Code::Overloaded, "The disk does not answer: check it.").into_response();
+        return Failure::new(Code::Overloaded, "The disk does not respond: check it.").into_response();
     }
     let (cluster_id, server_id) = view.bound.unzip();
     let url = context.advertise.clone();
@@ -139,8 +139,8 @@ async fn read_json<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
     let mut body = body.into_data_stream();
     let bytes = tokio::time::timeout(JSON_DEADLINE, read_whole(&mut body, MAX_JSON_BYTES, JSON_DEADLINE))
         .await
-        .map_err(|_| invalid(format!("Send the body within {} s.", JSON_DEADLINE.as_secs())))??;
-    serde_json::from_slice(&bytes).map_err(|error| invalid(format!("Send the JSON that the call asks for: {error}.")))
+        .map_err(|_| invalid(format!("The request body timed out: send it within {} s.", JSON_DEADLINE.as_secs())))??;
+    serde_json::from_slice(&bytes).map_err(|error| invalid(format!("The request body is not the expected JSON: {error}.")))
 }
 
 /// A body of at most so many bytes, whose sender pauses for no longer than `pause`.
@@ -149,11 +149,11 @@ async fn read_whole(body: &mut BodyDataStream, most: usize, pause: Duration) -> 
     let mut whole = BytesMut::new();
     loop {
         let piece = tokio::time::timeout(pause, body.next()).await;
-        let piece = piece.map_err(|_| invalid(format!("Nothing came for {} s: send it again.", pause.as_secs())))?;
+        let piece = piece.map_err(|_| invalid(format!("No data arrived for {} s: send the request again.", pause.as_secs())))?;
         let Some(piece) = piece else { return Ok(whole.freeze()) };
-        let piece = piece.map_err(|error| invalid(format!("The body broke off: {error}.")))?;
+        let piece = piece.map_err(|error| invalid(format!("The request body was interrupted: {error}.")))?;
         if whole.len() + piece.len() > most {
-            return Err(Failure::new(Code::TooLarge, format!("Send at most {most} bytes.")));
+            return Err(Failure::new(Code::TooLarge, format!("The request body is too large: send at most {most} bytes.")));
         }
         whole.extend_from_slice(&piece);
     }

@@ -18,7 +18,7 @@ impl Membership {
     pub(super) fn measure(&mut self) {
         if let Some(since) = self.measuring {
             if since.elapsed() >= HANGS && self.hangs(true) {
-                tracing::error!("the disk does not answer: no heartbeats are sent until it does; check the disk");
+                tracing::error!("the disk does not respond, so heartbeats are suspended: check the disk");
             }
             return;
         }
@@ -45,11 +45,11 @@ impl Membership {
     pub(super) fn measured(&mut self, measured: Option<Measured>) {
         self.measuring = None;
         if self.hangs(false) {
-            tracing::info!("the disk answers again");
+            tracing::info!("the disk responds again");
         }
         let Some(Measured { usage, damaged, doubts }) = measured else {
             if std::mem::replace(&mut self.measurable, false) {
-                tracing::error!("the disk cannot be measured: no heartbeats are sent until it can; check the disk");
+                tracing::error!("cannot read the disk's free space, so heartbeats are suspended: check the disk");
             }
             return;
         };
@@ -92,12 +92,12 @@ impl Membership {
             Err(error) => {
                 self.metrics.heartbeats_failed.inc();
                 if was != Some(false) {
-                    tracing::warn!(node = url, %error, "a directory node does not take heartbeats");
+                    tracing::warn!(node = url, %error, "a directory node does not accept heartbeats");
                 }
             }
             Ok(answer) => {
                 if was == Some(false) {
-                    tracing::info!(node = url, "the directory node takes heartbeats again");
+                    tracing::info!(node = url, "the directory node accepts heartbeats again");
                 }
                 self.told(url, answer);
             }

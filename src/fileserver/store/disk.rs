@@ -86,7 +86,7 @@ impl<'a> Names<'a> {
 }
 
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), StoreError> {
-    std::fs::rename(from, to).map_err(failed("cannot put in place", to))
+    std::fs::rename(from, to).map_err(failed("cannot rename a file to", to))
 }
 
 /// Removes a file; one that is not there is no error.
@@ -99,7 +99,7 @@ pub(super) fn remove(path: &Path) -> Result<bool, StoreError> {
 }
 
 pub(super) fn exists(path: &Path) -> Result<bool, StoreError> {
-    path.try_exists().map_err(failed("cannot look for", path))
+    path.try_exists().map_err(failed("cannot check for", path))
 }
 
 /// An I/O error with what was being done. A full disk becomes its own kind.
@@ -140,7 +140,8 @@ fn die(path: &Path, error: &io::Error) -> ! {
     tracing::error!(
         path = %path.display(),
         %error,
-        "the disk did not take what was written: stopping, because nothing can be promised any more; check the disk"
+        "the disk failed to persist written data, so durability cannot be guaranteed and the file server is stopping: \
+         check the disk"
     );
     std::process::exit(1)
 }

@@ -55,7 +55,7 @@ impl Drop for Temporary {
         if !self.renamed
             && let Err(error) = disk::remove(&self.path)
         {
-            tracing::warn!(%error, "a temporary file stays until the next start");
+            tracing::warn!(%error, "cannot delete a temporary file: it remains until the next start");
         }
     }
 }
@@ -64,7 +64,7 @@ impl Growing {
     pub(super) fn begin(store: &Arc<Store>, new: &NewCopy) -> Result<Self, StoreError> {
         let nonce = u64::from_be_bytes(store.clock.random());
         let path = store.layout.temporary(new.blob_id, new.copy_id, nonce);
-        let data = local::private().create_new(true).open(&path).map_err(disk::failed("cannot make", &path))?;
+        let data = local::private().create_new(true).open(&path).map_err(disk::failed("cannot create", &path))?;
         let file = Temporary { data, path, renamed: false };
         Ok(Self { file, chunk_crcs: Vec::new(), chunk_crc: 0, chunk_bytes: 0, written: 0, reserved: 0 })
     }

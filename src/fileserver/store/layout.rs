@@ -44,7 +44,7 @@ impl Layout {
     /// Makes all directories of a shard where they are not there, and syncs their names.
     pub(super) fn make_leaves(&self, shard: u8) -> Result<(), StoreError> {
         for leaf in (0..LEAVES).map(|leaf| self.leaf(shard, leaf)) {
-            std::fs::create_dir_all(&leaf).map_err(disk::failed("cannot make the directory", &leaf))?;
+            std::fs::create_dir_all(&leaf).map_err(disk::failed("cannot create the directory", &leaf))?;
         }
         disk::Names::of(&self.shard(shard))?.sync()?;
         disk::Names::of(&self.blobs)?.sync()

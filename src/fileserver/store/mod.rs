@@ -74,16 +74,16 @@ pub(super) enum StoreError {
     Missing,
     #[error("blob {blob_id} is damaged: {what}")]
     Damaged { blob_id: BlobId, what: String },
-    #[error("another copy of the blob is here already, {0}")]
+    #[error("another copy of the blob already exists: {0}")]
     Conflict(CopyId),
     #[error("the disk is full")]
     Full,
     /// It takes no writes; what is on it may be read.
-    #[error("the disk takes no writes: {0}")]
+    #[error("the disk does not accept writes: {0}")]
     Refused(Arc<str>),
     #[error("{doing}: {error}")]
     Io { doing: String, error: io::Error },
-    #[error("what small copies are here is looked up anew, which may take minutes")]
+    #[error("the index of small copies is being rebuilt, which may take minutes")]
     Unready,
     #[error("a newer release wrote the copy (trailer version {0}): start that release again")]
     Newer(u32),
@@ -189,7 +189,7 @@ impl Store {
         let layout = Layout::new(root);
         layout.check_mounted()?;
         for dir in [&layout.blobs, &layout.tmp, &layout.packs] {
-            std::fs::create_dir_all(dir).map_err(disk::failed("cannot make the directory", dir))?;
+            std::fs::create_dir_all(dir).map_err(disk::failed("cannot create the directory", dir))?;
         }
         disk::Names::of(root)?.sync()?;
         let packs = Packs::open(&layout.packs, clock.random())?;

@@ -20,8 +20,9 @@ impl Layout {
             let marker = marker_of(folder);
             if !has_content && disk::exists(&marker)? {
                 let advice = format!(
-                    "it is missing or empty, but this file server has used it. Mount its disk or put the folder back. If it is \
-                     permanently lost, move {} aside and start again: its copies are then repaired from other file servers",
+                    "it is missing or empty, but this file server has used it. Mount its disk or restore the folder. \
+                     If it is permanently lost, move {} aside and restart: its copies are then repaired from other \
+                     file servers",
                     marker.display()
                 );
                 return Err(disk::failed("cannot use", folder)(io::Error::other(advice)));

@@ -236,7 +236,7 @@ impl CopyFile {
         }
         // A sector that cannot be read is damage as well.
         read.map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => (Bytes::new(), Failure::Damage("its data is cut short".to_owned())),
+            ErrorKind::UnexpectedEof => (Bytes::new(), Failure::Damage("its data is truncated".to_owned())),
             _ => (Bytes::new(), Failure::Damage(format!("its data cannot be read: {error}"))),
         })?;
         match self.verify(range.start, &buffer) {

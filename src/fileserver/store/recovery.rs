@@ -79,7 +79,7 @@ impl Store {
             let size = match known.get(&blob_id).filter(|row| row.inode == entry.ino()) {
                 Some(row) => row.size,
                 None => {
-                    let file = entry.metadata().map_err(disk::failed("cannot examine", &entry.path()))?;
+                    let file = entry.metadata().map_err(disk::failed("cannot stat", &entry.path()))?;
                     self.size_in(blob_id, file.len())
                 }
             };

@@ -52,7 +52,7 @@ pub(super) enum TrailerError {
 impl From<std::io::Error> for TrailerError {
     fn from(error: std::io::Error) -> Self {
         match error.kind() {
-            ErrorKind::UnexpectedEof => Self::Damaged("its record or its checksums are cut short"),
+            ErrorKind::UnexpectedEof => Self::Damaged("its record or its checksums are truncated"),
             _ => Self::Io(error),
         }
     }
@@ -75,13 +75,13 @@ pub(super) fn encode_record(record: &CopyRecord) -> [u8; RECORD_BYTES] {
 fn decode_record(bytes: &[u8; RECORD_BYTES], blob_id: BlobId) -> Result<CopyRecord, TrailerError> {
     let (mut rest, crc) = bytes.split_at(RECORD_BYTES - 4);
     if crc != crc32c::crc32c(rest).to_be_bytes() || take::<4>(&mut rest) != MAGIC {
-        return Err(TrailerError::Damaged("its record is gone or fails its checksum"));
+        return Err(TrailerError::Damaged("its record is missing or fails its checksum"));
     }
     let version = u32::from_be_bytes(take(&mut rest));
     let chunk_bytes = u32::from_be_bytes(take(&mut rest));
     // Before the version, because a file that was cut may end in a record that a user has stored.
     if BlobId(u128::from_be_bytes(take(&mut rest))) != blob_id {
-        return Err(TrailerError::Damaged("its record is that of another blob"));
+        return Err(TrailerError::Damaged("its record belongs to another blob"));
     }
     if version != VERSION || u64::from(chunk_bytes) != CHUNK_BYTES {
         return Err(TrailerError::Newer(version));
@@ -199,7 +199,7 @@ impl Trailer {
         self.file.read_exact_at(&mut bytes, self.start + page * PAGE_BYTES)?;
         let (entries, crc) = bytes.split_at(chunks * 4);
         if crc != page_crc(self.record.copy_id, page, entries).to_be_bytes() {
-            return Err(TrailerError::Damaged("its checksums fail their own checksum"));
+            return Err(TrailerError::Damaged("its checksum table is corrupt"));
         }
         Ok(bytes)
     }

@@ -107,7 +107,8 @@ impl Refusals {
             tracing::error!(
                 reason = why,
                 tried_again_in_ms,
-                "the disk takes no writes: no new copies are taken, what is there is served; check the disk (`dmesg`, `mount`)"
+                "the disk does not accept writes: new copies are refused, and existing copies are still served. Check \
+                 the disk (`dmesg`, `mount`)"
             );
             *told = Some(Arc::from(why));
             true
@@ -121,7 +122,7 @@ impl Refusals {
         self.told.send_if_modified(|told| {
             let refused = told.take().is_some();
             if refused {
-                tracing::info!("the disk takes writes again");
+                tracing::info!("the disk accepts writes again");
             }
             refused
         });
@@ -210,7 +211,7 @@ impl Store {
             },
             Err(error) if is_disks(&error) => self.refusals.refuse(&error.to_string()),
             Err(error) => {
-                tracing::warn!(%error, "whether the disk takes writes could not be tried");
+                tracing::warn!(%error, "cannot test whether the disk accepts writes");
                 self.refusals.accept();
             }
         }

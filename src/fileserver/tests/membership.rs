@@ -118,7 +118,7 @@ async fn a_restart_keeps_its_name_and_its_blobs() {
     assert!(get(&client(), &address, BlobId(1), None).await.expect("read") == bytes);
     let refused = put(&client(), &address, BlobId(2), b"x").await;
     assert!(
-        matches!(&refused, Err(BlobError::Unreachable { cause, .. }) if cause.contains("not admitted")),
+        matches!(&refused, Err(BlobError::Unreachable { cause, .. }) if cause.contains("not registered")),
         "{refused:?}"
     );
 }
@@ -213,7 +213,7 @@ async fn a_data_directory_that_is_in_use_or_not_its_own_is_not_taken() {
     assert!(format!("{error:#}").contains("is damaged"), "{error:#}");
     std::fs::remove_file(dir.path().join("server.json")).expect("removed");
     let error = try_start(dir.path(), vec![node.clone()]).await.expect_err("without an identity");
-    assert!(format!("{error:#}").contains("put the file back"), "{error:#}");
+    assert!(format!("{error:#}").contains("restore the file"), "{error:#}");
 
     let of_a_node = TempDir::new().expect("a temporary directory");
     std::fs::write(of_a_node.path().join("node.json"), "{}").expect("written");

@@ -44,8 +44,8 @@ pub struct Upgraded {
 pub fn upgrade(dir: &Path) -> anyhow::Result<Upgraded> {
     ensure!(
         dir.join(IDENTITY).exists() || is_half_switched(dir),
-        "{} is not the data directory of a directory node: it has no {IDENTITY}. Name the folder that `node.data_dir` \
-         names, or the configuration file",
+        "{} is not the data directory of a directory node: it has no {IDENTITY}. Specify the folder set in \
+         `node.data_dir`, or the configuration file",
         dir.display()
     );
     let _lock = lock(dir)?;
@@ -74,7 +74,7 @@ pub fn upgrade(dir: &Path) -> anyhow::Result<Upgraded> {
     let path = dir.join(IDENTITY);
     let text = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
     let identity: Value = serde_json::from_slice(&text)
-        .with_context(|| format!("{} is damaged: bring it back from a backup of this directory", path.display()))?;
+        .with_context(|| format!("{} is damaged: restore it from a backup of this directory", path.display()))?;
     let members = identity["members"].as_array().into_iter().flatten();
     let members = members.filter_map(|member| Some(member["peer"].as_str()?.to_owned())).collect();
     Ok(Upgraded { converted, kept: kept.exists().then_some(kept), members })
@@ -98,13 +98,13 @@ fn check_layout(dir: &Path) -> anyhow::Result<()> {
         Ok(mut names) => names.next().is_none(),
         Err(error) => error.kind() == ErrorKind::NotFound,
     };
-    ensure!(is_free, "{} is in the way: move it aside, then run the command again", kept.display());
+    ensure!(is_free, "{} already exists: move it aside, then run the command again", kept.display());
     let device = fs::metadata(dir)?.dev();
     for path in FOLDERS.map(|name| dir.join(name)) {
         let Ok(found) = fs::symlink_metadata(&path) else { continue };
         ensure!(
             found.is_dir() && found.dev() == device,
-            "{} is a link or a mount point, which the upgrade cannot rename: put a copy of it in its place for the upgrade",
+            "{} is a link or a mount point, which the upgrade cannot rename: replace it with a copy for the upgrade",
             path.display()
         );
     }
@@ -122,7 +122,10 @@ fn stage(dir: &Path, mut identity: Value) -> anyhow::Result<()> {
     let owner = fs::metadata(dir.join(IDENTITY))?.uid();
     if fs::metadata(&staging)?.uid() != owner {
         fs::remove_dir(&staging)?;
-        bail!("the node could not open files of this user: run the command as the data's owner (`sudo -u '#{owner}'`)");
+        bail!(
+            "the node would be unable to open files created by this user: run the command as the data's owner (`sudo \
+             -u '#{owner}'`)"
+        );
     }
     for name in FOLDERS {
         local::make_folders(&staging.join(name), 0o700)?;
@@ -152,7 +155,7 @@ fn write(path: &Path, text: &str) -> anyhow::Result<()> {
 
 /// Renames durably, and never over something else.
 fn rename(from: &Path, to: &Path) -> anyhow::Result<()> {
-    ensure!(!to.try_exists()?, "{} is in the way: move it aside, then run the command again", to.display());
+    ensure!(!to.try_exists()?, "{} already exists: move it aside, then run the command again", to.display());
     let rename = || {
         fs::rename(from, to)?;
         local::sync_folder(local::folder_of(to))?;

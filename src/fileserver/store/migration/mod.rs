@@ -26,15 +26,21 @@ impl Store {
     pub(crate) fn migrate(self: &Arc<Self>, stop: impl Fn() -> bool) {
         match self.migrate_small(&stop) {
             Ok(0) => {}
-            Ok(copies) => tracing::info!(copies, "small copies that had files of their own are packed"),
+            Ok(copies) => tracing::info!(copies, "migrated small copies from individual files to pack segments"),
             Err(error) => {
-                tracing::warn!(%error, "some small copies are served from files of their own: the next start packs them");
+                tracing::warn!(
+                    %error,
+                    "some small copies are still served from individual files: the next start packs them"
+                );
             }
         }
         match self.migrate_large(&stop) {
             Ok(0) => {}
-            Ok(copies) => tracing::info!(copies, "large copies that had two files have one"),
-            Err(error) => tracing::warn!(%error, "some copies are served from two files: the next start tries again"),
+            Ok(copies) => tracing::info!(copies, "migrated large copies from two files to one"),
+            Err(error) => tracing::warn!(
+                %error,
+                "some copies are still served from two files: the next start retries their migration"
+            ),
         }
     }
 }

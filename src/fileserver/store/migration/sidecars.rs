@@ -60,9 +60,9 @@ impl Store {
         }
         let trailer = sidecar.map_err(|error| self.trailer_failed(blob_id, None, error))?;
         let CopyRecord { copy_id, size, .. } = trailer.record;
-        let length = data.metadata().map_err(disk::failed("cannot examine", &self.layout.data(blob_id)))?.len();
+        let length = data.metadata().map_err(disk::failed("cannot stat", &self.layout.data(blob_id)))?.len();
         if length.checked_sub(size).is_none_or(|behind| behind > trailer::length_for(size)) {
-            return Err(self.damage(blob_id, Some(copy_id), format!("{length} bytes are there of {size}")));
+            return Err(self.damage(blob_id, Some(copy_id), format!("it has {length} bytes, expected {size}")));
         }
         Ok(Some(CopyFile { data, trailer }))
     }

@@ -69,7 +69,7 @@ impl Store {
             Err(StoreError::Missing | StoreError::Damaged { .. } | StoreError::Newer(_)) => {}
             // No failure of this step, which would have the disk taken for one that refuses writes.
             Err(error) => {
-                tracing::warn!(%blob_id, %error, "a small copy cannot be read: the next start tries to pack it again")
+                tracing::warn!(%blob_id, %error, "cannot read a small copy: the next start tries to pack it again")
             }
         }
         Ok(None)

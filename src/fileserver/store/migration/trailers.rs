@@ -62,7 +62,7 @@ impl Store {
         }
         self.writing_anew(|| self.append_trailer(&data, &old.trailer))?;
         if !matches!(reads_back(data, &old.trailer), Ok(true)) {
-            return Err(disk::failed("cannot migrate", &path)(io::Error::other("its trailer does not read back")));
+            return Err(disk::failed("cannot migrate", &path)(io::Error::other("its trailer cannot be read back")));
         }
         self.remove_sidecar(blob_id).map(|()| true)
     }

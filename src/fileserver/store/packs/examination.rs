@@ -220,7 +220,7 @@ impl Packs {
         let problem = if scan.has_read_errors {
             Some("the disk reports read errors")
         } else {
-            ((is_damaged || is_blank) && !is_accepted).then_some("a part of it holds no valid record")
+            ((is_damaged || is_blank) && !is_accepted).then_some("part of it holds no valid record")
         };
         let coverage = Coverage { stamp: if problem.is_none() { state.stamp } else { coverage.stamp }, ..coverage };
         // Unlinking an empty segment has to work on a full disk, so nothing is written for it.
@@ -254,7 +254,7 @@ impl Packs {
                 tracing::warn!(file = %file.display(), "a retained pack segment was released and deleted");
                 is_changed = true;
             } else {
-                tracing::warn!(file = %file.display(), "a pack segment is not released, because it is not retained");
+                tracing::warn!(file = %file.display(), "a pack segment was not released, because it is not retained");
             }
         }
         Ok(is_changed)

@@ -247,7 +247,7 @@ impl Index {
             }
             opened => opened.map_err(|failure| self.failed(failure))?,
         };
-        tracing::info!(copies = levels.totals.1, "the index of small copies is made anew: they are served again");
+        tracing::info!(copies = levels.totals.1, "the index of small copies was rebuilt: they are served again");
         self.use_it(&mut self.open.write().unwrap_or_else(PoisonError::into_inner), db, levels);
         Ok(true)
     }
@@ -267,7 +267,7 @@ impl Index {
                 Some(Ok(answer)) => return Ok(answer),
                 Some(Err(error)) if failed.is_some() => return Err(self.error(&error)),
                 Some(Err(error)) => {
-                    tracing::warn!(%error, "the index of small copies is opened again");
+                    tracing::warn!(%error, "cannot use the index of small copies: reopening it");
                     is_damage(&error)
                 }
                 None if open.is_lost => return Err(StoreError::Unready),
@@ -370,7 +370,7 @@ impl Index {
     fn throw_away(&self) -> Result<(), StoreError> {
         self.losses.fetch_add(1, Ordering::Relaxed);
         tracing::error!(
-            "the index of small copies is damaged: it is made anew from what is stored, which may take minutes"
+            "the index of small copies is damaged: rebuilding it from the pack segments, which may take minutes"
         );
         std::fs::remove_dir_all(&self.dir).map_err(disk::failed("cannot remove", &self.dir))
     }

@@ -178,12 +178,12 @@ impl Packs {
             match self.segments.open_one(row.place.segment) {
                 Ok(Some(file)) => return Ok(Some(Packed { file, row, salt: self.segments.salt })),
                 Err(StoreError::Io { error, .. }) if disk::is_damage(&error) => {
-                    return Err(damaged(&format!("the file with its bytes cannot be opened: {error}")));
+                    return Err(damaged(&format!("its pack segment cannot be opened: {error}")));
                 }
                 Err(error) => return Err(error),
                 // It was moved, and its segment removed, between the two looks.
                 Ok(None) if self.index.get(&self.segments, blob_id)? != Some(row) => {}
-                Ok(None) => return Err(damaged("the file with its bytes is gone")),
+                Ok(None) => return Err(damaged("its pack segment is missing")),
             }
         }
     }
@@ -267,7 +267,7 @@ impl Packed {
             disk::forget_cached(&self.file, u64::from(place.offset), head.length());
         }
         self.file.read_exact_at(&mut record, u64::from(place.offset)).map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => "its data is cut short".to_owned(),
+            ErrorKind::UnexpectedEof => "its data is truncated".to_owned(),
             _ => format!("its data cannot be read: {error}"),
         })?;
         check(&self.salt, &self.row, &record)?;
@@ -277,6 +277,6 @@ impl Packed {
 
 /// The bytes of the copy in a record, or what is wrong with it.
 fn check<'a>(salt: &Salt, Row { place, head }: &Row, record: &'a [u8]) -> Result<&'a [u8], &'static str> {
-    let bytes = record.strip_prefix(&head.sealed(salt, *place)).ok_or("its record is not what was written")?;
+    let bytes = record.strip_prefix(&head.sealed(salt, *place)).ok_or("its record does not match what was written")?;
     if crc32c::crc32c(bytes) == head.crc { Ok(bytes) } else { Err("its data fails its checksum") }
 }

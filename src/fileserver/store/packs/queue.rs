@@ -123,7 +123,7 @@ impl Packs {
             synced = true;
             self.index.take_in(&self.segments, records)
         }));
-        let panicked = || io::Error::other("this is a bug: see the log for where");
+        let panicked = || io::Error::other("this is a bug: see the log for details");
         (synced, made.unwrap_or_else(|_| Err(StoreError::Io { doing: "cannot store".to_owned(), error: panicked() })))
     }
 }
@@ -136,7 +136,7 @@ impl Waiting {
             let first = self.records.iter().map(|(place, _)| *place).filter(|place| place.segment == *segment).min();
             let first = first.map(|place| place.max(known)).filter(|place| place.segment == *segment);
             if let Some(Err(error)) = first.map(|place| file.set_len(u64::from(place.offset))) {
-                tracing::warn!(%error, segment, "records that are not durable are left in a file with small copies");
+                tracing::warn!(%error, segment, "records that are not durable remain in a pack segment");
             }
         }
     }

@@ -64,7 +64,7 @@ impl Reserve {
         match self.path.metadata() {
             Ok(metadata) if occupies(&metadata, bytes) => return Ok(true),
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                return Err(disk::failed("cannot look for", &self.path)(error));
+                return Err(disk::failed("cannot check for", &self.path)(error));
             }
             _ => {}
         }
@@ -75,9 +75,9 @@ impl Reserve {
             .create(true)
             .truncate(true)
             .open(&self.path)
-            .map_err(disk::failed("cannot make", &self.path))?;
+            .map_err(disk::failed("cannot create", &self.path))?;
         if let Err(error) = preallocate(&file, bytes).and_then(|()| self.fill_if_hollow(&file, bytes)) {
-            tracing::warn!(%error, "no room is kept for deletions yet");
+            tracing::warn!(%error, "cannot reserve disk space for deletions yet");
             disk::remove(&self.path)?;
             return Ok(false);
         }
@@ -101,7 +101,7 @@ impl Reserve {
     pub(super) fn give_up(&self) -> Result<bool, StoreError> {
         let was_held = disk::remove(&self.path)?;
         if was_held {
-            tracing::warn!("the disk is full: what was kept of it for deletions is used now");
+            tracing::warn!("the disk is full: using the space reserved for deletions");
         }
         Ok(was_held)
     }

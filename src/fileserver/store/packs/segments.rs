@@ -55,7 +55,7 @@ impl Segments {
                 found.iter().map(|one| Ok(!one.numbers()?.is_empty())).collect::<Result<_, StoreError>>()?;
             if used.iter().filter(|is_used| **is_used).count() > 1 {
                 let error = io::Error::other(
-                    "it has several folders with segments, and only one can be used: move the others and `index` aside",
+                    "it has several segment folders, and only one can be used: move the others and `index` aside",
                 );
                 return Err(disk::failed("cannot use", packs)(error));
             }
@@ -65,7 +65,7 @@ impl Segments {
             return Ok(segments);
         }
         let dir = packs.join(hex::encode(fresh));
-        std::fs::create_dir_all(&dir).map_err(disk::failed("cannot make the directory", &dir))?;
+        std::fs::create_dir_all(&dir).map_err(disk::failed("cannot create the directory", &dir))?;
         disk::Names::of(packs)?.sync()?;
         Ok(Self { dir, salt: fresh })
     }
@@ -91,7 +91,7 @@ impl Segments {
                 Ok(Some(FileState { length: file.len(), stamp: stamp.max(1) }))
             }
             Err(error) if error.kind() == ErrorKind::NotFound || disk::is_damage(&error) => Ok(None),
-            Err(error) => Err(disk::failed("cannot examine", &path)(error)),
+            Err(error) => Err(disk::failed("cannot stat", &path)(error)),
         }
     }
 
@@ -124,7 +124,7 @@ impl Segments {
             match name.to_str().and_then(parse_number) {
                 Some(number) => numbers.push(number),
                 None => {
-                    let error = io::Error::other("no segment of this release: start the one that wrote it");
+                    let error = io::Error::other("the segment format is not supported: start the release that wrote it");
                     return Err(disk::failed("cannot use", &entry.path())(error));
                 }
             }
@@ -150,7 +150,7 @@ impl Segments {
     pub(super) fn create(&self, segment: u32) -> Result<File, StoreError> {
         let names = disk::Names::of(&self.dir)?;
         let path = self.path(segment);
-        let file = local::private().create_new(true).open(&path).map_err(disk::failed("cannot make", &path))?;
+        let file = local::private().create_new(true).open(&path).map_err(disk::failed("cannot create", &path))?;
         names.sync()?;
         Ok(file)
     }
@@ -240,7 +240,7 @@ impl Segments {
     ) -> Result<Scan, E> {
         let (path, mut scan) = (self.path(segment), Scan::default());
         let Some(file) = self.open_sound(segment)? else { return Ok(Scan { has_read_errors: true, ..scan }) };
-        let length = file.metadata().map_err(disk::failed("cannot examine", &path))?.len();
+        let length = file.metadata().map_err(disk::failed("cannot stat", &path))?.len();
         let (mut start, mut window) = (u64::from(offset), Vec::new());
         while start < length {
             window.resize(WINDOW.min(length - start) as usize, 0);

@@ -433,7 +433,7 @@ fn a_segment_of_a_newer_format_is_refused_and_nothing_is_lost() {
     let newer = segments(dir.path())[0].with_file_name("00000002.2");
     std::fs::write(&newer, "whatever it has").expect("written");
     let refused = Packs::open(dir.path(), [0; 16]).err().expect("it is refused").to_string();
-    assert!(refused.contains("00000002.2") && refused.contains("start the one that wrote it"), "{refused}");
+    assert!(refused.contains("00000002.2") && refused.contains("start the release that wrote it"), "{refused}");
     std::fs::remove_file(newer).expect("it is still there");
     holds(&open(dir.path()), &copies);
 }

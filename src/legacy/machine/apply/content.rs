@@ -45,7 +45,7 @@ impl Change<'_> {
         let mut entry = reached.entry;
         let file_id = entry.file_id;
         let EntryKind::File(content) = &mut entry.kind else {
-            return Err(Fault(format!("entry {file_id} is no file")).into());
+            return Err(Fault(format!("entry {file_id} is not a file")).into());
         };
         require(
             content.blob_id != new.blob_id,

@@ -80,7 +80,7 @@ impl Change<'_> {
         let Some(mut server) = tables::server(self.store, id)? else { return Ok(()) };
         let step = |value: u64, by: u64| {
             let stepped = if add { value.checked_add(by) } else { value.checked_sub(by) };
-            stepped.ok_or_else(|| Fault(format!("a counter of file server {id} does not add up")))
+            stepped.ok_or_else(|| Fault(format!("a counter of file server {id} is inconsistent")))
         };
         if server.epoch != replica.epoch {
             server.stale = step(server.stale, 1)?;

@@ -23,7 +23,7 @@ impl Change<'_> {
     pub(super) fn make_parents(&mut self, spot: &Spot, below: Extent) -> Result<(FileId, String), Stop> {
         let missing = spot.missing();
         let (name, directories) =
-            missing.split_last().ok_or_else(|| Fault("a spot has no room for an entry".to_owned()))?;
+            missing.split_last().ok_or_else(|| Fault("a path has no place for a new entry".to_owned()))?;
         let mut extents = vec![above(below, name)];
         for directory in directories.iter().rev() {
             extents.push(above(extents[extents.len() - 1], directory));
@@ -42,7 +42,7 @@ impl Change<'_> {
     fn raise_extent(&mut self, mut directory: Entry, mut below: Extent) -> Result<(), Fault> {
         loop {
             let EntryKind::Directory(extent) = &mut directory.kind else {
-                return Err(Fault(format!("entry {} is a file and has children", directory.file_id)));
+                return Err(Fault(format!("entry {} is a file but has children", directory.file_id)));
             };
             if extent.components >= below.components && extent.bytes >= below.bytes {
                 return Ok(());

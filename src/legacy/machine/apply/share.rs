@@ -42,7 +42,7 @@ impl Change<'_> {
             return Err(reject(RejectionKind::NotFound, "there is no user of that name: look at the spelling"));
         };
         let grantee = tables::user(self.store, id)?
-            .ok_or_else(|| Fault(format!("the username of account {id} leads nowhere")))?;
+            .ok_or_else(|| Fault(format!("the username of account {id} refers to a missing account")))?;
         Ok((reached, grantee))
     }
 }

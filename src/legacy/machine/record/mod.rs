@@ -35,7 +35,8 @@ pub(crate) trait Record: Sized {
                 Self::from_wire(wire)
             }
             Some((version, _)) => Err(Fault(format!(
-                "a stored {name} has envelope version {version}, this program reads {ENVELOPE}: run a newer one"
+                "a stored {name} has envelope version {version}, but this release reads version {ENVELOPE}: use a \
+                 newer release"
             ))),
             None => Err(Fault(format!("a stored {name} is empty"))),
         }

@@ -2,7 +2,7 @@ use crate::machine::rows::{RepairReason, ServerState, SweepKind};
 use crate::machine::{Fault, FilePath, Permission, Sha256};
 
 pub(super) fn bad(what: &str) -> Fault {
-    Fault(format!("a record holds no valid {what}: it was written by a newer program, or is damaged"))
+    Fault(format!("a record holds no valid {what}: it was written by a newer release, or is damaged"))
 }
 
 pub(super) fn need<T>(value: Option<T>, what: &str) -> Result<T, Fault> {

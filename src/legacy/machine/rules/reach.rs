@@ -46,7 +46,7 @@ pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Resu
         Some(name) if *name == caller.username => Ok(caller),
         Some(name) => {
             let id = tables::user_id(store, name)?.ok_or_else(not_found)?;
-            Ok(tables::user(store, id)?.ok_or_else(|| Fault(format!("the username of account {id} leads nowhere")))?)
+            Ok(tables::user(store, id)?.ok_or_else(|| Fault(format!("the username of account {id} refers to a missing account")))?)
         }
     }
 }
@@ -107,7 +107,7 @@ pub(crate) fn reach_id(store: &dyn ReadStore, user: UserId, id: FileId) -> Resul
             return Err(not_found());
         }
         if above.len() > MAX_COMPONENTS {
-            return Err(Fault(format!("entry {id} is too deep, or above itself")).into());
+            return Err(Fault(format!("entry {id} is nested too deeply, or is its own ancestor")).into());
         }
         above.push(parent);
         names.push(name);

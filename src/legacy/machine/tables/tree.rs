@@ -9,7 +9,7 @@ pub(crate) fn entry(store: &dyn ReadStore, id: FileId) -> Result<Option<Entry>, 
 }
 
 pub(crate) fn known_entry(store: &dyn ReadStore, id: FileId) -> Result<Entry, Fault> {
-    entry(store, id)?.ok_or_else(|| Fault(format!("entry {id} is named but not there")))
+    entry(store, id)?.ok_or_else(|| Fault(format!("entry {id} is referenced but does not exist")))
 }
 
 pub(crate) fn put_entry(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {

@@ -22,8 +22,8 @@ impl Index {
                 segments = gone.len(),
                 first = ?gone.first().map(|segment| segments.path(*segment)),
                 copies,
-                "pack segments are missing: their copies are repaired from other file servers, and count again if the \
-                 files are put back"
+                "pack segments are missing: their copies are repaired from other file servers, and are used again if \
+                 the files are restored"
             );
             levels = Levels::read(&db)?;
         }

@@ -193,7 +193,7 @@ fn two_folders_of_segments_are_refused() {
     assert!(read(&open(&packs_in(&root)), 1).is_some_and(|read| read.is_ok()), "an empty one is ignored");
     fs::copy(segment, other.join("00000001")).expect("copied");
     let error = Packs::open(&packs_in(&root), [0; 16]).err().expect("refused").to_string();
-    assert!(error.contains("several folders"), "{error}");
+    assert!(error.contains("several segment folders"), "{error}");
 }
 
 #[test]
