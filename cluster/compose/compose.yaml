@@ -1,14 +1,14 @@
-# Three directory nodes and three file servers on one machine, for trying.
-# `docker compose up --build --wait` in this folder starts all of it; docs/operate/install.md says how it is used.
+# Three directory nodes and three file servers on one machine, for evaluation.
+# `docker compose up --build --wait` in this folder starts the cluster. See docs/operate/install.md.
 name: ringmaster
 
 x-node: &node
   image: ringmaster
-  pull_policy: never # the one that is built here
+  pull_policy: never # use the locally built image
   restart: unless-stopped
   depends_on:
     secrets: {condition: service_completed_successfully}
-  # A node finishes what it has in hand first.
+  # Requests in flight are finished first.
   stop_grace_period: 2m
   read_only: true
   cap_drop: [ALL]
@@ -24,7 +24,7 @@ x-fileserver: &fileserver
   command: [ringmaster, fileserver, --config, /etc/ringmaster/fileserver.toml]
 
 services:
-  # Makes the cluster secret, once, and for each file server a token to join with. File servers do not see the secret.
+  # Generates the cluster secret once, and a join token for each file server. File servers cannot read the secret.
   secrets:
     image: ringmaster
     build: ../..

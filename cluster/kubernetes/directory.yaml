@@ -1,4 +1,4 @@
-# The directory nodes, and where users find them.
+# The directory nodes, and the Service that users connect to.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,7 +9,7 @@ spec:
     - {name: http, port: 7400, targetPort: http}
     - {name: s3, port: 7401, targetPort: s3}
 ---
-# Gives each node a name of its own, such as directory-1.directory.ringmaster.svc.cluster.local. Always use the full name:
+# Gives each node a DNS name, such as directory-1.directory.ringmaster.svc.cluster.local. Always use the full name:
 # outside the namespace, directory-1.directory is a name below a public top-level domain.
 apiVersion: v1
 kind: Service
@@ -17,7 +17,7 @@ metadata:
   name: directory
 spec:
   clusterIP: None
-  # A node is ready once there is a majority, and for that the nodes have to find one another.
+  # A node is ready only with a quorum, so the nodes must resolve each other before they are ready.
   publishNotReadyAddresses: true
   selector: {app: ringmaster, part: directory}
   ports:
@@ -41,7 +41,7 @@ spec:
   replicas: 3
   # Nodes are numbered from 1.
   ordinals: {start: 1}
-  # One by one the first would wait for the others for ever.
+  # With ordered startup, the first pod would wait forever for a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: ringmaster, part: directory}
@@ -51,25 +51,25 @@ spec:
     spec:
       affinity:
         podAntiAffinity:
-          # Two nodes that fail together are the majority. On a cluster of one machine, for trying, take `affinity` out.
+          # Losing two nodes at once loses the quorum. For evaluation on a single machine, remove `affinity`.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app: ringmaster, part: directory}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # A node hands leadership over, and finishes what it has in hand.
+      # A stopping node transfers leadership and finishes the requests in flight.
       terminationGracePeriodSeconds: 120
       securityContext:
         runAsNonRoot: true
         runAsUser: 7400
         runAsGroup: 7400
         fsGroup: 7400
-        # At each start it would open the files of the volume to the group, and the node refuses such secrets.
+        # The default policy makes the volume group-readable at each start, and the node refuses group-readable secrets.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       initContainers:
-        # Kubernetes gives secrets to a group. Here they become their owner's alone.
+        # Kubernetes mounts secrets group-readable. This container makes copies that only the owner can read.
         - name: secrets
           image: ringmaster
           command: [install, -m, "400", /run/given/cluster.secret, /run/given/metrics.token, /run/ringmaster/]
@@ -96,7 +96,7 @@ spec:
             - {name: s3, containerPort: 7401}
             - {name: peers, containerPort: 7402}
             - {name: metrics, containerPort: 7500}
-          # After a power cut the index may take minutes to open.
+          # After a power failure, the index may take minutes to open.
           startupProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 2

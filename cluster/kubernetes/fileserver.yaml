@@ -27,7 +27,7 @@ spec:
   serviceName: fileserver
   replicas: 3
   podManagementPolicy: Parallel
-  # The directory notices that a server is back before the next one goes.
+  # Lets the directory see that a server is back before a rollout stops the next one.
   minReadySeconds: 30
   selector:
     matchLabels: {app: ringmaster, part: fileserver}
@@ -37,7 +37,7 @@ spec:
     spec:
       affinity:
         podAntiAffinity:
-          # The two copies of a file are on two machines. On a cluster of one machine, for trying, take `affinity` out
+          # Keeps the copies of a file on different machines. For evaluation on a single machine, remove `affinity`
           # and set `min_copies = 1` in directory.toml.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
@@ -54,8 +54,8 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       initContainers:
-        # Makes a token to join with, which a server that the cluster knows has no use for. The server itself never sees the
-        # cluster secret, but its machine does: docs/operate/security.md says what that means.
+        # Creates a join token, which an already registered server ignores. The server process never sees the cluster
+        # secret, but its machine does: see docs/operate/security.md.
         - name: secrets
           image: ringmaster
           command:

@@ -1,4 +1,4 @@
-# For Prometheus: rule_files: [alerts.yaml]. What each asks of you is in docs/operate/operations.md, by its name.
+# Prometheus alerting rules: add `rule_files: [alerts.yaml]`. docs/operate/operations.md lists the action for each alert.
 groups:
   - name: ringmaster
     rules:
@@ -7,7 +7,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} files cannot be read: no file server that is up has a copy that counts"
+          summary: "{{ $value }} files cannot be read: no running file server has a valid copy"
 
       # Expects the scrape job to be called "ringmaster".
       - alert: RingmasterProcessIsDown
@@ -23,13 +23,13 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No directory node leads: nothing can be changed"
+          summary: "The directory has no leader: writes are unavailable"
 
       - alert: RingmasterDirectoryIsFull
         expr: max(ringmaster_directory_full) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The disks of most directory nodes are full: only deletions are taken"
+          summary: "The disks of most directory nodes are full: only deletions are accepted"
 
       - alert: RingmasterSafeMode
         expr: max(ringmaster_safe_mode) > 0
@@ -42,13 +42,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A file has lacked a copy for {{ $value | humanizeDuration }}"
+          summary: "A file has been under-replicated for {{ $value | humanizeDuration }}"
 
       - alert: RingmasterDiskGoesBad
         expr: sum(increase(ringmaster_damaged_copies_total[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Copies were found damaged within the last hour"
+          summary: "Damaged copies were found within the last hour"
 
       - alert: RingmasterPackSegmentIsDamaged
         expr: ringmaster_fileserver_damaged_segments > 0
@@ -62,20 +62,20 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "File server {{ $labels.server_id }} takes no writes: {{ $labels.reason }}"
+          summary: "File server {{ $labels.server_id }} does not accept writes: {{ $labels.reason }}"
 
       - alert: RingmasterNodeIsGone
         expr: max(ringmaster_raft_members_unreachable) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} directory nodes do not answer"
+          summary: "{{ $value }} directory nodes are unreachable"
 
       - alert: RingmasterNodeWentBack
         expr: max(ringmaster_raft_members_went_back) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The disk of a directory node is older than what it has acknowledged: it takes no part"
+          summary: "The disk of a directory node was rolled back and lost acknowledged entries: the node does not participate"
 
       - alert: RingmasterReplicasDisagree
         expr: max(ringmaster_replicas_disagree) > 0 or max(increase(ringmaster_replica_disagreements_total[1h])) > 0
@@ -109,24 +109,24 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Half of the syncs of the Raft log on {{ $labels.instance }} take {{ $value | humanizeDuration }} or more"
+          summary: "The median Raft log sync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
 
       - alert: RingmasterCertificateRunsOut
         expr: min by (instance) (ringmaster_tls_certificate_days) < 14
         labels: {severity: warning}
         annotations:
-          summary: "The certificate for users of {{ $labels.instance }} holds for {{ $value }} more days"
+          summary: "The user-facing TLS certificate of {{ $labels.instance }} expires in {{ $value }} days"
 
       - alert: RingmasterCertificateIsRefused
         expr: max by (instance) (ringmaster_tls_certificate_refused) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot use its new certificate, and still shows the one before"
+          summary: "{{ $labels.instance }} cannot use its new TLS certificate and still serves the previous one"
 
       - alert: RingmasterTurnsRequestsAway
         expr: sum by (instance) (rate(ringmaster_requests_shed_total[5m])) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has more in hand than it may, and refuses requests"
+          summary: "{{ $labels.instance }} is overloaded and is rejecting requests"
