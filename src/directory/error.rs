@@ -9,7 +9,7 @@ use ringmaster_protocol::problem::Code;
 
 /// For status lines and errors.
 pub(crate) const SAFE_MODE_IS_ON: &str =
-    "safe mode is on, so deleted data keeps its disk space: see `ringmaster safe-mode status`";
+    "safe mode is on, so deleted data still uses disk space: see `ringmaster safe-mode status`";
 
 /// A refused or failed request. `detail` is for the client and says what to do; `cause` is for the log alone.
 #[derive(Clone, Debug)]
@@ -35,30 +35,30 @@ impl ApiError {
     pub fn internal(cause: impl ToString) -> Self {
         Self::new(
             Code::Internal,
-            "the node met an internal error: try again, and look into its log under this request id",
+            "internal server error: try again, or ask an admin to search the node's log for this request id",
         )
         .because(cause)
     }
 
     /// An outcome that does not belong to its command: a defect of this program.
     pub(crate) fn unexpected(outcome: &Outcome) -> Self {
-        Self::internal(format!("the command came to an outcome of another kind: {outcome:?}"))
+        Self::internal(format!("the command had an unexpected outcome: {outcome:?}"))
     }
 
     pub fn no_leader() -> Self {
         Self::new(
             Code::NoLeader,
-            "the directory has no leader at the moment and nothing was done: try again in a second. If most \
-             directory nodes are lost permanently, see `ringmaster cluster recover --help`",
+            "the cluster currently has no leader, and nothing was changed: try again in a second. If most directory \
+             nodes are lost permanently, see `ringmaster cluster recover --help`",
         )
     }
 
     /// This node cannot read what it has stored: its disk fails, or what is there is damaged. Another one can.
     pub(crate) fn cannot_read(cause: impl ToString) -> Self {
         let cause = cause.to_string();
-        tracing::error!(cause, "this node cannot read its own state: look at its disk, or replace the node");
+        tracing::error!(cause, "this node cannot read its state: check its disk, or replace the node");
         let detail =
-            "this node cannot read its own disk at the moment and nothing was done: try again, at another node";
+            "this node cannot read its disk, and nothing was changed: try again on another node";
         Self::new(Code::NoLeader, detail).because(cause)
     }
 
@@ -66,7 +66,7 @@ impl ApiError {
     pub fn unknown() -> Self {
         Self::new(
             Code::OutcomeUnknown,
-            "the change may or may not have been made: repeat it with the same Idempotency-Key to learn which",
+            "the change may or may not have been made: check the result, or retry with the same idempotency key",
         )
     }
 
@@ -75,8 +75,8 @@ impl ApiError {
         Self::new(
             Code::DirectoryFull,
             format!(
-                "the disks of the directory nodes are nearly full ({nodes}) and nothing was done: delete files, or have an \
-                 admin make room on those nodes; until then only what frees room is taken"
+                "the disks of the directory nodes are nearly full ({nodes}), and nothing was changed: delete files, or \
+                 ask an admin to free space on those nodes. Until then, only requests that free space are accepted"
             ),
         )
     }
@@ -116,7 +116,7 @@ impl From<Rejection> for ApiError {
             RejectionKind::Astray => Code::DataCorrupt,
             RejectionKind::OutcomeUnknown => return Self::unknown().because(rejection.detail),
             RejectionKind::StaleReceipt | RejectionKind::StaleState => {
-                return Self::new(Code::NoFileServer, "the file servers changed during the request: send it again")
+                return Self::new(Code::NoFileServer, "the file servers changed during the request: try again")
                     .because(rejection.detail);
             }
         };

@@ -29,7 +29,8 @@ impl FileServer {
     pub(super) async fn is_known(&self, speaks_for: ServerUuid) -> ApiResult<()> {
         if speaks_for != self.uuid {
             let detail = format!(
-                "the certificate is that of the file server with the UUID {}, and the call speaks for {speaks_for}: a data directory is one server's",
+                "the certificate belongs to the file server with UUID {}, but the request is for {speaks_for}: each \
+                 file server needs its own data directory",
                 self.uuid
             );
             return Err(ApiError::new(Code::Forbidden, detail));
@@ -43,12 +44,12 @@ impl FileServer {
         Err(ApiError::new(
             Code::Forbidden,
             format!(
-                "the cluster does not know this file server by its key. Its data directory may hold the only copies of \
-                 some files, so keep it. If the index was recovered or restored from before this server joined, run \
-                 `ringmaster join-token --replace {uuid}`, put the token in `cluster.join_token_file` and start the server \
-                 again. If the directory nodes started without their index (is a disk not mounted?), see \
-                 docs/operate/recovery.md. If the server was removed or replaced, move its data directory aside and give it a \
-                 new join token"
+                "the key of this file server is not registered with the cluster. Its data directory may hold the only \
+                 copies of some files, so keep it. If the index was recovered or restored from before this server \
+                 joined, run `ringmaster join-token --replace {uuid}`, put the token in `cluster.join_token_file` and \
+                 restart the server. If the directory nodes started without their index (is a disk not mounted?), see \
+                 docs/operate/recovery.md. If the server was removed or replaced, move its data directory aside and \
+                 give it a new join token"
             ),
         ))
     }

@@ -39,7 +39,7 @@ impl Node {
             return Ok(());
         }
         let (theirs, own) = (theirs.generation, own.generation);
-        let detail = format!("the file server is of generation {theirs}, and this directory node of generation {own}");
+        let detail = format!("the file server has generation {theirs}, but this directory node has generation {own}");
         Err(ApiError::new(Code::Forbidden, detail))
     }
 }

@@ -45,7 +45,7 @@ impl FileServer {
         });
         let (server, agrees) = compared.await?;
         let agrees = agrees?;
-        let server = server.ok_or_else(|| ApiError::internal("a server that may report is known"))?;
+        let server = server.ok_or_else(|| ApiError::internal("the reporting file server has no record"))?;
         self.is_known(server.uuid).await?;
         Ok(InventoryAgreement { agrees })
     }
@@ -68,7 +68,7 @@ impl FileServer {
         });
         let (server, surplus) = judged.await?;
         let surplus = surplus?;
-        let server = server.ok_or_else(|| ApiError::internal("a server that may report is known"))?;
+        let server = server.ok_or_else(|| ApiError::internal("the reporting file server has no record"))?;
         self.is_known(server.uuid).await?;
         let Unnamed { orphans, strays } = classify(node, report, surplus.orphans).await?;
         let orphans = node.quarantine(report.server_id, &orphans).await?;
@@ -89,7 +89,7 @@ impl FileServer {
                 asked.iter().filter(|(_, lacks)| *lacks == Some(true)).map(|(copy, _)| *copy).collect();
             owed += node.report_copies(&lacks).await?;
             if asked.iter().any(|(_, lacks)| lacks.is_none()) {
-                let detail = "whether a copy is there could not be asked: report this part again";
+                let detail = "cannot check whether a copy exists: report this part again";
                 return Err(ApiError::new(Code::Overloaded, detail));
             }
             left = next.map(|after| BlobRange { after: Some(after), ..range });
@@ -145,7 +145,12 @@ async fn settle_strays(node: &App, strays: Vec<(CopyAt, ExtentAt)>) -> ApiResult
             let (_permit, mut stopped) = (permit, node.handle().stopped());
             tokio::select! {
                 settled = adoption::settle(&node, stray, at) => if let Err(error) = settled {
-                    tracing::warn!(server_id = %stray.server_id, blob_id = %stray.blob_id, %error, "a stray copy waits for the next inventory");
+                    tracing::warn!(
+                        server_id = %stray.server_id,
+                        blob_id = %stray.blob_id,
+                        %error,
+                        "an unreferenced copy is left for the next inventory"
+                    );
                 },
                 _ = stopped.changed() => {}
             }
@@ -171,7 +176,7 @@ fn read_report(report: &InventoryReport) -> ApiResult<(BlobRange, Vec<Held>)> {
     let ascending = report.items.is_sorted_by(|one, next| one.blob_id < next.blob_id);
     if !ascending || !report.items.iter().all(|item| range.contains(item.blob_id)) {
         return Err(ApiError::invalid(
-            "the items of a report are in its range and in ascending order of their blob ids",
+            "the items of a report must be within its range and in ascending order of blob id",
         ));
     }
     let held = report.items.iter().map(|item| Held {

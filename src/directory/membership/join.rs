@@ -24,12 +24,13 @@ pub async fn join(node: &App, asked: JoinRequest) -> ApiResult<JoinAnswer> {
         let Some(token) = &asked.token else {
             return Err(ApiError::new(
                 Code::Forbidden,
-                "the cluster does not know this file server by its key: give it a join token in `cluster.join_token_file` (`ringmaster join-token`)",
+                "the key of this file server is not registered with the cluster: give it a join token in \
+                 `cluster.join_token_file` (`ringmaster join-token`)",
             ));
         };
         let token = token.verify(kept.ring.keys(), node.clock.agreed_ms()).map_err(refused)?;
         if token.replaces.is_some_and(|replaced| replaced != uuid) {
-            let detail = "this join token is for another file server to have a new key: make one for this server";
+            let detail = "this join token replaces the key of a different file server: create a token for this server";
             return Err(ApiError::new(Code::Forbidden, detail));
         }
         let command = command::AdmitKey {
@@ -44,7 +45,7 @@ pub async fn join(node: &App, asked: JoinRequest) -> ApiResult<JoinAnswer> {
     }
     let identity = Identity::FileServer(uuid);
     let certificate = kept.authority().issue(identity, asked.key, node.clock.agreed_ms());
-    let certificate = certificate.map_err(|error| ApiError::internal("no certificate could be made").because(error))?;
+    let certificate = certificate.map_err(|error| ApiError::internal("cannot issue a certificate").because(error))?;
     Ok(JoinAnswer {
         certificate: BASE64_STANDARD.encode(certificate),
         authorities: kept.publics(),

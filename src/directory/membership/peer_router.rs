@@ -56,7 +56,7 @@ impl PeerRouter {
 
     async fn answer(&self, call: PeerCall) -> Result<PeerReply, String> {
         let handle = self.slot().clone();
-        let handle = handle.ok_or_else(|| "the node is starting or stopping: ask again".to_owned())?;
+        let handle = handle.ok_or_else(|| "the node is starting or stopping: try again".to_owned())?;
         Ok(match call {
             PeerCall::Placer(call) => PeerReply::Placer(self.allocator.answer(&handle, call).await),
             PeerCall::JobStatus => PeerReply::JobStatus(self.progress.status()),

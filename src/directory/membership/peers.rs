@@ -61,9 +61,9 @@ pub(crate) enum PeerReply {
 pub(crate) enum MessageError {
     #[error("a message of {0} bytes is too large")]
     TooLarge(usize),
-    #[error("the other node speaks another version: bring both to the same release")]
+    #[error("the other node uses a different protocol version: run the same release on both")]
     Version,
-    #[error("not a message, or of a newer release: {0}")]
+    #[error("the message is invalid, or from a newer release: {0}")]
     Malformed(#[from] rmp_serde::decode::Error),
 }
 

@@ -31,7 +31,7 @@ impl FileServer {
         let node = &self.node;
         if asked.url.len() > MAX_TEXT || asked.zone.len() > MAX_TEXT {
             return Err(ApiError::invalid(
-                "url and zone have at most 1,024 bytes: shorten server.advertise or server.zone",
+                "the URL and the zone are limited to 1,024 bytes: shorten server.advertise or server.zone",
             ));
         }
         // Trying again would not mend it, so it is told as what ends a file server.
@@ -55,7 +55,7 @@ impl FileServer {
         let Outcome::Server { server_id, epoch } = outcome else { return Err(ApiError::unexpected(&outcome)) };
         tracing::info!(%server_id, %epoch, url = asked.url, zone = asked.zone, "file server registered");
         let cluster_id =
-            node.handle().status().cluster_id.ok_or_else(|| ApiError::internal("a cluster that applies has an id"))?;
+            node.handle().status().cluster_id.ok_or_else(|| ApiError::internal("the cluster has no id"))?;
         let ServerList { revision, entries } =
             ServerList::of(&node.handle().read(|store| query::servers(store)).await?);
         Ok(RegisterAnswer {
@@ -121,9 +121,13 @@ impl FileServer {
             return;
         }
         let server_id = server.server_id;
-        tracing::info!(%server_id, within_ms, "a file server stops in good order, and is waited for");
+        tracing::info!(%server_id, within_ms, "a file server is shutting down cleanly: waiting for it to return");
         if let Err(error) = node.command(command::AwaitReturn { server_id, within_ms }.into()).await {
-            tracing::warn!(%server_id, ?error, "that a file server stops could not be entered: it is missed as one that died");
+            tracing::warn!(
+                %server_id,
+                ?error,
+                "cannot record a file server's clean shutdown: it is treated as a failure"
+            );
         }
     }
 
@@ -131,9 +135,17 @@ impl FileServer {
     async fn confirm(&self, server: &Server) {
         let Server { server_id, epoch, .. } = *server;
         match self.node.command(command::Confirm { server_id, epoch }.into()).await {
-            Ok(_) => tracing::info!(%server_id, %epoch, "what the file server held counts again"),
+            Ok(_) => tracing::info!(
+                %server_id,
+                %epoch,
+                "the file server has verified its copies, and they count as valid again"
+            ),
             Err(error) => {
-                tracing::warn!(%server_id, ?error, "that a file server vouches for what it held is entered later")
+                tracing::warn!(
+                    %server_id,
+                    ?error,
+                    "cannot record that a file server has verified its copies; retrying later"
+                )
             }
         }
     }
@@ -147,7 +159,8 @@ fn millis(duration: Duration) -> u64 {
 async fn is_there(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
     answers(node, asked.uuid, &asked.url, ANSWER_DEADLINE).await.map_err(|cause| {
         let detail = format!(
-            "the file server does not answer at its own address {} ({cause}): set server.advertise to where directory nodes reach it",
+            "the file server does not respond at its advertised address {} ({cause}): set server.advertise to an \
+             address that the directory nodes can reach",
             asked.url
         );
         ApiError::new(Code::Forbidden, detail)
@@ -163,9 +176,10 @@ async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
         && own != theirs
     {
         return Err(ApiError::invalid(format!(
-            "this data directory belongs to cluster {theirs}, and this is cluster {own}: correct server.data_dir or \
+            "this data directory belongs to cluster {theirs}, but this is cluster {own}: correct server.data_dir or \
              cluster.directory. If the directory nodes started without their index (is a disk not mounted?), they have \
-             founded a new cluster: keep this data directory, which may hold the only copies, and see docs/operate/recovery.md"
+             formed a new cluster: keep this data directory, which may hold the only copies, and see \
+             docs/operate/recovery.md"
         )));
     }
     let servers = node.handle().read(|store| query::servers(store)).await?;
@@ -181,7 +195,8 @@ async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
         return Err(ApiError::new(
             Code::Forbidden,
             format!(
-                "two processes have the identity of file server {} in their data directories, one at {} and one at {}: stop one of them; to add a server, move the copied data directory aside and join with a new token",
+                "two processes have the identity of file server {} in their data directories, one at {} and one at \
+                 {}: stop one of them. To add a server, move the copied data directory aside and join with a new token",
                 known.server_id, known.url, asked.url
             ),
         ));
@@ -196,7 +211,7 @@ async fn answers(node: &App, uuid: ServerUuid, url: &str, deadline: Duration) ->
     if health.url.trim_end_matches('/') == url.trim_end_matches('/') {
         Ok(())
     } else {
-        Err("it is there, and says that it is reached elsewhere".to_owned())
+        Err("it responds, but advertises a different address".to_owned())
     }
 }
 

@@ -59,7 +59,7 @@ pub async fn restore_status(node: &App) -> ApiResult<Status> {
 /// When the cluster is in use, or another backup is being restored.
 pub async fn restore_rows(node: &App, backup: Sha256, taken_at: ClusterTime, rows: Vec<RestoredRow>) -> ApiResult<()> {
     if rows.len() > MAX_RESTORED {
-        return Err(ApiError::invalid(format!("too many rows at once: send {MAX_RESTORED} at most")));
+        return Err(ApiError::invalid(format!("too many rows in one request: send at most {MAX_RESTORED}")));
     }
     node.command(command::Restore { backup, rows, taken_at }.into()).await
 }
@@ -70,7 +70,7 @@ pub async fn restore_rows(node: &App, backup: Sha256, taken_at: ClusterTime, row
 /// When there is no leader.
 pub async fn missing_contents(node: &App, contents: Vec<ContentId>) -> ApiResult<Vec<ContentId>> {
     if contents.len() > MAX_ASKED {
-        return Err(ApiError::invalid(format!("too many contents at once: ask for {MAX_ASKED} at most")));
+        return Err(ApiError::invalid(format!("too many contents in one request: ask for at most {MAX_ASKED}")));
     }
     Ok(node.handle().read(move |store| query::missing_contents(store, &contents)).await?)
 }
@@ -122,7 +122,7 @@ where
     let (size, digest) =
         restored::content(&row).map_err(|fault| ApiError::invalid("the row cannot be read").because(fault))?;
     if length.is_some_and(|length| length != size) {
-        return Err(ApiError::invalid("the body has another length than the row says: verify the backup"));
+        return Err(ApiError::invalid("the body length does not match the row: verify the backup"));
     }
     let max_bytes = node.settings.max_file_bytes;
     if size > max_bytes {

@@ -60,6 +60,6 @@ pub(crate) fn connection_counts(metrics: &Metrics) -> Counts {
     metrics.keep_counters(Counts::CUT.0, Counts::CUT.1, &counts.cut());
     metrics.keep_counters(Counts::REFUSED.0, Counts::REFUSED.1, &counts.refused());
     let allowed = i64::try_from(ringmaster_listener::descriptors::allowed()).unwrap_or(i64::MAX);
-    metrics.observe_gauge("process_max_fds", "Files and connections that may be open", move || allowed);
+    metrics.observe_gauge("process_max_fds", "Maximum number of open files and connections", move || allowed);
     counts
 }

@@ -37,7 +37,8 @@ impl StepDowns {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self(metrics.counters(
             "ringmaster_raft_step_downs_total",
-            "Times that this node stopped leading, by why: slow_disk, asked, removal, shutdown, overtaken, no_majority",
+            "Times that this node stepped down as leader, by reason: slow_disk, asked, removal, shutdown, overtaken, \
+             no_majority",
         ))
     }
 
@@ -56,7 +57,7 @@ impl RefusalGauges {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self(metrics.gauges(
             "ringmaster_fileserver_cannot_write",
-            "1 for each file server whose disk takes no writes, with the reason; no line for the others",
+            "1 for each file server whose disk does not accept writes, with the reason; absent for other file servers",
         ))
     }
 
@@ -80,19 +81,19 @@ pub(crate) struct MaintenanceGauges {
 impl MaintenanceGauges {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self {
-            under_replicated: metrics.gauge("ringmaster_under_replicated_files", "Files that are owed a repair"),
+            under_replicated: metrics.gauge("ringmaster_under_replicated_files", "Files with a pending repair"),
             repairs: metrics.gauges(
                 "ringmaster_repairs_pending",
-                "Files on the list of repairs, by how many of their copies counted; at most 10,000 are counted",
+                "Files in the repair queue, by number of valid copies; counted up to 10,000",
             ),
             oldest_seconds: metrics.gauge(
                 "ringmaster_repair_oldest_age_seconds",
-                "For how long the oldest of what is owed has been; 0 where nothing is",
+                "Age of the oldest pending repair, 0 if there is none",
             ),
-            to_move: metrics.gauge("ringmaster_copies_to_move", "Copies on file servers that are being emptied"),
+            to_move: metrics.gauge("ringmaster_copies_to_move", "Copies on file servers that are being drained"),
             garbage: metrics.gauge(
                 "ringmaster_garbage_rows",
-                "Copies that are to be deleted, or were lately; at most 10,000 are counted",
+                "Copies that are pending deletion or were recently deleted; counted up to 10,000",
             ),
         }
     }

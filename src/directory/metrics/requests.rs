@@ -33,11 +33,11 @@ impl RequestMetrics {
         Self {
             requests: metrics.counters(
                 "ringmaster_requests_total",
-                "Requests answered, by door, call and answer: done, refused (4xx), failed (5xx)",
+                "Completed requests, by protocol (door), call and result (answer): done, refused (4xx), failed (5xx)",
             ),
             seconds: metrics.histograms(
                 "ringmaster_request_seconds",
-                "From the head of a request to the head of its answer, by door and call",
+                "Time from the request headers to the response headers, by protocol (door) and call",
                 || Histogram::new(exponential_buckets(0.000_5, 4.0, 9)),
             ),
         }

@@ -82,7 +82,7 @@ impl Allocator {
         let fleet = match self.fleet(handle).await {
             Ok(fleet) => fleet,
             Err(error) => {
-                tracing::error!(%error, "the file servers' rows cannot be read");
+                tracing::error!(%error, "cannot read the file server records");
                 return PlacementAnswer::Failed;
             }
         };

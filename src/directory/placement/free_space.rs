@@ -26,10 +26,10 @@ impl Node {
         let handle = self.handle().clone();
         tokio::spawn(async move {
             if let Err(error) = ask_leader(&handle, &PeerCall::RoomWanted).await {
-                tracing::debug!(cause = ?error, "the leader did not hear that room is wanted");
+                tracing::debug!(cause = ?error, "cannot notify the leader that free space is needed");
             }
         });
-        let mut detail = "the file servers have no room for the file, and nothing was stored".to_owned();
+        let mut detail = "the file servers do not have enough free space for the file, and nothing was stored".to_owned();
         let refusals = self.servers.refusals();
         let read = self.handle().read_local(move |store| {
             let servers = query::servers(store)?;
@@ -45,7 +45,7 @@ impl Node {
             }
             detail += &waiting(&self.to_delete(&upkeep, &servers));
         }
-        detail += ": delete something for good (old versions and the trash keep their room), or add a file server";
+        detail += ": delete files permanently (old versions and the trash still use space), or add a file server";
         ApiError::new(Code::StorageFull, detail)
     }
 
@@ -104,10 +104,10 @@ fn waiting(to_delete: &[ToDelete]) -> String {
     let copies: u64 = to_delete.iter().map(|listed| listed.copies).sum();
     let Some(last) = to_delete.iter().map(|listed| listed.last_at.as_str()).max() else { return String::new() };
     let bytes: u64 = to_delete.iter().filter_map(|listed| listed.bytes).sum();
-    let mut text = format!("; {copies} copies of what was deleted (about {} MiB) are still on the disks", bytes / MIB);
+    let mut text = format!("; {copies} copies of deleted data (about {} MiB) are still on the disks", bytes / MIB);
     match to_delete.iter().find_map(|listed| listed.held_until.as_deref()) {
-        Some(until) => text += &format!(" because a backup keeps them, until it is done or {until} at the latest"),
-        None => text += &format!(" and go as soon as no running read needs them, from {last} on: try again then"),
+        Some(until) => text += &format!(" because a backup holds them until it finishes, or until {until} at the latest"),
+        None => text += &format!(" and will be removed from {last} on, once no running read needs them: try again then"),
     }
     text
 }
@@ -130,6 +130,6 @@ mod tests {
         let told = waiting(&[ToDelete { server_id: 2, bytes: None, ..listed.clone() }, listed.clone()]);
         assert!(told.contains("6 copies") && told.contains("5 MiB") && told.contains("10:00:09.000Z on"), "{told}");
         let held = waiting(&[ToDelete { held_until: Some("2026-11-28T11:00:00.000Z".to_owned()), ..listed }]);
-        assert!(held.contains("a backup keeps them") && held.contains("11:00:00.000Z"), "{held}");
+        assert!(held.contains("a backup holds them") && held.contains("11:00:00.000Z"), "{held}");
     }
 }

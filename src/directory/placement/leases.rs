@@ -23,7 +23,7 @@ use ringmaster_protocol::problem::Code;
 async fn ask(handle: &Handle, call: PlacerCall) -> ApiResult<PlacerReply> {
     match peers::ask_leader(handle, &PeerCall::Placer(call)).await? {
         PeerReply::Placer(reply) => Ok(reply),
-        other => Err(ApiError::internal(format!("the leader answered a placement call with {other:?}"))),
+        other => Err(ApiError::internal(format!("unexpected response from the leader to a placement call: {other:?}"))),
     }
 }
 
@@ -57,7 +57,7 @@ async fn renew(handle: Handle, blob_id: BlobId) {
     loop {
         tokio::time::sleep(RENEW_EVERY).await;
         if let Err(error) = ask(&handle, PlacerCall::Renew(Renew { blob_id })).await {
-            tracing::debug!(%blob_id, cause = ?error, "an upload in flight was not renewed");
+            tracing::debug!(%blob_id, cause = ?error, "cannot renew the lease of an upload in flight");
         }
     }
 }
@@ -71,7 +71,11 @@ impl Drop for InFlight {
         let (blob_id, handle) = (self.blob_id, self.handle.clone());
         tokio::spawn(async move {
             if let Err(error) = ask(&handle, PlacerCall::Release(Release { blob_id })).await {
-                tracing::debug!(%blob_id, cause = ?error, "an upload was not released and is forgotten with its lease");
+                tracing::debug!(
+                    %blob_id,
+                    cause = ?error,
+                    "cannot release the lease of an upload; it expires automatically"
+                );
             }
         });
     }
@@ -143,11 +147,12 @@ fn nowhere(answer: &PlacementAnswer) -> ApiError {
         }
         PlacementAnswer::NoFileServer => ApiError::new(
             Code::NoFileServer,
-            "no file server is up that could take the file: start one with `ringmaster fileserver`, or try again",
+            "no file server is available to store the file: try again, or ask an admin to start one (`ringmaster \
+             fileserver`)",
         ),
-        PlacementAnswer::Failed => ApiError::no_leader().because("the leader could not read the file servers' rows"),
+        PlacementAnswer::Failed => ApiError::no_leader().because("the leader cannot read the file server records"),
         PlacementAnswer::Placed { .. } | PlacementAnswer::Full => {
-            ApiError::internal("a placement that was made is told as none")
+            ApiError::internal("a successful placement was reported as a failure")
         }
     }
 }

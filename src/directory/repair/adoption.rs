@@ -60,7 +60,11 @@ pub(crate) async fn settle(node: &App, stray: CopyAt, at: ExtentAt) -> anyhow::R
     let proposal = Proposal { operation: None, key: None, session: None, command: command::Rehome { changes }.into() };
     if matches!(node.propose(proposal).await.map_err(failed)?, Outcome::Rehomed { refused } if refused.is_empty()) {
         node.counters.adopted.inc();
-        tracing::info!(server_id = %stray.server_id, blob_id = %stray.blob_id, "a copy that the index did not name was adopted");
+        tracing::info!(
+            server_id = %stray.server_id,
+            blob_id = %stray.blob_id,
+            "added an unreferenced copy to the index"
+        );
     }
     Ok(())
 }

@@ -37,7 +37,7 @@ impl Assessor {
         let (reply, answer) = oneshot::channel();
         // Where the task has ended it is dropped, which says the same.
         drop(self.sender.send((extent, reply)).await);
-        answer.await.context("the replication job has ended")?
+        answer.await.context("the replication job has stopped")?
     }
 }
 

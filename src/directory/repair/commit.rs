@@ -52,11 +52,11 @@ async fn run(node: App, mut receiver: mpsc::Receiver<Item>) {
         let refused = match node.handle().propose(proposal).await {
             Ok(Ok(Outcome::Rehomed { refused })) => Some(refused),
             Ok(other) => {
-                tracing::error!(?other, "a batch of repairs was answered in a way that is not foreseen");
+                tracing::error!(?other, "a batch of repairs had an unexpected outcome");
                 None
             }
             Err(error) => {
-                tracing::warn!(%error, "a batch of repairs could not be committed and will be made again");
+                tracing::warn!(%error, "cannot commit a batch of repairs; retrying");
                 None
             }
         };

@@ -42,7 +42,12 @@ impl Node {
                     && let Err(error) = node.report_copies(&[copy]).await
                 {
                     let cause = error.detail;
-                    tracing::warn!(server_id = %copy.server_id, blob_id = %copy.blob_id, cause, "a damaged copy could not be reported: the next read or scrub will");
+                    tracing::warn!(
+                        server_id = %copy.server_id,
+                        blob_id = %copy.blob_id,
+                        cause,
+                        "cannot report a damaged copy: the next read or scrub reports it"
+                    );
                 }
             };
             tokio::select! {
@@ -80,7 +85,12 @@ impl Node {
             self.counters.damaged_copies.inc_by(u64::from(reported));
             if reported > 0 {
                 let (server_id, first) = (batch[0].server_id, batch[0].blob_id);
-                tracing::warn!(%server_id, copies = reported, %first, "copies are damaged or missing: their files are owed a repair");
+                tracing::warn!(
+                    %server_id,
+                    copies = reported,
+                    %first,
+                    "copies are damaged or missing: their files are queued for repair"
+                );
             }
             rows += reported;
         }

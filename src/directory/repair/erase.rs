@@ -38,13 +38,13 @@ pub(super) async fn erase(node: App, server_id: ServerId, copies: Vec<CopyAt>) -
             Ok(Ok(()) | Err(BlobError::Missing { .. })) => gone.push(copy),
             Ok(Err(error)) => {
                 node.note_blob_error(&error);
-                tracing::debug!(%server_id, blob_id = %copy.blob_id, %error, "a copy is not deleted yet");
+                tracing::debug!(%server_id, blob_id = %copy.blob_id, %error, "cannot delete a copy yet");
                 if matches!(error, BlobError::Unreachable { .. }) {
                     break;
                 }
             }
             Err(_) => {
-                node.servers.suspect(server_id, "it did not answer a deletion");
+                node.servers.suspect(server_id, "it did not respond to a deletion");
                 break;
             }
         }
@@ -57,7 +57,7 @@ pub(super) async fn erase(node: App, server_id: ServerId, copies: Vec<CopyAt>) -
     if let Err(rejection) =
         node.handle().propose(Proposal { operation: None, key: None, session: None, command }).await?
     {
-        anyhow::bail!("the deletions were not entered: {}", rejection.detail);
+        anyhow::bail!("cannot record the deletions: {}", rejection.detail);
     }
     node.progress.erased.inc_by(erased);
     Ok(())

@@ -34,7 +34,7 @@ pub(crate) async fn run(node: App) {
             return;
         }
         wait = work_off(&node).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "what has run out could not be ended and will be tried again");
+            tracing::warn!(%error, "cannot remove expired records; retrying");
             TICK
         });
     }
@@ -54,7 +54,7 @@ async fn work_off(node: &App) -> anyhow::Result<Duration> {
             Ok(Outcome::Progress { rows, .. }) if rows > 0 => {}
             Ok(_) => break,
             Err(rejection) => {
-                tracing::debug!(reason = rejection.detail, "an Expire came too early");
+                tracing::debug!(reason = rejection.detail, "an Expire command was proposed too early");
                 break;
             }
         }

@@ -52,7 +52,7 @@ pub(crate) async fn run(node: App) {
         }
         let shift = shift.get_or_insert_with(|| RepairScheduler::new(node.clone()));
         if let Err(error) = step(&node, shift, ticked).await {
-            tracing::warn!(%error, "the leader's loop could not do its work and will try again");
+            tracing::warn!(%error, "the leader loop failed; retrying");
             tokio::time::sleep(TICK).await;
         }
     }
@@ -81,11 +81,20 @@ async fn note_full_servers(node: &App) -> anyhow::Result<()> {
             let command =
                 Command::ServerFull(command::ServerFull { server_id: server.server_id, epoch: server.epoch, full });
             let refusal = node.servers.refusal(server.server_id);
-            tracing::info!(server_id = %server.server_id, full, refusal, "whether a file server takes new files has changed");
+            tracing::info!(
+                server_id = %server.server_id,
+                full,
+                refusal,
+                "a file server became full, or is no longer full"
+            );
             if let Err(rejection) =
                 node.handle().propose(Proposal { operation: None, key: None, session: None, command }).await?
             {
-                tracing::debug!(server_id = %server.server_id, reason = rejection.detail, "it has changed meanwhile");
+                tracing::debug!(
+                    server_id = %server.server_id,
+                    reason = rejection.detail,
+                    "the file server record changed concurrently"
+                );
             }
         }
     }

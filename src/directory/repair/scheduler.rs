@@ -128,7 +128,7 @@ impl RepairScheduler {
 
     /// What a failed task had in hand is not known: the whole shift is begun anew.
     fn broke(&mut self, error: &tokio::task::JoinError) {
-        tracing::error!(%error, "a part of the replication job failed: it begins anew");
+        tracing::error!(%error, "a task of the replication job failed and is restarting");
         self.broken = true;
     }
 
@@ -146,13 +146,13 @@ impl RepairScheduler {
                 self.erasing.remove(&server_id);
                 self.erased = true;
                 if let Err(error) = outcome {
-                    tracing::warn!(%error, "garbage could not be deleted and will be tried again");
+                    tracing::warn!(%error, "garbage collection failed; retrying");
                 }
             }
             Ended::Reaping(outcome) => {
                 self.reaping = false;
                 if let Err(error) = outcome {
-                    tracing::warn!(%error, "what was deleted could not be worked off and will be tried again");
+                    tracing::warn!(%error, "cannot clean up deleted entries; retrying");
                 }
             }
             Ended::Support => {}
@@ -230,7 +230,11 @@ impl RepairScheduler {
                 let seconds = since.elapsed().as_secs_f64();
                 if server.state == ServerState::Down {
                     self.node.progress.repair_seconds.observe(seconds);
-                    tracing::info!(server_id = %id, seconds, "everything that the dead file server held has its copies elsewhere");
+                    tracing::info!(
+                        server_id = %id,
+                        seconds,
+                        "all files of the failed file server are fully replicated again"
+                    );
                 }
             }
         }
@@ -278,7 +282,7 @@ impl RepairScheduler {
             return false;
         }
         if let Some(began) = self.began.filter(|_| !self.over) {
-            tracing::debug!(ms = began.elapsed().as_millis(), "a round begins anew: something has changed");
+            tracing::debug!(ms = began.elapsed().as_millis(), "restarting the repair round after a change");
         }
         self.round = std::mem::take(&mut self.round).next();
         self.began = Some(Instant::now());
@@ -394,7 +398,7 @@ async fn propose_batches(node: &App, command: Command, most: usize) -> anyhow::R
             Ok(_) => return Ok(()),
             // Somebody else was faster: the next look will see.
             Err(rejection) if !rejection.kind.is_final() => {
-                tracing::debug!(?command, reason = rejection.detail, "a command of the leader's own came too late");
+                tracing::debug!(?command, reason = rejection.detail, "a maintenance command of the leader was stale");
                 return Ok(());
             }
             Err(rejection) => anyhow::bail!("{command:?} was refused: {}", rejection.detail),

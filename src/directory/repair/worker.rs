@@ -69,7 +69,7 @@ impl Worker {
         match self.mend(&candidate).await {
             Ok(mended) => mended,
             Err(error) => {
-                tracing::warn!(extent = %candidate.at, %error, "an extent could not be looked at and waits for the next round");
+                tracing::warn!(extent = %candidate.at, %error, "cannot check an extent: it is left for the next round");
                 Repaired::Not
             }
         }
@@ -111,7 +111,7 @@ impl Worker {
                 Ok(if complete { Repaired::Done } else { Repaired::Not })
             }
             refused => {
-                tracing::debug!(extent = %mend.at, ?refused, "an extent changed while it was being mended");
+                tracing::debug!(extent = %mend.at, ?refused, "an extent changed while it was being repaired");
                 self.condemn(found.made).await?;
                 Ok(Repaired::Not)
             }
@@ -138,7 +138,12 @@ impl Worker {
                     found.wrong.push(copy.copy_id);
                 }
                 Err(error @ (BlobError::Missing { .. } | BlobError::Corrupt { .. })) => {
-                    tracing::info!(extent = %mend.at, blob_id = %mend.blob_id, %error, "a copy that was to be taken back is not good");
+                    tracing::info!(
+                        extent = %mend.at,
+                        blob_id = %mend.blob_id,
+                        %error,
+                        "a copy that was a candidate for reuse is damaged or missing"
+                    );
                     found.bad.push(*server_id);
                     found.damaged.extend(matches!(error, BlobError::Corrupt { .. }).then_some(*server_id));
                 }
@@ -188,7 +193,7 @@ impl Worker {
                         found.bad.retain(|id| *id != copy.server_id);
                         return;
                     }
-                    Err(error) => self.note(mend, "merged from two damaged ones", &error),
+                    Err(error) => self.note(mend, "merged from two damaged copies", &error),
                 }
             }
         }
@@ -311,7 +316,7 @@ impl Worker {
             match self.node.blobs.head(&at, mend.blob_id).await {
                 Ok(copy) if copy.copy_id == receipt.copy_id => renewed.push(self.receipt(&copy)),
                 Ok(_) => {}
-                Err(error) => self.note(mend, "shown again", &error),
+                Err(error) => self.note(mend, "verified again", &error),
             }
         }
         found.receipts = renewed;
@@ -382,7 +387,7 @@ async fn in_time<T>(
     let slowest = (place.bytes_per_second / 2).clamp(SLOWEST_PACE, SLOWEST_BYTES_PER_SECOND);
     let limit = BASE + Duration::from_secs(size / slowest);
     timeout(limit, call).await.unwrap_or_else(|_| {
-        Err(BlobError::Unreachable { server_id, cause: format!("it was not done within {} s", limit.as_secs()) })
+        Err(BlobError::Unreachable { server_id, cause: format!("it did not finish within {} s", limit.as_secs()) })
     })
 }
 

@@ -20,10 +20,10 @@ pub(crate) async fn run(node: App) {
             match node.handle().read_local(|store| query::audit_head(store)).await {
                 Ok(state) => {
                     let (rows, head) = (state.next.saturating_sub(1), state.head.to_string());
-                    tracing::info!(rows, head, "the head of the audit");
+                    tracing::info!(rows, head, "audit log head");
                     told = Some(Instant::now());
                 }
-                Err(error) => tracing::debug!(%error, "the head of the audit is not known"),
+                Err(error) => tracing::debug!(%error, "cannot read the audit log head"),
             }
         }
         tokio::time::sleep(TICK).await;

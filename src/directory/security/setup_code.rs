@@ -21,10 +21,10 @@ pub(crate) async fn tell(node: App) {
     match node.handle().read_local(look).await {
         Ok(true) => {
             let code = SetupCode::of(node.secrets.kept().ring.first());
-            let hint = "no account yet: whoever signs up first with this code is the admin; or restore a backup";
+            let hint = "no account exists yet: sign up with this setup code to become the first admin, or restore a backup";
             tracing::warn!(setup_code = %code, "{hint}");
         }
         Ok(false) => {}
-        Err(error) => tracing::debug!(%error, "whether there is an account is not known"),
+        Err(error) => tracing::debug!(%error, "cannot determine whether an account exists"),
     }
 }

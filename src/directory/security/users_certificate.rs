@@ -74,23 +74,23 @@ impl UsersCertificate {
         let traces = Kept::traces(&certificate, &key);
         let pair = Pair::read(&certificate, &key)?;
         let exchanged = metrics
-            .counter("ringmaster_tls_certificate_reloads_total", "Times that another certificate was taken for users");
+            .counter("ringmaster_tls_certificate_reloads_total", "Reloads of the user-facing TLS certificate");
         let kept =
             Arc::new(Kept { certificate, key, clock, shown: RwLock::new(pair), refused: false.into(), exchanged });
         let days = Arc::clone(&kept);
         metrics.observe_gauge(
             "ringmaster_tls_certificate_days",
-            "Whole days until the certificate for users runs out; below 0 once it has",
+            "Full days until the user-facing TLS certificate expires; negative once it has expired",
             move || days.days_left().unwrap_or(i64::MAX),
         );
         let refused = Arc::clone(&kept);
         metrics.observe_gauge(
             "ringmaster_tls_certificate_refused",
-            "1 while the files of the certificate hold what cannot be used, and the one before is shown",
+            "1 while the TLS certificate files are unusable and the previous certificate is still served",
             move || i64::from(refused.refused.load(Ordering::Relaxed)),
         );
         if kept.days_left().is_some_and(|days| days < 0) {
-            tracing::error!("the certificate for users has run out: renew it, clients refuse it");
+            tracing::error!("the user-facing TLS certificate has expired, and clients reject it: renew it");
         }
         let (asks, asked) = mpsc::channel(1);
         let looking = tokio::spawn(look(Arc::clone(&kept), traces, asked));
@@ -129,7 +129,7 @@ async fn look(kept: Arc<Kept>, mut read: Option<[Trace; 2]>, mut asks: mpsc::Rec
             let reading = Arc::clone(&kept);
             // A disk may be slow.
             if tokio::task::spawn_blocking(move || reading.exchange()).await.is_err() {
-                tracing::error!("the reading of the certificate broke: this is a bug");
+                tracing::error!("the certificate reload task failed: this is a bug");
             }
         }
         if let Some(asked) = asked {
@@ -164,13 +164,14 @@ impl Kept {
                 *self.shown.write().unwrap_or_else(PoisonError::into_inner) = pair;
                 self.refused.store(false, Ordering::Relaxed);
                 self.exchanged.inc();
-                tracing::info!(days, "another certificate is shown to users from now on");
+                tracing::info!(days, "reloaded the user-facing TLS certificate");
             }
             Err(error) => {
                 self.refused.store(true, Ordering::Relaxed);
                 tracing::error!(
                     error = format!("{error:#}"),
-                    "the new certificate for users cannot be used, the one before is still shown: mend the files"
+                    "cannot use the new user-facing TLS certificate, so the previous one is still served: fix the \
+                     certificate files"
                 );
             }
         }
@@ -180,7 +181,7 @@ impl Kept {
         let pair = Pair::read(&self.certificate, &self.key)?;
         let runs_out = pair.ends_ms.unwrap_or(u64::MAX);
         if runs_out <= self.clock.agreed_ms() && self.shown().ends_ms.unwrap_or(u64::MAX) > runs_out {
-            bail!("the certificate in {} has run out already: put one there that has not", self.certificate.display());
+            bail!("the certificate in {} has expired: replace it with a valid one", self.certificate.display());
         }
         Ok(pair)
     }

@@ -23,11 +23,11 @@ impl Budget {
     pub(crate) fn new(most: u64, metrics: &Metrics) -> Self {
         let refused = metrics.counter(
             "ringmaster_unfinished_refused_total",
-            "Requests that were refused because unfinished ones hold all the memory that they may",
+            "Requests refused because partially received requests had reached their memory limit",
         );
         let budget = Self(Arc::new(Inner { most, held: AtomicU64::new(0), refused }));
         let held = budget.clone();
-        metrics.observe_gauge("ringmaster_unfinished_bytes", "Bytes of requests that are not whole yet", move || {
+        metrics.observe_gauge("ringmaster_unfinished_bytes", "Bytes held by partially received requests", move || {
             i64::try_from(held.0.held.load(Ordering::Relaxed)).unwrap_or(i64::MAX)
         });
         budget
@@ -59,8 +59,8 @@ impl Unfinished {
             inner.refused.inc();
             return Err(ApiError::new(
                 Code::Overloaded,
-                "this node has too many unfinished requests in hand and nothing was done: try again in a second, or use \
-                 another node",
+                "this node has too many partially received requests, and nothing was changed: try again in a second, \
+                 or use another node",
             ));
         }
         self.bytes.extend_from_slice(piece);

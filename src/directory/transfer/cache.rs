@@ -35,7 +35,7 @@ impl BlobCache {
     pub(crate) fn new(most_bytes: u64, metrics: &Metrics) -> Self {
         let expected = usize::try_from(most_bytes / 4096).unwrap_or(usize::MAX);
         let reads =
-            metrics.counter("ringmaster_reads_from_memory_total", "Reads of small files that needed no file server");
+            metrics.counter("ringmaster_reads_from_memory_total", "Reads of small files served from the node's cache");
         Self { blobs: Cache::with_weighter(expected, most_bytes, Size), reads }
     }
 

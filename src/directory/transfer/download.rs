@@ -199,7 +199,7 @@ impl Reader {
                 }
                 Err(error) if paused => {
                     let server_id = self.sources[open.source].at.server_id;
-                    tracing::debug!(%server_id, %error, "a download that paused is opened again");
+                    tracing::debug!(%server_id, %error, "reopening a paused download");
                 }
                 Err(error) => self.fail(open.source, error),
             }
@@ -264,7 +264,7 @@ async fn chunk(body: &mut Body, server_id: ServerId) -> Result<Bytes, BlobError>
             Ok(Some(Ok(bytes))) if bytes.is_empty() => {}
             Ok(Some(chunk)) => return chunk,
             Ok(None) => {
-                let cause = "its answer is shorter than what was asked for".to_owned();
+                let cause = "its response is shorter than requested".to_owned();
                 return Err(BlobError::Unreachable { server_id, cause });
             }
             Err(_) => return Err(stalled(server_id)),
@@ -273,5 +273,5 @@ async fn chunk(body: &mut Body, server_id: ServerId) -> Result<Bytes, BlobError>
 }
 
 fn stalled(server_id: ServerId) -> BlobError {
-    BlobError::Unreachable { server_id, cause: format!("it gave nothing for {} s", STALL.as_secs()) }
+    BlobError::Unreachable { server_id, cause: format!("it sent no data for {} s", STALL.as_secs()) }
 }

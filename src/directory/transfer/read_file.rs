@@ -127,7 +127,11 @@ impl Places {
             }
             reporter.note_blob_error(&failed.error);
             reporter.counters.fallovers.inc();
-            tracing::warn!(server_id = %failed.server_id, error = %failed.error, "a copy could not be read: the next one is");
+            tracing::warn!(
+                server_id = %failed.server_id,
+                error = %failed.error,
+                "cannot read a copy: trying the next one"
+            );
         };
         let (blobs, sources) = (node.blobs.clone(), self.sources(node));
         if self.is_lost_for_now() {
@@ -260,7 +264,7 @@ impl Reading {
             };
             let found = self.node.handle().read_local(look).await;
             self.ahead = found.map_err(|error| {
-                tracing::warn!(content_id = %id, %error, "the extents of a file that is being read cannot be looked up");
+                tracing::warn!(content_id = %id, %error, "cannot look up the extents of a file that is being read");
                 DownloadError::NoReplica
             })?;
         }
@@ -289,7 +293,7 @@ impl KeepPinned {
                 if let Err(error) =
                     node.propose(Proposal { operation: None, key: None, session: None, command: command.into() }).await
                 {
-                    tracing::debug!(%content_id, cause = ?error, "a file that is being read for a long time was not pinned");
+                    tracing::debug!(%content_id, cause = ?error, "cannot pin a file for a long-running read");
                     wait = PIN_AGAIN;
                 }
             }

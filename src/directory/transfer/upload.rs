@@ -77,23 +77,23 @@ pub struct Uploaded {
 #[derive(Debug, thiserror::Error)]
 pub enum UploadError {
     /// The body broke off, or was shorter or longer than its length.
-    #[error("the body broke off: {0}")]
+    #[error("the request body was interrupted: {0}")]
     ClientBroke(String),
     /// Nothing is wrong with the body: another node would take it.
     #[error("this node is stopping")]
     Stopping,
-    #[error("the body is larger than allowed")]
+    #[error("the request body exceeds the size limit")]
     TooLarge,
-    #[error("the body's SHA-256 is not the expected one")]
+    #[error("the SHA-256 of the request body does not match the expected value")]
     ChecksumMismatch,
     /// Every target was dropped; why, for each.
-    #[error("no file server is left that takes the body: {}", list(.0))]
+    #[error("no remaining file server accepts the data: {}", list(.0))]
     NoServerLeft(Vec<BlobError>),
     /// Every target was dropped, each because it has no room.
-    #[error("no file server has room for the body")]
+    #[error("no file server has enough free space for the data")]
     Full,
     /// A file server's receipt is for something else than what was sent to it.
-    #[error("a file server's receipt does not agree: {0}")]
+    #[error("a file server's receipt does not match: {0}")]
     Disagree(String),
 }
 
@@ -126,7 +126,7 @@ pub async fn upload<E: Display>(
         return Err(UploadError::TooLarge);
     }
     let Upload { blob_id, targets, length, max_bytes, expected_sha256, whole } = upload;
-    let unreadable = || UploadError::Disagree("the state of the whole's hash cannot be read".to_owned());
+    let unreadable = || UploadError::Disagree("cannot read the hash state of the file".to_owned());
     let digest = Digest::within(whole.as_ref()).ok_or_else(unreadable)?;
     let (body, frame, size) = (pin!(body), Bytes::new(), 0);
     let mut body = Checked { body, digest, frame, size, length, max_bytes, expected_sha256 };

@@ -44,9 +44,9 @@ impl fmt::Display for Poll {
             let comma = if at == 0 { "" } else { ", " };
             match said {
                 Some(ReachReply::Reached) => write!(f, "{comma}node {node} reaches it")?,
-                Some(ReachReply::NotReached { cause }) => write!(f, "{comma}node {node} does not ({cause})")?,
-                Some(ReachReply::CannotTell) => write!(f, "{comma}node {node} cannot tell")?,
-                None => write!(f, "{comma}node {node} does not answer")?,
+                Some(ReachReply::NotReached { cause }) => write!(f, "{comma}node {node} does not reach it ({cause})")?,
+                Some(ReachReply::CannotTell) => write!(f, "{comma}node {node} does not know")?,
+                None => write!(f, "{comma}node {node} does not respond")?,
             }
         }
         write!(f, " ({} voters)", self.voters)

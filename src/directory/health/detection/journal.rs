@@ -34,8 +34,8 @@ impl ServerJournal {
     pub(super) fn new(metrics: &Metrics) -> Self {
         let changes = metrics.counters(
             "ringmaster_fileserver_changes_total",
-            "Changes of file servers that this node has seen: joined, returned, down, draining, kept, removed, full, room, \
-             suspect, heard_again, refuses, writes",
+            "File server state changes seen by this node, by change: joined, returned, down, draining, kept, removed, \
+             full, room, suspect, heard_again, refuses, writes",
         );
         Self { seen: None, changes }
     }
@@ -66,14 +66,28 @@ impl ServerJournal {
                 // What is suspected is told where it is.
                 if let Some(reason) = reason {
                     let refusal = refusals.get(&id);
-                    tracing::info!(server_id = %id, epoch = %new.epoch, url, change, reason, refusal, "a file server has changed");
+                    tracing::info!(
+                        server_id = %id,
+                        epoch = %new.epoch,
+                        url,
+                        change,
+                        reason,
+                        refusal,
+                        "file server state changed"
+                    );
                 }
             }
         }
         for (id, old) in before.iter().filter(|(id, _)| !now.contains_key(id)) {
             self.count("removed");
-            let reason = "it was empty, and an admin had it removed";
-            tracing::info!(server_id = %id, epoch = %old.epoch, change = "removed", reason, "a file server has changed");
+            let reason = "it was empty, and an admin removed it";
+            tracing::info!(
+                server_id = %id,
+                epoch = %old.epoch,
+                change = "removed",
+                reason,
+                "file server state changed"
+            );
         }
     }
 
@@ -88,29 +102,29 @@ fn changes(before: Option<&Seen>, now: Seen) -> Vec<(&'static str, Option<&'stat
     let mut found = Vec::new();
     match (before.state, now.state) {
         (_, ServerState::Down) if before.state != ServerState::Down => {
-            found.push(("down", Some("a majority of the directory nodes does not reach it, or it is to begin anew")));
+            found.push(("down", Some("a quorum of directory nodes cannot reach it, or it has to register again")));
         }
         (ServerState::Down, ServerState::Down) => {}
         (ServerState::Down, _) => found.push(("returned", Some("it was down, and has registered again"))),
-        _ if now.epoch != before.epoch => found.push(("returned", Some("its process was started again"))),
+        _ if now.epoch != before.epoch => found.push(("returned", Some("its process was restarted"))),
         _ => {}
     }
     match (before.leaving, now.leaving) {
-        (false, true) => found.push(("draining", Some("an admin has it emptied"))),
-        (true, false) => found.push(("kept", Some("an admin takes it back, it is not emptied any more"))),
+        (false, true) => found.push(("draining", Some("an admin started draining it"))),
+        (true, false) => found.push(("kept", Some("an admin cancelled the drain"))),
         _ => {}
     }
     match (before.full, now.full) {
         (false, true) if now.refuses => {
-            found.push(("full", Some("its disk takes no writes: nothing new is sent there")))
+            found.push(("full", Some("its disk does not accept writes, so it receives no new data")))
         }
-        (false, true) => found.push(("full", Some("less than 2 % of its room is left: nothing new is sent there"))),
-        (true, false) => found.push(("room", Some("its disk takes writes, and more than 4 % of its room is free"))),
+        (false, true) => found.push(("full", Some("it has less than 2% free space, so it receives no new data"))),
+        (true, false) => found.push(("room", Some("its disk accepts writes and has more than 4% free space"))),
         _ => {}
     }
     match (before.refuses, now.refuses) {
-        (false, true) => found.push(("refuses", Some("its disk takes no writes; what is on it is read"))),
-        (true, false) if now.state != ServerState::Down => found.push(("writes", Some("its disk takes writes again"))),
+        (false, true) => found.push(("refuses", Some("its disk does not accept writes; existing copies are still read"))),
+        (true, false) if now.state != ServerState::Down => found.push(("writes", Some("its disk accepts writes again"))),
         _ => {}
     }
     match (before.suspect, now.suspect) {

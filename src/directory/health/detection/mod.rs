@@ -51,12 +51,12 @@ impl Counts {
     fn new(metrics: &Metrics) -> Self {
         let buckets = [1.0, 2.0, 4.0, 5.0, 6.0, 7.0, 8.0, 10.0, 15.0, 30.0, 60.0, 300.0];
         Self {
-            suspect: metrics.gauge("ringmaster_fileservers_suspect", "File servers up that this node does not hear of"),
+            suspect: metrics.gauge("ringmaster_fileservers_suspect", "File servers that are marked up but do not respond to this node"),
             down: metrics
-                .counter("ringmaster_fileserver_down_total", "File servers that this node as leader has declared down"),
+                .counter("ringmaster_fileserver_down_total", "File servers that this node declared down as leader"),
             seconds: metrics.histogram(
                 "ringmaster_detection_seconds",
-                "Time from the last sign of life of a dead file server to the entry that says so",
+                "Time from the last contact with a failed file server until it is recorded as down",
                 buckets,
             ),
         }
@@ -135,7 +135,7 @@ impl Detection {
         let servers = match self.node.handle().read_local_as(QueryKind::Job, |store| query::servers(store)).await {
             Ok(servers) => servers,
             Err(error) => {
-                tracing::warn!(%error, "the file servers' rows cannot be read: none is watched");
+                tracing::warn!(%error, "cannot read the file server records: no file server is monitored");
                 return;
             }
         };
@@ -220,23 +220,35 @@ async fn consult(
     let poll = consult::consult(node.handle(), lookout, server_id, epoch).await;
     let silent_ms = u64::try_from(heard.elapsed().as_millis()).unwrap_or(u64::MAX);
     if !poll.condemns() {
-        tracing::info!(%server_id, %epoch, silent_ms, %poll, "the directory nodes were asked about a silent file server: it stays");
+        tracing::info!(
+            %server_id,
+            %epoch,
+            silent_ms,
+            %poll,
+            "polled the directory nodes about an unresponsive file server: it stays up"
+        );
         return None;
     }
     let proposal = Proposal { operation: None, key: None, session: None, command: Command::ServerDown(down) };
     match node.handle().propose(proposal).await {
         Ok(Ok(_)) => {
             let after = heard.elapsed();
-            tracing::warn!(%server_id, %epoch, silent_ms, %poll, "file server is declared down: a majority of the directory nodes does not reach it");
+            tracing::warn!(
+                %server_id,
+                %epoch,
+                silent_ms,
+                %poll,
+                "declared a file server down: a quorum of directory nodes cannot reach it"
+            );
             Some(DeclaredDown { after })
         }
         // Somebody else was faster, or the server has returned in between.
         Ok(Err(rejection)) => {
-            tracing::info!(%server_id, %epoch, reason = rejection.detail, "file server is not declared down");
+            tracing::info!(%server_id, %epoch, reason = rejection.detail, "the file server was not declared down");
             None
         }
         Err(error) => {
-            tracing::warn!(%server_id, %epoch, %error, "that a file server is down could not be entered, and will be tried again");
+            tracing::warn!(%server_id, %epoch, %error, "cannot record that a file server is down; retrying");
             None
         }
     }

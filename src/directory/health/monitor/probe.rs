@@ -61,7 +61,7 @@ impl Prober {
     /// Why that server did not respond.
     pub(crate) async fn generation(&self, uuid: ServerUuid, url: &str) -> Result<Option<Allegiance>, String> {
         let response = tokio::time::timeout(DEADLINE, self.send(uuid, url)).await;
-        let response = response.map_err(|_| format!("no response in {} s", DEADLINE.as_secs()))??;
+        let response = response.map_err(|_| format!("no response within {} s", DEADLINE.as_secs()))??;
         let stamp = Stamp::read(|name| response.headers().get(name).map(|value| value.as_bytes()))?;
         let nodes = response.headers().get(DIRECTORY_NODES).and_then(|nodes| nodes.to_str().ok()).unwrap_or_default();
         Ok(stamp.map(|stamp| Allegiance { stamp, nodes: nodes.split_whitespace().map(str::to_owned).collect() }))
@@ -75,7 +75,7 @@ impl Prober {
     pub(crate) async fn ask(&self, uuid: ServerUuid, url: &str, patience: Duration) -> Result<Health, String> {
         let asking = async { health(self.send(uuid, url).await?).await };
         let answered = tokio::time::timeout(patience, asking).await;
-        answered.map_err(|_| format!("no answer in {} s", patience.as_secs()))?
+        answered.map_err(|_| format!("no response within {} s", patience.as_secs()))?
     }
 
     /// Asks who is at the address. Takes a second at the most.
@@ -85,11 +85,11 @@ impl Prober {
     pub(crate) async fn probe(&self, cluster_id: ClusterId, at: &ServerAddress) -> Result<(), String> {
         let health = self.ask(at.uuid, &at.url, DEADLINE).await?;
         if (health.cluster_id, health.server_id) != (Some(cluster_id), Some(at.server_id)) {
-            return Err("another server answers at its address".to_owned());
+            return Err("a different server responds at its address".to_owned());
         }
         if health.epoch != Some(at.epoch) {
             let epoch = health.epoch.map_or("none".to_owned(), |epoch| epoch.to_string());
-            return Err(format!("it answers with epoch {epoch}, {} is the one expected", at.epoch));
+            return Err(format!("it reports epoch {epoch}, expected {}", at.epoch));
         }
         Ok(())
     }
@@ -97,14 +97,14 @@ impl Prober {
 
 async fn health(mut answer: Response) -> Result<Health, String> {
     if !answer.status().is_success() {
-        return Err(format!("it answers {}", answer.status()));
+        return Err(format!("it responded with {}", answer.status()));
     }
     let mut body = Vec::new();
     while let Some(piece) = answer.chunk().await.map_err(|error| ringmaster_trust::why(&error))? {
         body.extend_from_slice(&piece);
         if body.len() > MAX_HEALTH_BYTES {
-            return Err("what answers at its address is no file server".to_owned());
+            return Err("the process at its address is not a file server".to_owned());
         }
     }
-    serde_json::from_slice(&body).map_err(|_| "what answers at its address is no file server".to_owned())
+    serde_json::from_slice(&body).map_err(|_| "the process at its address is not a file server".to_owned())
 }

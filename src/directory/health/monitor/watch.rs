@@ -86,7 +86,7 @@ impl ServerWatch {
             return;
         }
         sight.heartbeat = Some((now, heartbeat));
-        sight.alive(server_id, epoch, now, "a heartbeat came");
+        sight.alive(server_id, epoch, now, "a heartbeat arrived");
     }
 
     /// A probe reached the server.
@@ -108,7 +108,7 @@ impl ServerWatch {
             sight.failed.get_or_insert_with(|| cause.to_owned());
             sight.tell(server_id);
             let silent_ms = millis(sight.heard.elapsed());
-            tracing::info!(%server_id, %epoch, silent_ms, cause, "a probe does not reach the suspect file server either");
+            tracing::info!(%server_id, %epoch, silent_ms, cause, "the probe of a suspect file server also failed");
         }
     }
 
@@ -254,13 +254,13 @@ impl Sight {
         if self.heartbeat.as_ref().is_some_and(|(_, last)| last.stops && last.epoch == epoch) {
             // It lives, and takes nothing new until it is back.
             (self.epoch, self.heard) = (epoch, now);
-            self.failed.get_or_insert_with(|| "it stops".to_owned());
+            self.failed.get_or_insert_with(|| "it is shutting down".to_owned());
             self.tell(server_id);
             return;
         }
         if self.told {
             let silent_ms = millis(now.saturating_duration_since(self.heard));
-            tracing::info!(%server_id, %epoch, silent_ms, sign, "file server is heard of again");
+            tracing::info!(%server_id, %epoch, silent_ms, sign, "file server responds again");
         }
         self.epoch = epoch;
         self.renew(now);
@@ -272,8 +272,8 @@ impl Sight {
         }
         self.told = true;
         let (epoch, silent_ms) = (self.epoch, millis(self.heard.elapsed()));
-        let reason = self.failed.as_deref().unwrap_or("its heartbeats do not come");
-        tracing::warn!(%server_id, %epoch, silent_ms, reason, "file server is suspect: nothing new is sent there");
+        let reason = self.failed.as_deref().unwrap_or("its heartbeats are missing");
+        tracing::warn!(%server_id, %epoch, silent_ms, reason, "file server is suspect and receives no new data");
     }
 }
 

@@ -52,7 +52,7 @@ pub struct Wish {
 pub enum NoPlace {
     #[error("no file server is up")]
     NoFileServer,
-    #[error("no file server has room")]
+    #[error("no file server has enough free space")]
     Full,
     #[error("too many files are being written: try again in a moment")]
     Busy,

@@ -56,7 +56,7 @@ pub(crate) async fn run(node: App) {
         }
         match round(&node).await {
             Ok(busy) => is_busy = busy,
-            Err(error) => tracing::debug!(error = format!("{error:#}"), "the secrets are looked at again in a moment"),
+            Err(error) => tracing::debug!(error = format!("{error:#}"), "cannot check the cluster secrets; retrying"),
         }
     }
 }
@@ -81,7 +81,7 @@ async fn round(node: &App) -> anyhow::Result<bool> {
         match ask_leader(node.handle(), &PeerCall::Secrets(SecretsCall::Progress)).await {
             // What it waits for with other keys says nothing of these.
             Ok(PeerReply::Secrets(reply)) if reply.names() != node.secrets.kept().ring.ids() => {
-                vec!["the node that leads: its file has other keys, or in another order".to_owned()]
+                vec!["the leader: its secret file has different keys, or a different order".to_owned()]
             }
             Ok(PeerReply::Secrets(reply)) => reply.waits_for,
             _ => vec!["a leader".to_owned()],
@@ -112,7 +112,7 @@ async fn wrap_anew(node: &App, wrapped: Option<&WrappedKey>) -> anyhow::Result<(
     let next = wrap(secret, &data_key, node.clock.random());
     change(node, command::WrapKey { before: wrapped.cloned(), next: next.clone() }.into()).await?;
     node.secrets.learn(Some(&next));
-    tracing::info!(secret = %next.by, "the data key is wrapped by the cluster secret in use");
+    tracing::info!(secret = %next.by, "the data key is now wrapped by the active cluster secret");
     Ok(())
 }
 
@@ -120,7 +120,8 @@ async fn wrap_anew(node: &App, wrapped: Option<&WrappedKey>) -> anyhow::Result<(
 /// since no node has a data key meanwhile.
 async fn end_credentials(node: &App) -> anyhow::Result<()> {
     tracing::warn!(
-        "the cluster secret was stolen: all sessions, access keys, links, one-time codes and invitations end"
+        "the cluster secret is marked as stolen: revoking all sessions, access keys, links, one-time codes and \
+         invitations"
     );
     let mut from = UserId(0);
     loop {

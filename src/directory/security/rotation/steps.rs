@@ -63,7 +63,10 @@ pub(super) async fn step(
         }
         None => {
             change(node, command::FollowRotation { before: rotation, next: None }.into()).await?;
-            tracing::info!(secret = %to, "the cluster has another secret, and the one before is believed no more");
+            tracing::info!(
+                secret = %to,
+                "the cluster secret was rotated, and the previous secret is no longer trusted"
+            );
             Ok(Vec::new())
         }
     }
@@ -105,7 +108,7 @@ async fn find_or_make(node: &App, rotation: Rotation) -> anyhow::Result<Vec<Stri
     // Into the file first: a name without a key would have the next leader look for it.
     write(node, KeyRing::new(keys, Vec::new())?).await?;
     change(node, command::FollowRotation { before: rotation, next: Some(Rotation { to: Some(to) }) }.into()).await?;
-    tracing::info!(secret = %to, "a new cluster secret was made");
+    tracing::info!(secret = %to, "generated a new cluster secret");
     Ok(Vec::new())
 }
 
@@ -128,7 +131,7 @@ async fn waited_for(node: &App, ring: &KeyRing, leader: Option<u64>) -> anyhow::
             Err(cause) => waits_for.push(format!("node {id}: {cause}")),
             Ok(told) if told.names() == names => {}
             Ok(SecretsReply { fault: Some(fault), .. }) => waits_for.push(format!("node {id}: {fault}")),
-            Ok(_) => waits_for.push(format!("node {id}: its file has other keys, or in another order")),
+            Ok(_) => waits_for.push(format!("node {id}: its secret file has different keys, or a different order")),
         }
     }
     let authorities = node.secrets.credentials.authorities();
@@ -136,9 +139,9 @@ async fn waited_for(node: &App, ring: &KeyRing, leader: Option<u64>) -> anyhow::
         let believed = node.servers.last(server.server_id).map(|heartbeat| heartbeat.authorities);
         let why = match believed {
             Some(believed) if believed == authorities => continue,
-            Some(_) => "it has not followed yet",
+            Some(_) => "it has not switched to the new secret yet",
             None if server.state == ServerState::Down => "it is down: start it, or remove it",
-            None => "it is not heard of",
+            None => "it does not respond",
         };
         waits_for.push(format!("file server {} at {}: {why}", server.server_id, server.url));
     }
@@ -156,9 +159,9 @@ async fn ask_one(node: &App, id: NodeId, call: &SecretsCall) -> Result<SecretsRe
     let call = PeerCall::Secrets(call.clone());
     match tokio::time::timeout(PATIENCE, ask(node.handle(), id, &call)).await {
         Ok(Ok(PeerReply::Secrets(reply))) => Ok(reply),
-        Ok(Ok(_)) => Err("it answers something else: bring it to this release".to_owned()),
+        Ok(Ok(_)) => Err("its response is unexpected: upgrade it to this release".to_owned()),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("it does not answer: start it, or remove it".to_owned()),
+        Err(_) => Err("it does not respond: start it, or remove it".to_owned()),
     }
 }
 

@@ -75,7 +75,7 @@ impl Secrets {
             let done = match call {
                 SecretsCall::Tell => Ok(()),
                 // Late words of a former leader would bring a key back that has ended.
-                SecretsCall::Take { term, .. } if term < now => Err(anyhow!("another node leads by now")),
+                SecretsCall::Take { term, .. } if term < now => Err(anyhow!("another node is now the leader")),
                 SecretsCall::Take { keys, .. } => keys.read().and_then(|ring| self.write(ring)),
                 SecretsCall::Try => self.check_writable(),
                 SecretsCall::Give => {

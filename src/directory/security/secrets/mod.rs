@@ -126,8 +126,8 @@ impl Secrets {
         if self.data.read().unwrap_or_else(PoisonError::into_inner).is_some() {
             return Ok(());
         }
-        let detail = "this node does not have the cluster's data key yet and nothing was done: try again in a second, and \
-                      should that not help look at `cluster.secret_file` of the node";
+        let detail = "this node does not have the cluster's data key yet, and nothing was changed: try again in a \
+            second. If the error persists, check the node's `cluster.secret_file`";
         Err(ApiError::new(Code::NoLeader, detail))
     }
 
@@ -149,8 +149,8 @@ impl Secrets {
             tracing::error!(
                 %secret,
                 file = %self.file.display(),
-                "the data key is wrapped by a cluster secret that this node does not have: users are served again once it \
-                 stands in the file"
+                "the data key is wrapped by a cluster secret that this node does not have: add that secret to the \
+                 secret file to serve users again"
             );
         }
     }
@@ -161,7 +161,7 @@ impl Secrets {
         let read = KeyRing::read(&self.file).and_then(|ring| self.take(ring));
         let now = read.err().map(|error| format!("{error:#}"));
         if let Some(error) = now.as_ref().filter(|_| *fault != now) {
-            tracing::error!(error, "the file with the cluster secret cannot be used, the keys from before hold");
+            tracing::error!(error, "cannot use the cluster secret file: the previous keys remain in use");
         }
         *fault = now;
     }
@@ -187,7 +187,7 @@ impl Secrets {
 
     fn by_hand(&self) -> String {
         format!(
-            "{} cannot be written by the node: make its folder writable for it, or change the secret by hand \
+            "the node cannot write {}: make its folder writable for the node, or change the secret manually \
              (docs/operate/operations.md, \"The cluster secret\")",
             self.file.display()
         )
@@ -206,10 +206,13 @@ impl Secrets {
             certified_ms = self.clock.agreed_ms();
         }
         let names = ring.ids().iter().map(SecretId::to_string).collect::<Vec<_>>().join(" ");
-        tracing::info!(keys = names, "the cluster secret was changed: the first key is in use, all are believed");
+        tracing::info!(
+            keys = names,
+            "the cluster secret was changed: the first key is active, and all keys are trusted"
+        );
         self.keep(Kept { ring, authorities, certified_ms });
         // What was waited for before says nothing of these keys.
-        self.note_waits(vec!["an answer of the others".to_owned()]);
+        self.note_waits(vec!["a response from the other nodes".to_owned()]);
         Ok(())
     }
 
@@ -232,7 +235,7 @@ impl Secrets {
             Ok(())
         });
         if let Err(error) = renewed {
-            tracing::error!(error = format!("{error:#}"), "the node's certificate could not be renewed");
+            tracing::error!(error = format!("{error:#}"), "cannot renew the node's certificate");
         }
     }
 

@@ -29,7 +29,7 @@ impl Caller {
         let command = Command::MakeInvite(command::MakeInvite { user, hash, ttl_ms });
         match self.propose(name.operation(node, user, &Asked::change(command.clone())), command).await? {
             Outcome::Session { expires_at } => {
-                tracing::info!(%user, "an admin has made an invitation");
+                tracing::info!(%user, "an admin created an invitation");
                 Ok(MadeInvite { invite, hash, expires_at })
             }
             other => Err(ApiError::unexpected(&other)),

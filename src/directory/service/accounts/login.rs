@@ -61,7 +61,7 @@ pub async fn log_in(node: &App, asked: LogIn, by: &Connection, agent: String) ->
     let password_hash = match proof {
         Proof::Code(hash) => set_by_code(node, &user, hash, asked.new_password).await?,
         Proof::Right if asked.new_password.is_some_and(|new| !new.is_empty() && new != asked.password) => {
-            let detail = "new_password only goes with a one-time code: log in without it, then call POST /password";
+            let detail = "new_password is accepted only with a one-time code: log in without it, then change the password";
             return Err(ApiError::invalid(detail));
         }
         Proof::Right | Proof::AlreadySet | Proof::Wrong => user.password_hash,
@@ -112,8 +112,8 @@ async fn prove(node: &App, asked: &LogIn, user: Option<&User>, like_code: bool, 
 /// The hash of the password that a user sets by a one-time code.
 async fn set_by_code(node: &App, user: &User, code: Sha256, new: Option<String>) -> ApiResult<String> {
     let Some(new) = new else {
-        let detail = "this is a one-time code: choose a password, and send it as new_password with the code (`ringmaster \
-                      login NAME --code CODE`)";
+        let detail = "this is a one-time code: log in with the code and a new password (API: `new_password`; CLI: \
+            `ringmaster login NAME --code CODE`)";
         return Err(ApiError::new(Code::Forbidden, detail));
     };
     check_password(&new, &user.username)?;
@@ -121,6 +121,6 @@ async fn set_by_code(node: &App, user: &User, code: Sha256, new: Option<String>)
     let (user, proof) = (user.user_id, PasswordProof::Code(code));
     let command = command::SetPassword { user, password_hash: password_hash.clone(), proof, keep: None };
     node.command(command.into()).await?;
-    tracing::info!(%user, "a user has set a password by a one-time code");
+    tracing::info!(%user, "a user set a password with a one-time code");
     Ok(password_hash)
 }

@@ -165,7 +165,7 @@ impl Caller {
         })?;
         let identity = identity(issuer, &claims);
         self.change(|user| command::LinkIdentity { user, identity }.into()).await?;
-        tracing::info!("a user has linked an identity");
+        tracing::info!("a user linked an identity");
         Ok(())
     }
 
@@ -185,7 +185,7 @@ impl Caller {
 }
 
 fn configured(node: &Node) -> ApiResult<&OidcLogins> {
-    let detail = "no issuer is configured here, `oidc.issuer` would be it: log in with a password";
+    let detail = "single sign-on is not configured (`oidc.issuer`): log in with a password";
     node.by_issuer.as_ref().ok_or_else(|| ApiError::new(Code::NotFound, detail))
 }
 
@@ -240,8 +240,8 @@ async fn prove(node: &App, shown: Shown, by: &Connection) -> ApiResult<Claims> {
         }
         // Nobody but the issuer has had a hand in it.
         IdentityProviderError::Token(_) | IdentityProviderError::Wrong(_) => {
-            let detail = "the issuer does not answer as it should: log in with a password, and have an admin look into this \
-                          node's log, which has the reason under this request id";
+            let detail = "the identity provider sent an invalid response: log in with a password, and ask an admin to \
+                search this node's log for this request id";
             ApiError::new(Code::IssuerUnavailable, detail).because(&error)
         }
     })
@@ -324,16 +324,16 @@ async fn heed(
     let Heard { is_change, groups, unknown, full } = heard;
     if !unknown.is_empty() {
         let (count, some) = (unknown.len(), unknown.iter().take(10).map(|name| excerpt(name)).collect::<Vec<_>>());
-        let detail = "ignoring claimed groups that are not here: create them, or map them with `oidc.group_map`";
+        let detail = "ignoring claimed groups that do not exist: create them, or map them with `oidc.group_map`";
         tracing::info!(%user_id, count, ?some, "{detail}");
     }
     if !full.is_empty() {
-        let detail = "the issuer names groups that have 500 members, or the user is in 100: they are passed over";
+        let detail = "ignoring claimed groups: they already have 500 members, or the user is already in 100 groups";
         tracing::warn!(%user_id, ?full, "{detail}");
     }
     if is_change {
         change(node, by, command::HeedIssuer { identity: identity.clone(), admin, groups }.into()).await?;
-        tracing::info!(%user_id, says_admin = admin, "the issuer's word has changed the rights of a user");
+        tracing::info!(%user_id, says_admin = admin, "updated a user's rights from the identity provider's claims");
     }
     Ok(())
 }
@@ -350,12 +350,12 @@ fn unlinked() -> ApiError {
 }
 
 fn none_under_way() -> ApiError {
-    let detail = "no login by the issuer is under way in this browser, or it was used, or took longer than ten minutes: begin \
-                  again with GET /oidc/begin";
+    let detail = "this single sign-on attempt was not started in this browser, was already used, or took longer than \
+        ten minutes: start the login again";
     ApiError::new(Code::Unauthenticated, detail)
 }
 
 fn unavailable() -> ApiError {
-    let detail = "the issuer does not answer at the moment: try again in a minute, or log in with a password";
+    let detail = "the identity provider does not respond: try again in a minute, or log in with a password";
     ApiError::new(Code::IssuerUnavailable, detail)
 }

@@ -27,7 +27,7 @@ impl Caller {
         };
         let (user, token_hash, again) = self.read_in_person(look).await?;
         let user =
-            user.ok_or_else(|| ApiError::new(Code::Unauthenticated, "there is no such account: log in again"))?;
+            user.ok_or_else(|| ApiError::new(Code::Unauthenticated, "the account does not exist: log in again"))?;
         check_password(&new, &user.username)?;
         // A retry gets the first response, although its old password is no longer right. A stolen session allows no more
         // guesses than a login does.
@@ -40,7 +40,7 @@ impl Caller {
             let right = node.passwords.is_right(old, Some(user.password_hash.clone()), Standing::Known).await?;
             guess.ends(right, Instant::now());
             if !right {
-                return Err(ApiError::new(Code::Forbidden, "the old password is wrong: send the one that holds now"));
+                return Err(ApiError::new(Code::Forbidden, "the old password is wrong: enter your current password"));
             }
         }
         let password_hash = node.passwords.hash(new, node.clock.random(), Standing::Known).await?;
@@ -54,7 +54,7 @@ impl Caller {
             retry.ends_as_retry(&result, Instant::now());
         }
         result?;
-        tracing::info!(user_id = %user.user_id, "a user has changed the password");
+        tracing::info!(user_id = %user.user_id, "a user changed their password");
         Ok(())
     }
 }

@@ -17,6 +17,6 @@ pub async fn reset_admin(node: &App, username: String, password: String) -> ApiR
     let command = Command::ResetAdmin(command::ResetAdmin { username, password_hash });
     let (user_id, username) =
         account(node.propose(Proposal { operation: None, key: None, session: None, command }).await?)?;
-    tracing::warn!(%user_id, "an operator with the cluster secret has reset the password of an admin");
+    tracing::warn!(%user_id, "an operator reset an admin's password with the cluster secret");
     Ok((user_id, username))
 }

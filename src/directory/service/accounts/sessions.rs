@@ -60,7 +60,7 @@ impl Caller {
         let opened = self.read_in_person(|store, session| query::opened_at(store, &session.token_hash)).await?;
         let since = opened.map_or(u64::MAX, |at| self.node().clock.agreed_ms().saturating_sub(at.0));
         if since > JUST_MS {
-            let detail = "this needs a login of the last quarter of an hour: log out, log in again, and do it then";
+            let detail = "this action requires a login within the last 15 minutes: log out, log in again, and retry";
             return Err(ApiError::new(Code::Forbidden, detail));
         }
         Ok(())
@@ -85,5 +85,5 @@ impl Caller {
 }
 
 pub fn no_session() -> ApiError {
-    ApiError::new(Code::NotFound, "you have no such session: GET /sessions lists those that you have")
+    ApiError::new(Code::NotFound, "you have no such session: check the list of your sessions")
 }

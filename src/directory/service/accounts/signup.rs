@@ -62,10 +62,10 @@ fn admission(node: &App, asked: &Signup) -> ApiResult<Admission> {
         (Some(code), None) if is_setup_code(node, code) => Ok(Admission::Setup),
         (Some(_), None) => Err(ApiError::new(
             Code::Forbidden,
-            "this is not the setup code: the log of each directory node shows it, and `ringmaster setup-code` prints it",
+            "the setup code is wrong: find it in the log of any directory node, or run `ringmaster setup-code`",
         )),
         (Some(_), Some(_)) => {
-            Err(ApiError::invalid("both a setup code and an invitation are given: send the one that you have"))
+            Err(ApiError::invalid("both a setup code and an invitation were given: use only one of them"))
         }
     }
 }

@@ -70,7 +70,7 @@ impl Caller {
         let code = SetupCode::from_mac(&mac).to_string();
         let command = make(admin, username.clone(), hash_of(&code));
         self.propose(name.operation(node, admin, &Asked::change(command.clone())), command).await?;
-        tracing::info!(%admin, "an admin has given a user a one-time code");
+        tracing::info!(%admin, "an admin issued a one-time code for a user");
         let expires_at = WallTime(node.clock.agreed_ms().saturating_add(CODE_TTL_MS));
         Ok(OneTimeCode { username, code, expires_at })
     }
@@ -84,7 +84,7 @@ impl Caller {
         let name = username.clone();
         self.change_as_admin(|user| command::SetAccount { user, username: name, disabled, admin }.into()).await?;
         let by = self.user().await?;
-        tracing::info!(admin = %by, ?disabled, is_admin = ?admin, "an admin has changed an account");
+        tracing::info!(admin = %by, ?disabled, is_admin = ?admin, "an admin changed an account");
         self.shown(username).await?.ok_or_else(nobody)
     }
 
@@ -100,7 +100,7 @@ impl Caller {
     ) -> ApiResult<UserStat> {
         let user = self.user_named(username.clone()).await?.user_id;
         self.change_of(self.user().await?, command::SetQuota { user, max_bytes, max_files }.into()).await?;
-        tracing::info!(user_id = user.0, ?max_bytes, ?max_files, "an admin has set a user's quota");
+        tracing::info!(user_id = user.0, ?max_bytes, ?max_files, "an admin set a user's quota");
         self.user_named(username).await
     }
 
@@ -114,7 +114,7 @@ impl Caller {
         let name = username.clone();
         self.change_as_admin(|user| command::RemoveAccount { user, username: name, heir }.into()).await?;
         let by = self.user().await?;
-        tracing::info!(admin = %by, "an admin has an account removed");
+        tracing::info!(admin = %by, "an admin requested the removal of an account");
         self.shown(username).await
     }
 
@@ -125,5 +125,5 @@ impl Caller {
 }
 
 fn nobody() -> ApiError {
-    ApiError::new(Code::NotFound, "there is no user of that name: see `ringmaster users`, or GET /admin/users")
+    ApiError::new(Code::NotFound, "there is no user of that name: check the list of users")
 }

@@ -34,7 +34,7 @@ impl Caller {
     pub async fn hold(&self, hold_id: HoldId, ttl_ms: u64, renew: bool) -> ApiResult<()> {
         self.change_as_admin(|_| command::Hold { hold_id, ttl_ms, renew }.into()).await?;
         if !renew {
-            tracing::info!(%hold_id, ttl_ms, "a backup keeps garbage from going");
+            tracing::info!(%hold_id, ttl_ms, "a backup has started: garbage collection is paused");
         }
         Ok(())
     }
@@ -57,7 +57,7 @@ impl Caller {
         let permit = node.index_streams.clone().try_acquire_owned().map_err(|_| {
             ApiError::new(
                 Code::TooManyRequests,
-                "this node sends an index to others already: try again, or ask another node",
+                "this node is already sending its index to other backups: try again, or use another node",
             )
         })?;
         let (sender, mut pieces) = mpsc::channel::<Result<Bytes, String>>(WAITING);
@@ -66,17 +66,17 @@ impl Caller {
             let (runtime, last) = (tokio::runtime::Handle::current(), sender.clone());
             let write = move |store: &dyn ReadStore, applied: u64| {
                 let cluster =
-                    query::cluster_info(store)?.ok_or_else(|| Fault("the cluster is not set up yet".to_owned()))?;
+                    query::cluster_info(store)?.ok_or_else(|| Fault("the cluster is not initialized yet".to_owned()))?;
                 let schema = query::schema(store)?.map_or(0, |schema| schema.0);
                 let head = Head::new(cluster.cluster_id.to_string(), cluster.name, applied, schema, clock.wall_ms());
                 write_index(store, &head, &mut |piece| {
                     runtime
                         .block_on(sender.send_timeout(Ok(piece.into()), STALL))
-                        .map_err(|_| Fault("the reader of the index went away".to_owned()))
+                        .map_err(|_| Fault("the client stopped reading the index".to_owned()))
                 })
             };
             if let Err(error) = handle.read_whole(write).await {
-                tracing::warn!(%error, "an index was not sent as a whole");
+                tracing::warn!(%error, "an index transfer was incomplete");
                 // The connection is broken off: what came is no whole index.
                 let _ = last.send_timeout(Err(error.to_string()), STALL).await;
             }
@@ -86,7 +86,7 @@ impl Caller {
         let first = match pieces.recv().await {
             Some(Ok(first)) => first,
             Some(Err(cause)) => return Err(ApiError::no_leader().because(cause)),
-            None => return Err(ApiError::internal("an index ended before it began")),
+            None => return Err(ApiError::internal("the index stream ended before its first block")),
         };
         let rest = stream::unfold((Some(first), pieces), |(first, mut pieces)| async move {
             let next = match first {
@@ -106,7 +106,7 @@ impl Caller {
         let node = self.node();
         let holders = self.read_as_admin(move |store| query::holders(store, blob_id)).await?;
         if holders.is_empty() {
-            return Err(ApiError::new(Code::NotFound, "no file server has this blob: begin the backup again"));
+            return Err(ApiError::new(Code::NotFound, "no file server has this blob: restart the backup"));
         }
         let mut sources: Vec<ServerAddress> = holders.iter().map(address).collect();
         sources.sort_by_key(|at| node.servers.is_suspect(at.server_id)); // Stable: the others stay in order.
@@ -116,7 +116,7 @@ impl Caller {
         let reporter = node.clone();
         let report = move |failed: SourceFailed| {
             reporter.note_blob_error(&failed.error);
-            tracing::warn!(server_id = %failed.server_id, error = %failed.error, "a copy could not be read for a backup");
+            tracing::warn!(server_id = %failed.server_id, error = %failed.error, "cannot read a copy for a backup");
         };
         let opened = download(node.blobs.clone(), Blob { id: blob_id, sha256: None }, sources, range, report).await;
         opened.map(Some).map_err(unavailable)
@@ -127,11 +127,12 @@ fn unavailable(error: DownloadError) -> ApiError {
     match error {
         DownloadError::NoReplica => ApiError::new(
             Code::NoReplicaAvailable,
-            "no copy of a file can be reached at the moment: back up again when its file servers are back",
+            "no copy of a file is currently reachable: back up again when its file servers are back",
         ),
         DownloadError::Corrupt => ApiError::new(
             Code::DataCorrupt,
-            "every copy of a file is damaged: see `ringmaster replication status`, and back up again when it is mended or removed",
+            "every copy of a file is damaged: see `ringmaster replication status`, and back up again when the file is \
+             repaired or removed",
         ),
     }
 }

@@ -25,7 +25,7 @@ impl Caller {
         let node = self.node();
         let ttl_ms = ttl_ms.unwrap_or(USUAL_TTL_MS);
         if !(1000..=LONGEST_TTL_MS).contains(&ttl_ms) {
-            return Err(ApiError::invalid("a join token holds for a second to 30 days: give ttl_ms within that"));
+            return Err(ApiError::invalid("the lifetime of a join token (ttl_ms) must be between 1 second and 30 days"));
         }
         let ends_ms = node.clock.agreed_ms().saturating_add(ttl_ms);
         let kept = node.secrets.kept();
@@ -35,7 +35,7 @@ impl Caller {
             ends_ms,
             replaces,
         };
-        tracing::info!(token = %made.id, ttl_ms, "a join token was made");
+        tracing::info!(token = %made.id, ttl_ms, "created a join token");
         Ok(MadeToken { token: made.sign(kept.ring.first()), expires_at: WallTime(ends_ms) })
     }
 }

@@ -100,7 +100,7 @@ pub(crate) async fn add_node(
 ) -> ApiResult<MemberProgress> {
     let (url, peer) = addresses(url, peer)?;
     if node == 0 {
-        return Err(ApiError::invalid("0 is no node's id: ids begin at 1"));
+        return Err(ApiError::invalid("0 is not a valid node id: ids start at 1"));
     }
     Ok(shown(&at.handle().change(change(node, url, peer)).await?))
 }
@@ -142,7 +142,7 @@ impl From<MembershipError> for ApiError {
             MembershipError::Busy(text) => Self::new(Code::ChangeUnderWay, text),
             MembershipError::Unknown(cause) => Self::new(
                 Code::OutcomeUnknown,
-                "the change may or may not have been made: ask for the same again, or see `ringmaster cluster status`",
+                "the change may or may not have been made: repeat the request, or check `ringmaster cluster status`",
             )
             .because(cause),
             MembershipError::NoLeader(cause) | MembershipError::Stopped(cause) => Self::no_leader().because(cause),

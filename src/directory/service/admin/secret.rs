@@ -26,7 +26,7 @@ impl Caller {
     pub async fn change_secret(&self) -> ApiResult<SecretChange> {
         if !self.secret_change().await?.under_way {
             let refused = |why: String| {
-                let detail = format!("nothing was changed, since all directory nodes have to take part: {why}");
+                let detail = format!("nothing was changed, because all directory nodes must participate: {why}");
                 ApiError::new(Code::InvalidRequest, detail)
             };
             let node = self.node();
@@ -39,7 +39,7 @@ impl Caller {
                 }
             }
             self.change_as_admin(|user| command::RotateSecret { user }.into()).await?;
-            tracing::info!("an admin has the cluster secret changed");
+            tracing::info!("an admin started a rotation of the cluster secret");
         }
         Ok(self.node().secret_change(true))
     }

@@ -34,7 +34,7 @@ impl Caller {
             false => Command::Drain(command::Drain { server_id }),
         };
         self.change_as_admin(drain).await?;
-        tracing::info!(%server_id, cancel, "an admin has a file server emptied, or taken back");
+        tracing::info!(%server_id, cancel, "an admin started or cancelled the drain of a file server");
         self.server_shown(server_id).await
     }
 
@@ -45,7 +45,7 @@ impl Caller {
     pub async fn await_return(&self, server_id: ServerId, within: Option<Duration>) -> ApiResult<ServerInfo> {
         let within_ms = within.map_or(0, |within| u64::try_from(within.as_millis()).unwrap_or(u64::MAX));
         self.change_as_admin(|_| command::AwaitReturn { server_id, within_ms }.into()).await?;
-        tracing::info!(%server_id, within_ms, "an admin has announced that a file server is restarted");
+        tracing::info!(%server_id, within_ms, "an admin announced the restart of a file server");
         self.server_shown(server_id).await
     }
 
@@ -91,11 +91,11 @@ impl Caller {
             let server = ring.servers.iter().find(|server| server.server_id == server_id);
             let held_up = server.and_then(|server| node.emptying_held_up(&ring, server));
             return Err(match held_up.filter(|_| error.code == Code::NotEmpty) {
-                Some(why) => ApiError::new(error.code, format!("{}; that is held up: {why}", error.detail)),
+                Some(why) => ApiError::new(error.code, format!("{}; the drain is blocked: {why}", error.detail)),
                 None => error,
             });
         }
-        tracing::info!(%server_id, "an admin has removed a file server");
+        tracing::info!(%server_id, "an admin removed a file server");
         Ok(())
     }
 
@@ -107,7 +107,7 @@ impl Caller {
         let refusals = self.node().servers.refusals();
         let hindrance = self.read_as_admin(move |store| plan::hindrance(store, &refusals)).await?;
         if let Some(why) = hindrance.filter(|_| !stop) {
-            return Err(ApiError::new(Code::StorageFull, format!("nothing can be levelled out: {why}")));
+            return Err(ApiError::new(Code::StorageFull, format!("cannot rebalance: {why}")));
         }
         let kind = SweepKind::Balance;
         let command = match stop {
@@ -115,7 +115,7 @@ impl Caller {
             false => Command::StartSweep(command::StartSweep { kind }),
         };
         self.change_of(self.user().await?, command).await?;
-        tracing::info!(stop, "an admin has begun or stopped a rebalance");
+        tracing::info!(stop, "an admin started or stopped a rebalance");
         Ok(())
     }
 
@@ -130,7 +130,7 @@ impl Caller {
             if !server.is_serving() {
                 return Err(ApiError::new(
                     Code::NoFileServer,
-                    format!("file server {id} is down: have it scrubbed when it is back"),
+                    format!("file server {id} is down: start the scrub when it is back"),
                 ));
             }
         }
@@ -157,7 +157,7 @@ impl Caller {
 
 async fn begin_scrub(node: &App, at: &ServerAddress) -> Result<(), BlobError> {
     timeout(SCRUB_PATIENCE, node.blobs.scrub(at)).await.unwrap_or_else(|_| {
-        let cause = format!("no answer in {} s", SCRUB_PATIENCE.as_secs());
+        let cause = format!("no response within {} s", SCRUB_PATIENCE.as_secs());
         Err(BlobError::Unreachable { server_id: at.server_id, cause })
     })
 }

@@ -44,6 +44,6 @@ impl Caller {
 fn no_admin() -> ApiError {
     ApiError::new(
         Code::Forbidden,
-        "only an admin may do this: log in as the cluster's first account, which is its admin",
+        "only an admin may do this: log in as an admin, such as the cluster's first account",
     )
 }

@@ -237,7 +237,7 @@ impl Caller {
         let handle = self.node.handle().clone();
         tokio::spawn(async move {
             if let Err(error) = handle.propose(Actor::NODE.proposal(None, in_use.command())).await {
-                tracing::debug!(%error, "that a login or a key is in use was not noted");
+                tracing::debug!(%error, "cannot record the last use of a session or an access key");
             }
         });
     }
@@ -322,19 +322,22 @@ fn has_place(by: &Connection, user: UserId) -> ApiResult<()> {
     by.lease.as_ref().map_or(Ok(()), |lease| lease.is_of(Who::User(user))).map_err(|crowded| match crowded {
         Crowded::User => ApiError::new(
             Code::TooManyRequests,
-            "you have as many requests in hand at this node as one user may have: let some of them end, then try again",
+            "you have reached this node's limit of concurrent requests per user: wait for some to finish, then try \
+             again",
         ),
         Crowded::Users => {
-            ApiError::new(Code::TooManyRequests, "all places at this node are in use: try again, or use another node")
+            ApiError::new(Code::TooManyRequests, "this node has no free connection slots: try again, or use another node")
         }
     })
 }
 
 fn not_proven(by_key: bool) -> ApiError {
     let detail = if by_key {
-        "there is no such access key, its secret is another one, or it was revoked or has ended: make a new one with `ringmaster key make`"
+        "the access key does not exist, was revoked or has expired, or its secret is wrong: check it, or create a new \
+         access key"
     } else {
-        "the login token is not valid or has run out: log in again with POST /login; should a new one not hold either, compare the clocks of the nodes (`ringmaster cluster status`)"
+        "the session is not valid or has expired: log in again. If a new session also fails, ask an admin to compare \
+         the clocks of the nodes"
     };
     ApiError::new(Code::Unauthenticated, detail)
 }

@@ -40,7 +40,7 @@ impl Caller {
         };
         let conflict = |detail: &str| ApiError::new(Code::VersionConflict, detail);
         match self.folder(at).await {
-            Ok(_) if exists == Some(false) => Err(conflict("the folder object exists already")),
+            Ok(_) if exists == Some(false) => Err(conflict("the folder object already exists")),
             Ok((stat, _)) => Ok(stat),
             Err(error) if error.code == Code::NotFound => {
                 Err(found.unwrap_or_else(|| conflict("the folder object does not exist")))

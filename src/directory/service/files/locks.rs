@@ -88,7 +88,7 @@ impl Locking {
     fn check(&self, caller: &Caller) -> ApiResult<()> {
         if self.shared && caller.node().handle().schema() < Schema::SECOND {
             return Err(ApiError::invalid(
-                "shared locks are available once all directory nodes are upgraded: ask for an exclusive lock",
+                "shared locks are not available until all directory nodes are upgraded: request an exclusive lock",
             ));
         }
         Ok(())
@@ -136,7 +136,7 @@ impl Caller {
         let nothing = &mut stream::empty::<Result<Bytes, Infallible>>();
         let made =
             self.store(Storing { target, length: Length::Known(0), digest: None }, Described::default(), nothing);
-        let lock = made.await?.lock.ok_or_else(|| ApiError::internal("a file that was made with a lock has none"))?;
+        let lock = made.await?.lock.ok_or_else(|| ApiError::internal("a file that was created with a lock has no lock"))?;
         Ok(LockToken { fence: lock.fence, mac: mac(self, user, seed) })
     }
 

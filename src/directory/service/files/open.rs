@@ -158,7 +158,7 @@ fn has_same_bytes(one: &ContentStat, other: &ContentStat) -> bool {
 }
 
 fn file_of(found: Option<Found>) -> ApiResult<Arc<Found>> {
-    found.map(Arc::new).ok_or_else(|| ApiError::invalid("this is a directory: list it with GET /list"))
+    found.map(Arc::new).ok_or_else(|| ApiError::invalid("this is a directory, not a file: list its contents instead"))
 }
 
 /// Nothing where it is a directory.
@@ -181,11 +181,13 @@ fn unavailable(error: DownloadError) -> ApiError {
     match error {
         DownloadError::NoReplica => ApiError::new(
             Code::NoReplicaAvailable,
-            "none of the file's copies can be reached at the moment, the file is kept: try again when its file servers are back",
+            "no copy of the file is currently reachable, but the file still exists: try again when its file servers \
+             are back",
         ),
         DownloadError::Corrupt => ApiError::new(
             Code::DataCorrupt,
-            "every copy of the file that can be reached is damaged, the record is kept: restore the file from a backup, or bring back its other file servers",
+            "every reachable copy of the file is damaged, and its record is kept: restore the file from a backup, or \
+             bring its other file servers back",
         ),
     }
 }

@@ -155,7 +155,7 @@ impl Caller {
                 Err(rejection) => return Err(rejection.into()),
             }
         }
-        let detail = "the file kept changing during the request, and nothing was stored: send it again";
+        let detail = "the file kept changing during the request, and nothing was stored: try again";
         Err(ApiError::new(Code::NoFileServer, detail))
     }
 
@@ -250,7 +250,7 @@ impl Admitted<'_> {
                     if done.fingerprint != fingerprint(&node.data_key(), &target.asked(user, &whole, &described)) {
                         return Err(ApiError::new(
                             Code::IdempotencyKeyReused,
-                            "this Idempotency-Key was used for another request: use a fresh key for each change",
+                            "this Idempotency-Key was used for another request: use a new key for each change",
                         ));
                     }
                 }

@@ -116,7 +116,7 @@ impl Caller {
             return Err(ended());
         }
         if digest != Some(sent.sha256) {
-            let detail = "this Idempotency-Key was used for an upload of other bytes: use a fresh key for each upload";
+            let detail = "this Idempotency-Key was used for an upload with different content: use a new key for each upload";
             return Err(ApiError::new(Code::IdempotencyKeyReused, detail));
         }
         let stat = match upload {
@@ -196,7 +196,7 @@ impl Caller {
             return Err(conflict(resume_offset(found)));
         }
         if length.is_some() && found.upload.length.is_some() && length != found.upload.length {
-            return Err(ApiError::invalid("this upload has another length: leave Upload-Length out"));
+            return Err(ApiError::invalid("this upload has a different length: omit Upload-Length"));
         }
         let length = found.upload.length.or(length);
         self.check_length(length)?;
@@ -242,7 +242,7 @@ impl Caller {
             Some(left @ (0 | 1)) if reaches_end(body, left).await? => {
                 Ok(Received { offset: size, finished: Some(stat) })
             }
-            _ => Err(ApiError::new(Code::NotFound, "this upload has become a file and takes no more bytes")),
+            _ => Err(ApiError::new(Code::NotFound, "this upload is already complete and accepts no more data")),
         }
     }
 
@@ -259,7 +259,7 @@ impl Caller {
         if found.extents == 0 || !found.upload.tail.is_empty() || missing {
             return Err(ApiError::new(
                 Code::OffsetConflict,
-                format!("the upload is at byte {} and not whole: send what is missing, then finish it", found.offset()),
+                format!("the upload is incomplete at byte {}: send the remaining data, then finish it", found.offset()),
             ));
         }
         let (node, actor) = (self.node(), self.actor().await?);
@@ -281,7 +281,7 @@ impl Caller {
         // There was none any more: an attempt of our own may have ended it, or somebody has finished it meanwhile.
         let ended = matches!(outcome, Outcome::Progress { rows, .. } if rows > 0);
         if !ended && node.handle().read(move |store| query::finished(store, user, upload_id)).await?.is_some() {
-            let detail = "this upload has become a file meanwhile, and was not given up: delete the file";
+            let detail = "this upload has already completed and was not cancelled: delete the file instead";
             return Err(ApiError::new(Code::NotFound, detail));
         }
         Ok(())
@@ -366,16 +366,16 @@ pub fn check_became(stat: Stat, target: Option<&Target>) -> ApiResult<Stat> {
     if is_same {
         return Ok(stat);
     }
-    let detail = format!("this upload has already become another file (file_id {}): copy or move that", stat.file_id);
+    let detail = format!("this upload was already completed as another file (file_id {}): copy or move that file", stat.file_id);
     Err(ApiError::new(Code::AlreadyExists, detail))
 }
 
 fn too_many_bytes() -> ApiError {
-    ApiError::invalid("more bytes come than were announced, and none was taken: send fewer")
+    ApiError::invalid("the data exceeds the declared length, and none of it was stored: send less data")
 }
 
 fn conflict(offset: u64) -> ApiError {
-    ApiError::new(Code::OffsetConflict, format!("this upload is at byte {offset}: go on from there"))
+    ApiError::new(Code::OffsetConflict, format!("this upload is at byte {offset}: resume from that offset"))
 }
 
 /// The id and the expiry in the outcome of a beginning.
@@ -387,7 +387,7 @@ pub(super) fn begun(outcome: Outcome) -> ApiResult<(ContentId, WallTime)> {
 }
 
 fn ended() -> ApiError {
-    let detail = "the upload of this Idempotency-Key takes no more bytes, and these were not stored: use a fresh key for a \
-                  new upload";
+    let detail = "the upload with this Idempotency-Key accepts no more data, and this data was not stored: use a new \
+        key for a new upload";
     ApiError::new(Code::AlreadyExists, detail)
 }

@@ -150,10 +150,10 @@ impl Guesses {
         Self {
             rules,
             known: Mutex::default(),
-            failures: metrics.counter("ringmaster_login_failures_total", "Logins with a wrong name or password"),
+            failures: metrics.counter("ringmaster_login_failures_total", "Logins with a wrong username or password"),
             refused: metrics.counters(
                 "ringmaster_logins_refused_total",
-                "Logins that were refused unseen, after too many failures of the account or the address",
+                "Logins refused without a password check, after too many failures for the account or the address",
             ),
         }
     }
@@ -199,7 +199,7 @@ impl Guesses {
         {
             if let Some(wait) = tally.wait(free, now) {
                 self.refused.get_or_create(&By { by }).inc();
-                let detail = "too many logins have failed: wait for as long as Retry-After says, then try again";
+                let detail = "too many logins have failed: wait a while, then try again";
                 return Err(ApiError::new(Code::TooManyRequests, detail).after(wait));
             }
         }

@@ -55,7 +55,7 @@ impl OidcLogins {
         let read = |file: &std::path::PathBuf| {
             local::read_secret(file).map(|text| text.trim().to_owned()).with_context(|| {
                 format!(
-                    "cannot read {}, which `oidc.client_secret_file` names: put the client's secret there",
+                    "cannot read {} (`oidc.client_secret_file`): put the client secret in that file",
                     file.display()
                 )
             })
@@ -92,7 +92,8 @@ impl OidcLogins {
     /// # Errors
     /// When there is none.
     pub(crate) fn place(&self) -> ApiResult<SemaphorePermit<'_>> {
-        let detail = "too many logins wait for the issuer: try again in some seconds, or log in with a password";
+        let detail = "too many logins are waiting for the identity provider: try again in a few seconds, or log in \
+            with a password";
         self.places.try_acquire().map_err(|_| ApiError::new(Code::Overloaded, detail).after(Duration::from_secs(5)))
     }
 

@@ -74,7 +74,7 @@ impl Passwords {
         }
         let refused = metrics.counter(
             "ringmaster_passwords_refused_total",
-            "Logins and signups that were refused because too many waited to have their passwords hashed",
+            "Logins and signups refused because the password hashing queue was full",
         );
         Ok(Self { turns, refused })
     }
@@ -124,7 +124,7 @@ fn work(turns: &Turns<Job>) {
     // Of this thread alone, which elsewhere would be all of the process.
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::nice(BEHIND) {
-        tracing::warn!(%error, "the threads that hash passwords run like all others");
+        tracing::warn!(%error, "cannot lower the priority of the password hashing threads");
     }
     let (mut memory, mut rests_until) = (Vec::new(), Instant::now());
     while let Some((Job { password, work }, whose)) = turns.next(rests_until) {

@@ -50,8 +50,7 @@ impl Signups {
                 refused = begun.map(|begun| WINDOW.saturating_sub(now.duration_since(begun)));
             }
         });
-        let detail = "too many accounts were asked for from this address: wait for as long as Retry-After says, or ask an \
-                      admin for an invitation";
+        let detail = "too many signups from this address: try again later, or ask an admin for an invitation";
         refused.map_or(Ok(()), |wait| Err(ApiError::new(Code::TooManyRequests, detail).after(wait)))
     }
 }

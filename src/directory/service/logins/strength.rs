@@ -17,7 +17,7 @@ const COMMON: &str = include_str!("common_passwords.txt");
 pub(crate) fn check_password(password: &str, username: &str) -> ApiResult<()> {
     if password.chars().count() < FEWEST_LETTERS || password.len() > MOST_BYTES {
         return Err(ApiError::invalid(
-            "the password must have 8 characters or more, and 1,024 bytes or less: choose another",
+            "the password must have at least 8 characters and at most 1,024 bytes: choose another",
         ));
     }
     let lower = password.to_lowercase();
@@ -26,7 +26,7 @@ pub(crate) fn check_password(password: &str, username: &str) -> ApiResult<()> {
     let of_the_name = !username.is_empty() && lower.trim_matches(|letter: char| letter.is_ascii_digit()) == username;
     if one_letter || of_the_name || lower == username || COMMON.lines().any(|common| common == lower) {
         return Err(ApiError::invalid(
-            "this password is one of those that are tried first: choose another, best some words that do not belong together",
+            "this password is too easy to guess: choose another, such as several unrelated words",
         ));
     }
     Ok(())

@@ -77,20 +77,21 @@ impl Node {
     /// Why it cannot.
     pub fn is_ready(&self) -> ApiResult<()> {
         if self.is_stopping() {
-            return Err(ApiError::new(Code::NoLeader, "the node is stopping: use another one"));
+            return Err(ApiError::new(Code::NoLeader, "the node is stopping: use another node"));
         }
         let status = self.handle().status();
         if status.leader.is_some() && status.lag > 0 && !status.ready {
             return Err(ApiError::new(
                 Code::NoLeader,
-                format!("the node is not ready, it lacks {} entries of the log: use another one meanwhile", status.lag),
+                format!("the node is not ready, because it is {} log entries behind: use another node until it has caught \
+                     up", status.lag),
             ));
         }
         if !status.ready || status.leader.is_none() {
             let reason = status.waiting_for.unwrap_or_else(|| "a leader".to_owned());
             return Err(ApiError::new(
                 Code::NoLeader,
-                format!("the node is not ready, it waits for {reason}: try again in a second"),
+                format!("the node is not ready, because it is waiting for {reason}: try again in a second"),
             ));
         }
         self.secrets.is_open()

@@ -110,11 +110,11 @@ fn assess(facts: &Facts) -> ClusterHealth {
     }
     if maintenance.pending() > 0 {
         let action = "wait for the repairs; `ringmaster replication status` shows their progress and what blocks them";
-        report(HealthLevel::Degraded, format!("files that lack a copy: {}", maintenance.pending()), action);
+        report(HealthLevel::Degraded, format!("under-replicated files: {}", maintenance.pending()), action);
     }
     for id in &directory.failed {
         let action = format!("start or replace directory node {id}: see `ringmaster cluster status`");
-        report(HealthLevel::Degraded, format!("directory node {id} does not take part"), &action);
+        report(HealthLevel::Degraded, format!("directory node {id} is not participating"), &action);
     }
 
     let mut health = ClusterHealth::default();
@@ -122,7 +122,7 @@ fn assess(facts: &Facts) -> ClusterHealth {
     health.level = problems.first().map_or(HealthLevel::Healthy, |(level, ..)| *level);
     health.summary = match problems.first() {
         Some((_, summary, _)) => summary.clone(),
-        None if ring.copies == 1 => "every file has its one copy".to_owned(),
+        None if ring.copies == 1 => "every file has 1 copy".to_owned(),
         None => format!("every file has {} copies", ring.copies),
     };
     if !health.stale {
@@ -165,7 +165,7 @@ fn improvements(facts: &Facts) -> Vec<String> {
     }
     actions.extend(copies_share_a_machine(ring));
     if directory.voters < 3 {
-        actions.push("the directory survives the failure of a node only with three nodes: add nodes".to_owned());
+        actions.push("the directory needs three nodes to survive the failure of one: add nodes".to_owned());
     }
     actions
 }

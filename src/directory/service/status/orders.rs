@@ -25,7 +25,8 @@ impl Node {
             (room < server.bytes).then(|| {
                 let (room, bytes) = (room / MIB, server.bytes.div_ceil(MIB));
                 format!(
-                    "the other file servers have room for {room} MiB of {bytes} MiB: make room, or add a file server"
+                    "the other file servers have free space for only {room} MiB of {bytes} MiB: free some space, or \
+                     add a file server"
                 )
             })
         })
@@ -41,11 +42,12 @@ impl Node {
         let others = ring.servers.iter().filter(|server| Some(server.server_id) != without);
         let mut why = plan::unable(others, &self.servers.refusals());
         if why.is_empty() {
-            why.push("there are no more".to_owned());
+            why.push("there are no others".to_owned());
         }
-        let whose = if without.is_some() { "other file servers take files" } else { "file servers take files" };
+        let whose = if without.is_some() { "other file servers accept files" } else { "file servers accept files" };
         Some(format!(
-            "{able} {whose}, and files are to have {copies} copies ({}): make room, bring them back, or add a file server",
+            "{able} {whose}, but the policy requires {copies} copies ({}): free some space, bring file servers back, \
+             or add one",
             why.join(", ")
         ))
     }

@@ -43,7 +43,7 @@ impl Caller {
 async fn job_status(node: &App) -> ApiResult<JobStatus> {
     match ask_leader(node.handle(), &PeerCall::JobStatus).await? {
         PeerReply::JobStatus(status) => Ok(status),
-        _ => Err(ApiError::internal("the leader answers another question than was asked")),
+        _ => Err(ApiError::internal("unexpected response from the leader")),
     }
 }
 

@@ -187,7 +187,11 @@ impl BlobWriter<'_> {
         let copies = copies.iter().map(at).collect();
         tokio::spawn(async move {
             if let Err(error) = node.command(command::Condemn { copies }.into()).await {
-                tracing::debug!(%blob_id, ?error, "the copies of a refused upload are left to the inventory");
+                tracing::debug!(
+                    %blob_id,
+                    ?error,
+                    "the copies of a refused upload are left for the inventory to remove"
+                );
             }
         });
     }
@@ -199,7 +203,11 @@ impl BlobWriter<'_> {
             match node.confirm_deletion(Deletion::Unused { blob_id: blob_id.0 }).await {
                 Ok(()) => node.discard_copies(blob_id, copies),
                 Err(error) => {
-                    tracing::debug!(%blob_id, %error, "the copies of an unused upload are left to the inventory")
+                    tracing::debug!(
+                        %blob_id,
+                        %error,
+                        "the copies of an unused upload are left for the inventory to remove"
+                    )
                 }
             }
         });

@@ -34,7 +34,11 @@ impl BlobWriter<'_> {
                 copies.extend(restored.copies);
             }
             Err(error) => {
-                tracing::warn!(blob_id = %uploaded.blob_id, cause = ?error, "no place for a copy that was lost in mid-upload");
+                tracing::warn!(
+                    blob_id = %uploaded.blob_id,
+                    cause = ?error,
+                    "no file server is available to replace a copy lost during an upload"
+                );
             }
         }
         copies
@@ -61,7 +65,7 @@ impl BlobWriter<'_> {
                 None => return Ok((copies, seen_at)),
                 Some(Lack::Room) => return Err(self.node.explain_min_copies(self.node.no_room().await).await),
                 Some(Lack::Machines) => {
-                    let detail = "the file reached fewer machines than min_copies requires, and nothing was stored: send it again";
+                    let detail = "the file reached fewer machines than min_copies requires, and nothing was stored: try again";
                     return Err(self.node.explain_min_copies(ApiError::new(Code::NoFileServer, detail)).await);
                 }
                 Some(Lack::Verdict) if Instant::now() >= until => {
@@ -73,7 +77,11 @@ impl BlobWriter<'_> {
             }
             if !waited {
                 waited = true;
-                tracing::info!(blob_id = %blob.blob_id, copies = copies.len(), "a write waits until a file server is back or declared down");
+                tracing::info!(
+                    blob_id = %blob.blob_id,
+                    copies = copies.len(),
+                    "a write is waiting until a file server returns or is declared down"
+                );
             }
             self.node.servers.wake();
             tokio::time::sleep(LOOK_AGAIN).await;
@@ -111,7 +119,7 @@ impl BlobWriter<'_> {
         if held.is_empty() {
             return Err(ApiError::new(
                 Code::NoFileServer,
-                "the file servers that took the bytes went away, and nothing was stored: send it again",
+                "the file servers that received the data became unavailable, and nothing was stored: try again",
             ));
         }
         let is_held = |id: ServerId| held.iter().any(|copy| copy.server_id == id);

@@ -8,7 +8,7 @@ use ringmaster_protocol::problem::Code;
 pub(super) fn servers_changed() -> ApiError {
     ApiError::new(
         Code::NoFileServer,
-        "the file servers kept changing during the request, and nothing was stored: send it again",
+        "the file servers kept changing during the request, and nothing was stored: try again",
     )
 }
 
@@ -16,7 +16,8 @@ pub(crate) fn too_large(max_bytes: u64) -> ApiError {
     ApiError::new(
         Code::TooLarge,
         format!(
-            "the file is larger than this cluster takes ({max_bytes} bytes): split it, or have limits.max_file_bytes raised"
+            "the file is larger than this cluster's limit of {max_bytes} bytes: split it, or ask an admin to raise \
+             limits.max_file_bytes"
         ),
     )
 }
@@ -26,8 +27,8 @@ pub(crate) fn over_quota(room: u64) -> ApiError {
     ApiError::new(
         Code::QuotaExceeded,
         format!(
-            "the quota of this tree's owner has room for {room} bytes more, and nothing was stored: delete something for \
-             good (old versions and the trash count), or ask the admin for more"
+            "the owner's quota has only {room} bytes left, and nothing was stored: delete files permanently (old \
+             versions and the trash count), or ask an admin for a larger quota"
         ),
     )
 }
@@ -35,21 +36,22 @@ pub(crate) fn over_quota(room: u64) -> ApiError {
 pub(crate) fn upload_error(error: UploadError, max_bytes: u64) -> ApiError {
     match error {
         UploadError::ClientBroke(cause) => ApiError::invalid(
-            "the body broke off or has another length than announced, and nothing was stored: send it again",
+            "the request body was interrupted or does not match its declared length, and nothing was stored: try again",
         )
         .because(cause),
         UploadError::Stopping => ApiError::no_leader().because("this node is stopping"),
         UploadError::TooLarge => too_large(max_bytes),
         UploadError::ChecksumMismatch => ApiError::new(
             Code::ChecksumMismatch,
-            "the bytes that came do not have the digest that was announced, and nothing was stored: send them again",
+            "the received data does not match the declared checksum, and nothing was stored: try again",
         ),
-        UploadError::Full => ApiError::new(Code::StorageFull, "the file servers have no room for the file: free some"),
+        UploadError::Full => ApiError::new(Code::StorageFull, "the file servers do not have enough free space for the file: free some space"),
         UploadError::NoServerLeft(causes) => {
             let detail = if causes.iter().any(|cause| matches!(cause, BlobError::Unwritable { .. })) {
-                "the disk of a file server that was to take the file takes no writes, and nothing was stored: send it again, and have the server looked at (`ringmaster ring status` says why)"
+                "the disk of a file server chosen for the file does not accept writes, and nothing was stored: try \
+                 again, and ask an admin to check the server (`ringmaster ring status` shows the reason)"
             } else {
-                "every file server that was to take the file went away, and nothing was stored: send it again"
+                "every file server chosen for the file became unavailable, and nothing was stored: try again"
             };
             let causes: Vec<String> = causes.iter().map(ToString::to_string).collect();
             ApiError::new(Code::NoFileServer, detail).because(causes.join("; "))

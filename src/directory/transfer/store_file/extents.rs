@@ -121,7 +121,7 @@ impl Sending {
     }
 
     pub(crate) fn digest(&self) -> ApiResult<Sha256> {
-        self.hash.digest().ok_or_else(|| ApiError::internal("the state of an upload's hash cannot be read"))
+        self.hash.digest().ok_or_else(|| ApiError::internal("cannot read the hash state of an upload"))
     }
 
     /// Names the next extent, which has taken in the tail that was there. `tail` came behind it.
@@ -233,8 +233,8 @@ fn lost(offset: u64) -> ApiError {
     ApiError::new(
         Code::NoReplicaAvailable,
         format!(
-            "no file server with the bytes from {offset} on is up at the moment, and the upload is not named: finish it when \
-             one is back, or send it again"
+            "no file server that holds the data from byte {offset} is up, and no file was created: finish the upload \
+             when one is back, or upload the file again"
         ),
     )
 }
@@ -242,8 +242,8 @@ fn lost(offset: u64) -> ApiError {
 fn too_few_machines() -> ApiError {
     ApiError::new(
         Code::NoFileServer,
-        "a part of the upload is on fewer machines than min_copies requires, and no file was made: finish the upload when the \
-         file servers are back, or send it again",
+        "part of the upload is on fewer machines than min_copies requires, and no file was created: finish the upload \
+         when the file servers are back, or upload the file again",
     )
 }
 
@@ -285,7 +285,7 @@ impl Drop for GiveUp {
         tokio::spawn(async move {
             let command = command::EndUpload { user, upload_id };
             if let Err(error) = handle.propose(Actor::NODE.proposal(None, command)).await {
-                tracing::debug!(%upload_id, %error, "an upload was not given up, and ends by itself");
+                tracing::debug!(%upload_id, %error, "cannot cancel an upload; it expires automatically");
             }
         });
     }

@@ -133,7 +133,7 @@ pub(crate) async fn complete_parts(
             return Ok(stat);
         }
     }
-    Err(servers_changed().because("the upload kept changing while its parts were put together"))
+    Err(servers_changed().because("the upload kept changing while its parts were being assembled"))
 }
 
 struct Completion<'a> {
@@ -166,7 +166,7 @@ impl Completion<'_> {
         .await
         {
             Ok(Outcome::Stat(stat)) => Ok(Some(*stat)),
-            Ok(other) => Err(ApiError::internal(format!("the end of an upload was answered {other:?}"))),
+            Ok(other) => Err(ApiError::internal(format!("unexpected outcome of finishing an upload: {other:?}"))),
             // The next look tells.
             Err(error) if error.code == Code::OutcomeUnknown => Ok(None),
             Err(error) if error.code == Code::NotFound && self.has_ended().await? => Ok(None),
@@ -227,7 +227,7 @@ impl Completion<'_> {
                 Ok(Outcome::Progress { rows: through, .. }) => {
                     left = &left[left.partition_point(|piece| piece.number <= through)..];
                 }
-                Ok(other) => return Err(ApiError::internal(format!("pieces were answered {other:?}"))),
+                Ok(other) => return Err(ApiError::internal(format!("unexpected outcome of adding pieces to an upload: {other:?}"))),
                 Err(rejection) => return self.unless_ended(rejection).await,
             }
         }

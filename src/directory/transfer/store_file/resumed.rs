@@ -87,7 +87,7 @@ where
     let offset = sending.offset();
     if length == Some(sending.size()) && matches!(stretches.has_more().await, Ok(true)) {
         return Err(ApiError::invalid(
-            "more bytes came than were announced, and nothing is named: give the upload up, or finish it as it is",
+            "the data exceeds the declared length, and no file was created: cancel the upload, or finish it as it is",
         ));
     }
     drop(stretches);
@@ -97,8 +97,8 @@ where
     }
     match broke {
         Some(cause) => Err(ApiError::invalid(format!(
-            "the body broke off, and what came of it is kept: ask how far the upload has come (it is at byte {offset}), and go \
-             on from there"
+            "the request body was interrupted, and the data received so far is kept: check the upload's offset \
+             (currently byte {offset}), and resume from there"
         ))
         .because(cause)),
         None => Ok(Received { offset, finished: None }),

@@ -111,7 +111,7 @@ impl Lane {
 
     /// The file server's answer, for which it has `patience` from now.
     pub(super) async fn receipt(&mut self, patience: Duration) -> CommandResult {
-        let Call::Running(call) = &mut self.call else { return Err(self.unreachable("it has answered already")) };
+        let Call::Running(call) = &mut self.call else { return Err(self.unreachable("it has already responded")) };
         match timeout(patience, call).await {
             Ok(Ok(answer)) => {
                 self.call = match &answer {
@@ -122,9 +122,9 @@ impl Lane {
             }
             Ok(Err(_)) => {
                 self.call = Call::Over;
-                Err(self.unreachable("the call was cut short"))
+                Err(self.unreachable("the call was interrupted"))
             }
-            Err(_) => Err(self.unreachable(&format!("it owes its receipt for {} s", patience.as_secs()))),
+            Err(_) => Err(self.unreachable(&format!("it sent no receipt within {} s", patience.as_secs()))),
         }
     }
 
@@ -187,7 +187,7 @@ fn body(receiver: Receiver<Piece>) -> Body {
             Some(Piece::Data(bytes)) => Some((Ok(bytes), Some(receiver))),
             Some(Piece::Last(bytes)) if bytes.is_empty() => None,
             Some(Piece::Last(bytes)) => Some((Ok(bytes), None)),
-            None => Some((Err(BlobError::BodyBroken("the upload was given up".to_owned())), None)),
+            None => Some((Err(BlobError::BodyBroken("the upload was cancelled".to_owned())), None)),
         }
     })
     .boxed()

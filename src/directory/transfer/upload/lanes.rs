@@ -91,7 +91,7 @@ impl Lanes {
         self.open.retain(|lane| lane.to.server_id != server_id);
         let error = match error {
             SendError::Failed(error) => error,
-            SendError::Stalled => unreachable_server(server_id, "it took nothing while its buffer was full"),
+            SendError::Stalled => unreachable_server(server_id, "it accepted no data while its buffer was full"),
         };
         tracing::warn!(%server_id, blob_id = %self.blob_id, %error, "a file server was dropped from an upload");
         self.lost.push((server_id, error));

@@ -62,11 +62,11 @@ pub async fn restore_copies(
             let (server_id, source_id, blob_id) = (to.server_id, source.server_id, uploaded.blob_id);
             let (error, failure) = match timeout_at(deadline, copy(blobs, &to, order)).await {
                 Ok(Ok(copy)) if agrees(uploaded, &to, copy_id, &copy) => return Ok(copy),
-                Ok(Ok(copy)) => (format!("its receipt does not agree: {copy:?}"), None),
+                Ok(Ok(copy)) => (format!("its receipt does not match: {copy:?}"), None),
                 Ok(Err(error)) => (error.to_string(), Some(error)),
-                Err(_) => ("it took too long".to_owned(), None),
+                Err(_) => ("it timed out".to_owned(), None),
             };
-            tracing::warn!(%server_id, %source_id, %blob_id, error, "a missing copy could not be made");
+            tracing::warn!(%server_id, %source_id, %blob_id, error, "cannot create a missing copy");
             Err(failure)
         });
         for outcome in join_all(copyings).await {
@@ -107,7 +107,11 @@ pub async fn discard(blobs: &Arc<dyn Blobs>, blob_id: BlobId, copies: Vec<(Serve
     let deletions = copies.into_iter().map(async |(at, copy_id)| {
         let outcome = timeout(DELETE, blobs.delete(&at, blob_id, copy_id)).await;
         if !matches!(outcome, Ok(Ok(()) | Err(BlobError::Missing { .. }))) {
-            tracing::debug!(server_id = %at.server_id, %blob_id, "an unwanted copy is left to the inventory");
+            tracing::debug!(
+                server_id = %at.server_id,
+                %blob_id,
+                "an unneeded copy is left for the inventory to remove"
+            );
         }
     });
     join_all(deletions).await;
