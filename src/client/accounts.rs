@@ -89,7 +89,7 @@ impl Directory {
     pub async fn revoke_key(&self, access_key: &str) -> Result<(), ClientError> {
         let known = AccessKey::parse(access_key);
         let access_key =
-            known.ok_or_else(|| ClientError::usage("an access key is 32 hexadecimal digits in small letters"))?;
+            known.ok_or_else(|| ClientError::usage("an access key must be 32 lower-case hexadecimal digits"))?;
         let request = Request::without_body(Method::DELETE, format!("/keys/{access_key}")).with_key(self.next_key())?;
         self.call(&request).await.map(drop)
     }

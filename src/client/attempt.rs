@@ -145,14 +145,14 @@ impl Wire {
             let next = location.and_then(|location| url.join(location).ok()).filter(|next| self.nodes.may_call(next));
             let Some(next) = next else {
                 return Err(Failure::Final(ClientError::untrusted(format!(
-                    "{} redirects to no usable address: check that it is a Ringmaster directory node",
+                    "{} redirects to an invalid address: check that it is a Ringmaster directory node",
                     node.url
                 ))));
             };
             // A ticket and a file's bytes need the same protection as the token.
             let Some(target) = self.nodes.at(&next) else {
                 return Err(Failure::Final(ClientError::untrusted(format!(
-                    "{} redirects to a node that is not known here, nothing was sent there: name all nodes",
+                    "{} redirects to an unknown node, so the request was not sent there: specify the URLs of all nodes",
                     node.url
                 ))));
             };
@@ -160,7 +160,7 @@ impl Wire {
             ticket = next.query_pairs().any(|(name, _)| name == "ticket");
             url = next;
         }
-        Err(Failure::NotNow { cause: format!("{} redirects without end", node.url), code: None, retry_after: None })
+        Err(Failure::NotNow { cause: format!("{} redirects too many times", node.url), code: None, retry_after: None })
     }
 
     async fn send_small(
@@ -177,7 +177,7 @@ impl Wire {
         match tokio::time::timeout(limit, builder.send()).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(error)) => Err(self.broken(&url, error)),
-            Err(_) => Err(Failure::Unknown { cause: format!("{} did not answer in time", origin(&url)), silent: true }),
+            Err(_) => Err(Failure::Unknown { cause: format!("{} did not respond in time", origin(&url)), silent: true }),
         }
     }
 
@@ -229,7 +229,7 @@ impl Wire {
                     let finished = transfer.finished.load(Ordering::Acquire);
                     let allowed = self.limits.stall + if finished { settle } else { Duration::ZERO };
                     if moved_at.elapsed() > allowed {
-                        let cause = format!("{node} took no more bytes and did not answer");
+                        let cause = format!("{node} stopped accepting data and did not respond");
                         return Err(if finished {
                             Failure::Unknown { cause, silent: true }
                         } else {
@@ -300,7 +300,7 @@ async fn read_chunk(reader: &mut SourceReader, left: u64) -> io::Result<Bytes> {
     let mut buffer = BytesMut::with_capacity(most);
     let read = reader.take(most as u64).read_buf(&mut buffer).await?;
     if read == 0 {
-        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it ended early: it was cut short while it was sent"));
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it was truncated during the upload"));
     }
     Ok(buffer.freeze())
 }

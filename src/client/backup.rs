@@ -176,7 +176,7 @@ impl<'a> Landing<'a> {
                     self.size += chunk.len() as u64;
                 }
                 Ok(Ok(None)) => return Ok(()),
-                Ok(Err(_)) => return Err(Failure::BrokeOff { cause: format!("{node}: the stream broke off") }),
+                Ok(Err(_)) => return Err(Failure::BrokeOff { cause: format!("{node}: the stream was interrupted") }),
                 Err(_) => return Err(Failure::BrokeOff { cause: format!("{node}: the stream stalled") }),
             }
         }

@@ -60,16 +60,16 @@ pub enum BlobError {
     #[error("the copy on file server {server_id} is damaged")]
     Corrupt { server_id: ServerId },
     /// Its disk is full, or the blob is larger than allowed.
-    #[error("file server {server_id} has no room for the blob")]
+    #[error("file server {server_id} has no free space for the blob")]
     Full { server_id: ServerId },
     /// Its disk takes no writes; what is on it can be read.
-    #[error("the disk of file server {server_id} takes no writes: {cause}")]
+    #[error("the disk of file server {server_id} is not writable: {cause}")]
     Unwritable { server_id: ServerId, cause: String },
     /// It refuses: another cluster, server or epoch than expected, or an expired capability.
-    #[error("file server {server_id} refuses: {cause}")]
+    #[error("file server {server_id} rejected the request: {cause}")]
     Refused { server_id: ServerId, cause: String },
     /// The sender of a body broke off; the server keeps nothing.
-    #[error("the body broke off: {0}")]
+    #[error("the body was interrupted: {0}")]
     BodyBroken(String),
 }
 

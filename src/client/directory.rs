@@ -77,7 +77,7 @@ impl Directory {
             .pool_idle_timeout(Duration::from_secs(20))
             .user_agent(concat!("ringmaster/", env!("CARGO_PKG_VERSION")))
             .build()
-            .map_err(|error| ClientError::usage(format!("cannot make an HTTP client: {error}")))?;
+            .map_err(|error| ClientError::usage(format!("cannot create an HTTP client: {error}")))?;
         let wire = Wire::new(http, Nodes::new(urls, true, clock.clone())?, limits);
         Self { wire, clock, key: None, learns: true }.with_token(token)
     }
@@ -94,7 +94,7 @@ impl Directory {
         });
         let http = members
             .of(Expected::AnyDirectory)
-            .map_err(|error| ClientError::usage(format!("cannot make an HTTP client: {error:#}")))?;
+            .map_err(|error| ClientError::usage(format!("cannot create an HTTP client: {error:#}")))?;
         let wire = Wire::new(http, Nodes::new(urls, false, clock.clone())?, limits);
         Ok(Self { wire, clock, key: None, learns: false })
     }
@@ -108,7 +108,7 @@ impl Directory {
             None => None,
             Some(token) => {
                 let mut value = HeaderValue::from_str(&format!("Bearer {token}"))
-                    .map_err(|_| ClientError::usage("this is no token: log in again"))?;
+                    .map_err(|_| ClientError::usage("the token is malformed: log in again"))?;
                 value.set_sensitive(true);
                 Some(value)
             }

@@ -88,15 +88,15 @@ impl Directory {
                 Err(failure) => attempts.after(failure).await?,
             }
         }
-        to.flush().await.map_err(|error| ClientError::local("cannot write what was read", &error))?;
+        to.flush().await.map_err(|error| ClientError::local("cannot write the downloaded data", &error))?;
         let head = received.head.unwrap_or_default();
         let digest = received.hasher.map(|hasher| hasher.finish());
         if let (Some(got), Some(wanted)) = (digest, head.sha256)
             && got != wanted
         {
             return Err(ClientError::untrusted(format!(
-                "the bytes that arrived are not the file's (their SHA-256 is {got}, it should be {wanted}): do not \
-                     use them, read the file again"
+                "the downloaded data is corrupt (its SHA-256 is {got}, expected {wanted}): discard it and download the \
+                 file again"
             )));
         }
         let verified = digest.is_some() && head.sha256.is_some();
@@ -157,13 +157,13 @@ impl Directory {
         let head = ReadHead::of(response.headers());
         let start = start_of(&response).map_err(broke_off)?;
         if start > received.offset {
-            return Err(broke_off(format!("answered from byte {start} on, not from {}", received.offset)));
+            return Err(broke_off(format!("the response starts at byte {start} instead of {}", received.offset)));
         }
         if let Some(first) = &received.head
             && first.etag != head.etag
         {
             return Err(Failure::Final(ClientError::untrusted(
-                "the file was replaced while it was read: read it again",
+                "the file was replaced during the download: download it again",
             )));
         }
         let end = options.to.into_iter().chain(head.size).min();
@@ -176,7 +176,7 @@ impl Directory {
             let next = async {
                 match tokio::time::timeout(self.wire.limits.stall, response.chunk()).await {
                     Ok(Ok(chunk)) => Ok(chunk),
-                    Ok(Err(_)) => Err(broke_off(format!("the stream broke off at byte {at}"))),
+                    Ok(Err(_)) => Err(broke_off(format!("the stream was interrupted at byte {at}"))),
                     Err(_) => Err(broke_off(format!("the stream stalled at byte {at}"))),
                 }
             };
@@ -190,7 +190,7 @@ impl Directory {
             }
             to.write_all(chunk)
                 .await
-                .map_err(|error| Failure::Final(ClientError::local("cannot write what was read", &error)))?;
+                .map_err(|error| Failure::Final(ClientError::local("cannot write the downloaded data", &error)))?;
             received.offset += chunk.len() as u64;
         }
         match end {
@@ -236,5 +236,5 @@ fn start_of(response: &Response) -> Result<u64, String> {
         .strip_prefix("bytes ")
         .and_then(|range| range.split_once('-'))
         .and_then(|(start, _)| start.trim().parse().ok())
-        .ok_or_else(|| "answered with a part without saying which".to_owned())
+        .ok_or_else(|| "the partial response has no valid Content-Range".to_owned())
 }

@@ -59,8 +59,8 @@ impl Wire {
             result = exchange => result,
             why = self.better_elsewhere(url, large_body, sent) => {
                 let (why, silent) = match why {
-                    Elsewhere::Silent => ("does not answer at all", true),
-                    Elsewhere::NotReady => ("is not ready, and another node is", false),
+                    Elsewhere::Silent => ("does not respond", true),
+                    Elsewhere::NotReady => ("is not ready, but another node is", false),
                 };
                 Err(Failure::Unknown { cause: format!("{} {why}", url.origin().ascii_serialization()), silent })
             }

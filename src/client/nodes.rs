@@ -91,7 +91,7 @@ impl Nodes {
         for url in urls {
             let url = base(&url).ok_or_else(|| {
                 ClientError::usage(format!(
-                    "{url} is no url of a directory node: write it as http://host:port or https://host:port"
+                    "{url} is not a valid directory node URL: write it as http://host:port or https://host:port"
                 ))
             })?;
             if nodes.iter().all(|node| node.url != url) {
@@ -99,7 +99,7 @@ impl Nodes {
             }
         }
         if nodes.is_empty() || nodes.len() > MAX_NODES {
-            return Err(ClientError::usage("name at least one directory node's url, and at most 32"));
+            return Err(ClientError::usage("specify 1 to 32 directory node URLs"));
         }
         // Clients start at different nodes, so that the reads of many spread.
         let current = usize::from(clock.random::<1>()[0]) % nodes.len();

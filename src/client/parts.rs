@@ -39,7 +39,7 @@ impl Directory {
         let stored: PartInfo = self.call_json(&request).await?;
         match source.sent() {
             Some(sent) if stored.sha256 != sent.to_string() => Err(ClientError::untrusted(format!(
-                "other bytes are stored than were sent as part {part} (their SHA-256 is {}, it should be {sent}): send it again",
+                "part {part} was not stored as sent (its SHA-256 is {}, expected {sent}): upload it again",
                 stored.sha256
             ))),
             _ => Ok(stored),

@@ -72,7 +72,7 @@ impl Request {
     ) -> Result<Self, ClientError> {
         let json = serde_json::to_vec(body).expect("the wire types have string keys only and no failing serializer");
         if json.len() > api::MAX_JSON_BYTES {
-            return Err(ClientError::usage("the request is too large: JSON bodies have at most 1 MiB"));
+            return Err(ClientError::usage("the request is too large: JSON bodies are limited to 1 MiB"));
         }
         let mut request = Self { method: Method::POST, body: RequestBody::Json(json.into()), ..Self::get(path) };
         request.set(CONTENT_TYPE, "application/json")?;
@@ -104,7 +104,7 @@ impl Request {
 
     pub(super) fn with_key(mut self, key: String) -> Result<Self, ClientError> {
         if key.is_empty() || key.len() > 250 {
-            return Err(ClientError::usage("an Idempotency-Key has 1 to 250 bytes"));
+            return Err(ClientError::usage("an Idempotency-Key must be 1 to 250 bytes"));
         }
         self.set(HeaderName::from_static(api::IDEMPOTENCY_KEY), &key)?;
         self.key = Some(key);
@@ -140,7 +140,7 @@ impl Request {
     /// When the value holds what no header can carry.
     pub(super) fn set(&mut self, name: HeaderName, value: &str) -> Result<(), ClientError> {
         let value = HeaderValue::from_str(value)
-            .map_err(|_| ClientError::usage(format!("the value of {name} has characters that no header can carry")))?;
+            .map_err(|_| ClientError::usage(format!("the value of {name} has characters that are not allowed in a header")))?;
         self.headers.insert(name, value);
         Ok(())
     }

@@ -31,8 +31,8 @@ impl Answer {
         let headers = response.headers().clone();
         match tokio::time::timeout(limit, body_of(&mut response, MAX_ANSWER_BYTES)).await {
             Ok(Some(body)) => Ok(Self { headers, body }),
-            Ok(None) => Err(Failure::Unknown { cause: format!("{node}: the answer broke off"), silent: true }),
-            Err(_) => Err(Failure::Unknown { cause: format!("{node}: the answer stalled"), silent: true }),
+            Ok(None) => Err(Failure::Unknown { cause: format!("{node}: the response was interrupted"), silent: true }),
+            Err(_) => Err(Failure::Unknown { cause: format!("{node}: the response stalled"), silent: true }),
         }
     }
 
@@ -41,8 +41,8 @@ impl Answer {
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
         serde_json::from_slice(&self.body).map_err(|error| {
             ClientError::untrusted(format!(
-                "the answer is not the one of a Ringmaster directory node ({error}): check the url, and that both \
-                 sides are of the same release"
+                "the response is not from a Ringmaster directory node ({error}): check the URL, and that the client \
+                 and the server run the same release"
             ))
         })
     }
@@ -58,7 +58,7 @@ pub(super) async fn said_no(node: &Url, mut response: Response, limit: Duration)
 
 fn meaning(node: &Url, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Failure {
     let problem: Option<Problem> = serde_json::from_slice(body).ok();
-    let said = problem.as_ref().map_or_else(|| format!("answered {status}"), |problem| problem.detail.clone());
+    let said = problem.as_ref().map_or_else(|| format!("returned {status}"), |problem| problem.detail.clone());
     let cause = format!("{}: {said}", node.origin().ascii_serialization());
     match status {
         // Too many of something at this node, at the moment: another one may take it, and this one later.
@@ -82,7 +82,7 @@ fn unexplained(node: &Url, status: StatusCode, headers: &HeaderMap) -> Problem {
         title: status.canonical_reason().unwrap_or("Unknown status").to_owned(),
         status: status.as_u16(),
         code: code.map_or("unexpected_answer", |code| code.as_str()).to_owned(),
-        detail: format!("{node} answered {status} without saying why"),
+        detail: format!("{node} returned {status} without an error message"),
         request_id: headers.get(api::REQUEST_ID).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned(),
     }
 }

@@ -111,8 +111,8 @@ impl Directory {
         let whole = running.at() == sending.source.length();
         match &stat.sha256 {
             Some(stored) if whole && *stored != running.digest().to_string() => Err(ClientError::untrusted(format!(
-                "other bytes are stored than were sent (their SHA-256 is {stored}, it should be {}): store it again as a new \
-                 version",
+                "the stored data differs from the data sent (its SHA-256 is {stored}, expected {}): upload it again as \
+                 a new version",
                 running.digest()
             ))),
             _ => Ok(stat),
@@ -167,7 +167,7 @@ impl Directory {
         let location = answer.headers.get(LOCATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
         match location.rsplit('/').next() {
             Some(id) if id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()) => Ok(id.to_owned()),
-            _ => Err(ClientError::untrusted("the answer names no upload: check the url")),
+            _ => Err(ClientError::untrusted("the response does not identify an upload: check the URL")),
         }
     }
 
@@ -182,7 +182,7 @@ impl Directory {
             (Some(file_id), _) => Ok(Come::File(file_id)),
             (None, Some(offset)) => Ok(Come::To(offset)),
             (None, None) => {
-                Err(Failure::Final(ClientError::untrusted("the answer does not say how far the upload is")))
+                Err(Failure::Final(ClientError::untrusted("the response has no upload offset")))
             }
         }
     }

@@ -189,7 +189,7 @@ impl<'a> Attempts<'a> {
                     && let Some(key) = &self.key
                     && error.is_of_one_attempt()
                 {
-                    let message = format!("an attempt before may have made the change, and then: {error}");
+                    let message = format!("an earlier attempt may have made the change; the last attempt failed: {error}");
                     return Err(ClientError::outcome_unknown(key.clone(), message));
                 }
                 error.after_unknown = self.unknown;
@@ -221,10 +221,10 @@ impl<'a> Attempts<'a> {
         match &self.key {
             Some(key) if self.unknown => ClientError::outcome_unknown(
                 key.clone(),
-                format!("the change may or may not have been made, no node could tell within {spent:.1} s ({cause})"),
+                format!("the change may or may not have been made: no node confirmed it within {spent:.1} s ({cause})"),
             ),
             _ => {
-                let message = format!("no directory node could do it within {spent:.1} s ({cause})");
+                let message = format!("no directory node could serve the request within {spent:.1} s ({cause})");
                 ClientError::not_now(self.said, message)
             }
         }

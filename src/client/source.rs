@@ -222,7 +222,7 @@ impl Source {
     /// # Errors
     /// When it cannot be read, or was changed.
     pub(super) fn read_from(&self, from: u64) -> io::Result<SourceReader> {
-        let open_at = self.open_at.as_ref().ok_or_else(|| io::Error::other("it cannot be read from a byte on"))?;
+        let open_at = self.open_at.as_ref().ok_or_else(|| io::Error::other("it cannot be read from an offset"))?;
         open_at(from)
     }
 
@@ -270,8 +270,8 @@ impl Seen {
         if Self::of(file)? == self {
             return Ok(());
         }
-        let told = "it was changed while it was sent: send it when nobody writes to it, or as it is at one moment, through \
-                    standard input";
+        let told = "it was modified during the upload: upload it when nothing writes to it, or pipe its current content \
+             through standard input";
         Err(io::Error::new(io::ErrorKind::InvalidData, told))
     }
 }
@@ -324,14 +324,14 @@ fn sum(mut file: &File) -> io::Result<(u64, Sha256)> {
 fn open_any(path: &Path) -> io::Result<(File, Kind)> {
     let kind = Kind::of(fs::metadata(path)?.file_type());
     if matches!(kind, Kind::Directory | Kind::Socket) {
-        let told = format!("it is {kind}: name a file, a device or a pipe");
+        let told = format!("it is {kind}: specify a file, a device or a pipe");
         return Err(io::Error::new(io::ErrorKind::InvalidInput, told));
     }
     let wait = matches!(kind, Kind::Pipe | Kind::Character);
     let flags = OFlags::NOCTTY | if wait { OFlags::empty() } else { OFlags::NONBLOCK };
     let file = File::options().read(true).custom_flags(local::flags(flags)).open(path)?;
     if Kind::of(file.metadata()?.file_type()) != kind {
-        return Err(io::Error::other("it was replaced while it was opened: try again"));
+        return Err(io::Error::other("it was replaced while it was being opened: try again"));
     }
     Ok((file, kind))
 }

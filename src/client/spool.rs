@@ -66,7 +66,7 @@ fn put_aside(file: Option<File>, bytes: &[u8]) -> io::Result<File> {
     let disk = rustix::fs::fstatvfs(&file)?;
     let left_free = (disk.f_blocks.saturating_mul(disk.f_frsize) / 20).min(MOST_LEFT_FREE);
     if disk.f_bavail.saturating_mul(disk.f_frsize) < left_free.saturating_add(bytes.len() as u64) {
-        return Err(io::Error::new(io::ErrorKind::StorageFull, "there is not enough room"));
+        return Err(io::Error::new(io::ErrorKind::StorageFull, "there is not enough free space"));
     }
     file.write_all(bytes)?;
     Ok(file)
@@ -74,9 +74,9 @@ fn put_aside(file: Option<File>, bytes: &[u8]) -> io::Result<File> {
 
 fn cannot_keep(name: &str, error: &io::Error) -> ClientError {
     let place = std::env::temp_dir();
-    let what = format!("cannot keep {name} in {} until it is stored", place.display());
+    let what = format!("cannot buffer {name} in {} for the upload", place.display());
     if error.kind() == io::ErrorKind::StorageFull {
-        let told = format!("{error}; set TMPDIR to a directory with more of it");
+        let told = format!("{error}; set TMPDIR to a directory with more free space");
         return ClientError::local(what, &io::Error::new(error.kind(), told));
     }
     ClientError::local(what, error)

@@ -115,8 +115,8 @@ impl Directory {
         let stat: api::Stat = self.call_json(&request).await?;
         match (source.sent(), &stat.sha256) {
             (Some(sent), Some(stored)) if *stored != sent.to_string() => Err(ClientError::untrusted(format!(
-                "other bytes are stored than were sent (their SHA-256 is {stored}, it should be {sent}): store it again as a \
-                 new version"
+                "the stored data differs from the data sent (its SHA-256 is {stored}, expected {sent}): upload it \
+                 again as a new version"
             ))),
             _ => Ok(stat),
         }

@@ -49,14 +49,15 @@ impl Problems {
 
     fn listen(&mut self, key: &str, address: SocketAddr) {
         self.require(address.port() != 0, || {
-            format!("`{key}` is {address}: port 0 would be another port at each start; choose one")
+            format!("`{key}` is {address}: port 0 selects a different port at each start; set a fixed port")
         });
     }
 
     fn advertise(&mut self, key: &str, url: &str, is_unspecified: bool) {
         self.require(!is_unspecified, || {
             format!(
-                "`{key}` is {url}, at which no other machine can call: set `{key}` to this machine's name or address"
+                "`{key}` is {url}, which other machines cannot connect to: set `{key}` to this machine's name or \
+                 address"
             )
         });
     }
@@ -90,7 +91,8 @@ impl Problems {
         self.at_least("connections.stall", connections.stall, seconds(1));
         self.at_least("connections.pause", connections.pause, seconds(1));
         self.require(connections.slowest > 0, || {
-            "`connections.slowest` is 0, which any body keeps up: the default is \"1KiB\"".into()
+            "`connections.slowest` is 0, which disables the minimum transfer rate: use 1 or more; the default is \
+             \"1KiB\"".into()
         });
     }
 
@@ -157,8 +159,8 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
     let (heartbeat, dead_after) = (config.detection.heartbeat, config.detection.dead_after);
     problems.require(dead_after > heartbeat && dead_after <= LONGEST, || {
         format!(
-            "`detection.dead_after` is {}, which is not more than `detection.heartbeat`, {}: \
-             every file server would count as dead between two reports; use several times as much",
+            "`detection.dead_after` is {}, which is not more than `detection.heartbeat`, {}: every file server would \
+             be considered down between two heartbeats; use several times the heartbeat interval",
             humantime_serde::re::humantime::format_duration(dead_after),
             humantime_serde::re::humantime::format_duration(heartbeat),
         )
@@ -177,10 +179,10 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
         ("logins.account_failures", config.logins.account_failures),
         ("logins.address_failures", config.logins.address_failures),
     ] {
-        problems.require(value > 0, || format!("`{key}` is 0: nobody could mistype a password; use 1 or more"));
+        problems.require(value > 0, || format!("`{key}` is 0, which allows no failed login: use 1 or more"));
     }
     problems.require(config.logins.address_signups > 0, || {
-        "`logins.address_signups` is 0: to have nobody sign up set the policy's signup_mode to closed".into()
+        "`logins.address_signups` is 0: use 1 or more; to disable signups, set the policy's signup_mode to closed".into()
     });
     let shedding = &config.shedding;
     for (key, value) in [
@@ -191,7 +193,7 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
         ("shedding.listings", shedding.listings),
         ("shedding.logins", shedding.logins),
     ] {
-        problems.require(value > 0, || format!("`{key}` is 0, which refuses all of them: use 1 or more"));
+        problems.require(value > 0, || format!("`{key}` is 0, which rejects every request of this class: use 1 or more"));
     }
     problems.at_least("logins.longest_wait", config.logins.longest_wait, ms(1000));
     problems.log(&config.log);
@@ -201,16 +203,18 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
     // openraft gets half of each election timeout, in whole milliseconds, and requires these strict inequalities.
     let (min_half, max_half) = (raft.election_min.as_millis() / 2, raft.election_max.as_millis() / 2);
     problems.require(min_half > raft.heartbeat.as_millis(), || {
-        "`raft.election_min` is not more than twice `raft.heartbeat`: one late heartbeat would start an election; use three times"
+        "`raft.election_min` is not more than twice `raft.heartbeat`: one late heartbeat would start an election; use \
+         at least three times the heartbeat interval"
             .into()
     });
     problems.require(max_half > min_half && raft.election_max <= LONGEST, || {
-        "`raft.election_max` is not more than `raft.election_min`: nodes that wait equally long split the vote; leave some room"
+        "`raft.election_max` is too close to `raft.election_min` or below it: equal election timeouts cause split \
+         votes; increase `raft.election_max`"
             .into()
     });
-    problems.require(raft.snapshot_after > 0, || "`raft.snapshot_after` is 0: the default is 50000".into());
+    problems.require(raft.snapshot_after > 0, || "`raft.snapshot_after` is 0: use 1 or more; the default is 50000".into());
     problems.require(raft.snapshot_after_bytes >= SMALLEST_LOG, || {
-        "`raft.snapshot_after_bytes` is less than 1MiB: snapshots would take longer than what they save; the default is \"256MiB\""
+        "`raft.snapshot_after_bytes` is less than 1MiB: snapshots would be too frequent; the default is \"256MiB\""
             .into()
     });
     problems.require((1..=8 << 20).contains(&raft.snapshot_piece), || {
@@ -223,7 +227,7 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
 fn members(config: &DirectoryConfig, problems: &mut Problems) {
     let (node, cluster) = (&config.node, &config.cluster);
     problems.require(!cluster.members.is_empty(), || {
-        "`cluster.members` is empty: add one [[cluster.members]] block with id, url and peer for each first member"
+        "`cluster.members` is empty: add one [[cluster.members]] block with id, url and peer for each initial member"
             .into()
     });
     let (mut ids, mut urls) = (BTreeSet::new(), BTreeSet::new());
@@ -236,7 +240,7 @@ fn members(config: &DirectoryConfig, problems: &mut Problems) {
         for (url, unspecified) in [(url.as_str(), url.is_unspecified()), (peer.as_str(), peer.is_unspecified())] {
             let place = url.split_once("://").map_or(url, |(_, place)| place);
             problems.require(urls.insert(place), || {
-                format!("`cluster.members` uses {place} twice: each url and each peer is an address of its own")
+                format!("`cluster.members` uses {place} twice: every url and peer address must be unique")
             });
             problems.advertise("cluster.members", url, unspecified);
         }
@@ -247,13 +251,14 @@ fn members(config: &DirectoryConfig, problems: &mut Problems) {
             let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
             format!(
                 "`node.id` is {}, but `cluster.members` lists {}: add this node to the list, or set `join = true` \
-                 under [cluster] if it is to join a cluster that runs already",
+                 under [cluster] to join a running cluster",
                 node.id,
                 ids.join(", ")
             )
         }),
         Some(_) if cluster.join => problems.0.push(format!(
-            "`cluster.join` is true, but node {} is listed in `cluster.members`: list only the members that are there already",
+            "`cluster.join` is true, but node {} is listed in `cluster.members`: list only the members that are \
+             already in the cluster",
             node.id
         )),
         Some(member) => {
@@ -285,18 +290,18 @@ pub(super) fn file_server(config: &FileServerConfig) -> Result<(), ConfigError> 
     });
     if let Some(capacity) = server.capacity {
         problems.require(capacity >= MIN_CAPACITY, || {
-            format!("`server.capacity` is {capacity} bytes: use at least \"1MiB\", or leave it out for the whole disk")
+            format!("`server.capacity` is {capacity} bytes: use at least \"1MiB\", or omit it to use the whole disk")
         });
     }
     problems.require(config.store.pack_below <= MOST_PACKED, || {
         format!(
-            "`store.pack_below` is {} bytes: use at most \"1MiB\", as such blobs are in memory as a whole",
+            "`store.pack_below` is {} bytes: use at most \"1MiB\", because packed blobs are buffered in memory",
             config.store.pack_below
         )
     });
     problems.require(config.scrub.max_rate >= MIN_SCRUB_RATE, || {
         format!(
-            "`scrub.max_rate` is {} bytes: use at least \"1MiB\"; `scrub.interval = \"0s\"` stops it",
+            "`scrub.max_rate` is {} bytes: use at least \"1MiB\"; to disable scrubbing, set `scrub.interval = \"0s\"`",
             config.scrub.max_rate
         )
     });
@@ -304,7 +309,7 @@ pub(super) fn file_server(config: &FileServerConfig) -> Result<(), ConfigError> 
         problems.at_least("scrub.interval", config.scrub.interval, Duration::from_secs(1));
     }
     problems.require(!config.cluster.directory.is_empty(), || {
-        "`cluster.directory` is empty: list the urls of the directory nodes".into()
+        "`cluster.directory` is empty: list the peer URLs of the directory nodes".into()
     });
     let mut seen = BTreeSet::new();
     for url in &config.cluster.directory {

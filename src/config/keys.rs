@@ -43,13 +43,13 @@ impl Takes {
     /// How a message says what is expected.
     pub fn expected(self) -> String {
         match self {
-            Self::Integer => "a whole number".into(),
+            Self::Integer => "an integer".into(),
             Self::Boolean => "true or false".into(),
             Self::Text => "text in quotes".into(),
             Self::Path => "a path in quotes".into(),
-            Self::Address => "an ip address with a port, such as \"127.0.0.1:3041\"".into(),
-            Self::Url => "a url, such as \"http://10.0.0.1:3041\"".into(),
-            Self::Urls => "a list of urls, such as [\"http://10.0.0.1:3041\", \"http://10.0.0.2:3041\"]".into(),
+            Self::Address => "an IP address with a port, such as \"127.0.0.1:3041\"".into(),
+            Self::Url => "a URL, such as \"http://10.0.0.1:3041\"".into(),
+            Self::Urls => "a list of URLs, such as [\"http://10.0.0.1:3041\", \"http://10.0.0.2:3041\"]".into(),
             Self::Duration => "a duration in quotes, such as \"30s\", \"15m\" or \"100ms\"".into(),
             Self::Size => "a size, such as \"1GiB\", \"500MB\" or a number of bytes".into(),
             Self::Networks => "a list of addresses and networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".into(),
@@ -174,69 +174,70 @@ use DefaultValue::{Absent, Required, Value};
 use Takes::{Address, Boolean, Choice, Duration, Integer, Members, Path, Size, Text, Url, Urls};
 
 const LOG_FORMAT: Key =
-    key("log.format", Choice(&["text", "json"]), Value("text"), "how log lines look; they go to standard error");
+    key("log.format", Choice(&["text", "json"]), Value("text"), "format of the log on standard error");
 const LOG_LEVEL: Key = key(
     "log.level",
     Text,
     Value("info"),
-    "which log lines are written: a level, or a filter such as `info,ringmaster::consensus=debug`; the variable `RINGMASTER_LOG` overrides it",
+    "level, or a filter such as `info,ringmaster::consensus=debug`",
 );
 const SECRET_FILE: Key = key(
     "cluster.secret_file",
     Path,
     Required,
-    "file with the cluster secret, which the directory nodes of a cluster share: 64 hexadecimal digits; on further lines other keys that are believed. No other machine needs it, and `ringmaster key-rotate` has the nodes change it",
+    "file with the cluster secret (64 hex digits) that all directory nodes share; further lines hold \
+     other trusted keys",
 );
 
 const CONNECTIONS_HEAD: Key = key(
     "connections.head",
     Duration,
     Value("10s"),
-    "how long the line and the headers of a request may take; a new connection has as long for its first one",
+    "timeout for request headers",
 );
 const CONNECTIONS_IDLE: Key =
-    key("connections.idle", Duration, Value("60s"), "how long a connection is kept between two requests");
+    key("connections.idle", Duration, Value("60s"), "idle connection timeout");
 const CONNECTIONS_SLOWEST: Key = key(
     "connections.slowest",
     Size,
     Value("1KiB"),
-    "bytes per second at which the body of a caller who has not authenticated must come",
+    "minimum body bytes/s, if unauthenticated",
 );
 const CONNECTIONS_STALL: Key = key(
     "connections.stall",
     Duration,
     Value("30s"),
-    "how long a caller who has not authenticated may leave an answer unread",
+    "response read timeout, if unauthenticated",
 );
 
 const TEST_PLANT: Key = Key {
     hidden: true,
-    ..key("test.plant", Text, Value(""), "for tests: a bug that this process has, see domain::plant")
+    ..key("test.plant", Text, Value(""), "for tests: the bug to inject into this process")
 };
 
 const DIRECTORY: &[Key] = &[
     INSECURE,
     TRUSTED_PROXIES,
-    key("node.id", Integer, Required, "number of this node, from 1; never given to another node again"),
-    key("node.data_dir", Path, Required, "where the Raft log and the index are kept"),
-    key("node.listen", Address, Required, "address for users"),
-    key("node.advertise", Url, Absent("`http://` and `node.listen`"), "url at which users reach this node"),
+    key("node.id", Integer, Required, "node id, from 1; never reuse one"),
+    key("node.data_dir", Path, Required, "folder for the Raft log and the index"),
+    key("node.listen", Address, Required, "client listen address"),
+    key("node.advertise", Url, Absent("`http://` and `node.listen`"), "URL at which clients reach this node"),
     key(
         "node.peer_listen",
         Address,
         Required,
-        "address for the other directory nodes and for file servers; always TLS",
+        "listen address for cluster members; always TLS",
     ),
-    key("node.peer_advertise", Url, Absent("`https://` and `node.peer_listen`"), "url at which they reach this node"),
+    key("node.peer_advertise", Url, Absent("`https://` and `node.peer_listen`"), "URL at which members reach this node"),
     key(
         "cluster.name",
         Text,
         Value("ringmaster"),
-        "a name for people; the cluster is identified by an id made at its first start",
+        "display name",
     ),
     SECRET_FILE,
-    key("cluster.members", Members, Required, "the first members, the same list in every node's file"),
-    key("cluster.join", Boolean, Value("false"), "wait to be added to a running cluster instead of forming one"),
+    key("cluster.members", Members, Required, "initial members; the same on every node"),
+    key("cluster.join", Boolean, Value("false"), "join a running cluster instead of forming one"),
     maintenance::REPLICATION_INTERVAL,
     maintenance::REPLICATION_COPIES,
     maintenance::REPLICATION_MIN_COPIES,
@@ -250,20 +251,20 @@ const DIRECTORY: &[Key] = &[
         "garbage.linger",
         Duration,
         Value("15m"),
-        "how long a dropped copy stays on its disk, so that running reads finish; read once, when the cluster is formed",
+        "time a deleted copy stays on disk for running reads (initial)",
     ),
     key(
         "garbage.grace",
         Duration,
         Value("1h"),
-        "how old bytes that no file names must be before they count as left over; read once, when the cluster is formed",
+        "age at which an unreferenced blob is an orphan (initial)",
     ),
     maintenance::GARBAGE_QUARANTINE,
     key(
         "garbage.inventory",
         Duration,
         Value("30m"),
-        "how often each file server tells everything that it holds; they learn it when they register",
+        "interval between file server inventories",
     ),
     maintenance::DETECTION_HEARTBEAT,
     maintenance::DETECTION_DEAD_AFTER,
@@ -273,49 +274,50 @@ const DIRECTORY: &[Key] = &[
         "http.write_routing",
         Choice(&["redirect", "forward"]),
         Value("redirect"),
-        "what a follower does with an upload that says `Expect: 100-continue`: send the client to the leader, or take the bytes itself, as it does with all others",
+        "whether a follower redirects uploads with `Expect: 100-continue` to the leader",
     ),
     edge::PUBLIC_URL,
     key(
         "connections.max",
         Integer,
-        Absent("an eighth of the limit of open files, from 64 to 16384"),
-        "the most connections at `node.listen`; a half at most of callers who have not authenticated, a quarter of these from one address, a half of one user",
+        Absent("1/8 of the open file limit, 64 to 16384"),
+        "connection limit; one user gets half, unauthenticated clients half (1/4 of that per address)",
     ),
     CONNECTIONS_HEAD,
     CONNECTIONS_IDLE,
     CONNECTIONS_SLOWEST,
     CONNECTIONS_STALL,
-    key("connections.pause", Duration, Value("10m"), "how long a user may pause in sending a file, and in reading one"),
+    key("connections.pause", Duration, Value("10m"), "longest pause in a user's file transfer"),
     key(
         "connections.unfinished",
         Size,
         Value("64MiB"),
-        "bytes that requests which are not whole yet may hold in all, files in transfer aside",
+        "memory for incomplete requests, excluding file data",
     ),
     key(
         "logins.account_failures",
         Integer,
         Value("10"),
-        "failed logins of one account before further attempts have to wait, each time twice as long. Each address from which the account has logged in within 30 days has its own count",
+        "failed logins per account before exponential backoff; an address with a login in the last 30 days counts \
+         separately",
     ),
     key(
         "logins.address_failures",
         Integer,
         Value("50"),
-        "the same of one address (of IPv6, one /64), whatever the account",
+        "the same per address (IPv6: /64)",
     ),
     key(
         "logins.longest_wait",
         Duration,
         Value("15m"),
-        "the longest such wait; failures are forgotten after that long without one",
+        "longest backoff; failures expire after it",
     ),
     key(
         "logins.address_signups",
         Integer,
         Value("20"),
-        "accounts that one address (of IPv6, one /64) may ask a node for within an hour, where anybody may make one",
+        "open signups per address (IPv6: /64), node and hour",
     ),
     shedding::READS,
     shedding::WRITES,
@@ -323,24 +325,24 @@ const DIRECTORY: &[Key] = &[
     shedding::DOWNLOADS,
     shedding::LISTINGS,
     shedding::LOGINS,
-    key("limits.max_file_bytes", Size, Value("5TiB"), "the largest file that is taken"),
+    key("limits.max_file_bytes", Size, Value("5TiB"), "maximum file size"),
     key(
         "storage.cache",
         Size,
         Value("160MiB"),
-        "memory for blocks of the index and the log that are read; give it a part of what the machine has, as with a hundred million files the index has some 70 GB",
+        "block cache for the index and the log; raise it for a large index",
     ),
     key(
         "storage.file_cache",
         Size,
         Value("32MiB"),
-        "memory for files of up to 64 KiB that are read often, which then need no file server; 0 for none",
+        "cache for files of up to 64 KiB; 0 disables it",
     ),
     key(
         "storage.reserve",
         Size,
-        Absent("5 % of the disk, from `1GiB` to `16GiB`"),
-        "what stays free on the disk of `node.data_dir`: with less on most of the nodes only deletions are taken",
+        Absent("5% of the disk, `1GiB` to `16GiB`"),
+        "disk reserve; when most nodes are below it, only deletions are accepted",
     ),
     s3::LISTEN,
     s3::DOMAIN,
@@ -367,78 +369,78 @@ const DIRECTORY: &[Key] = &[
     METRICS_TOKEN_FILE,
     LOG_FORMAT,
     LOG_LEVEL,
-    key("raft.heartbeat", Duration, Value("100ms"), "how often the leader shows that it is there"),
+    key("raft.heartbeat", Duration, Value("100ms"), "leader heartbeat interval"),
     key(
         "raft.election_min",
         Duration,
         Value("300ms"),
-        "shortest silence after which a node stands for election; three times as long as a sync takes on the slower half of the disks, or nobody is elected",
+        "minimum election timeout; at least 3 times the disk sync latency",
     ),
-    key("raft.election_max", Duration, Value("500ms"), "longest such silence; each node draws one in between"),
-    key("raft.snapshot_after", Integer, Value("50000"), "changes between two snapshots"),
+    key("raft.election_max", Duration, Value("500ms"), "maximum election timeout"),
+    key("raft.snapshot_after", Integer, Value("50000"), "log entries between snapshots"),
     key(
         "raft.snapshot_after_bytes",
         Size,
         Value("256MiB"),
-        "bytes of log entries between two snapshots, if that is sooner",
+        "log bytes between snapshots, if reached first",
     ),
     key(
         "raft.keep_log",
         Size,
         Value("1GiB"),
-        "the most of the log that stays after a snapshot, so that a node that was away gets what it lacks and not everything; nothing stays while the disk is nearly full",
+        "log retained after a snapshot for lagging nodes, disk space permitting",
     ),
-    key("raft.keep_log_for", Duration, Value("15m"), "the longest that it stays"),
+    key("raft.keep_log_for", Duration, Value("15m"), "maximum time that log is retained"),
     Key {
         hidden: true,
-        ..key("raft.snapshot_piece", Size, Value("1MiB"), "for tests: bytes of a snapshot that one request carries")
+        ..key("raft.snapshot_piece", Size, Value("1MiB"), "for tests: snapshot bytes per request")
     },
-    Key { hidden: true, ..key("raft.sync_delay", Duration, Value("0s"), "for tests: added to every sync of the log") },
+    Key { hidden: true, ..key("raft.sync_delay", Duration, Value("0s"), "for tests: delay added to every log sync") },
     TEST_PLANT,
 ];
 
 const FILE_SERVER: &[Key] = &[
-    key("server.data_dir", Path, Required, "where the bytes are kept"),
-    key("server.listen", Address, Required, "address for directory nodes and other file servers"),
+    key("server.data_dir", Path, Required, "folder for file data"),
+    key("server.listen", Address, Required, "listen address for cluster members"),
     key(
         "server.advertise",
         Url,
         Absent("`https://` and `server.listen`"),
-        "url at which directory nodes and other file servers reach this one",
+        "URL at which members reach this server",
     ),
-    key("server.zone", Text, Value(""), "rack, room or data centre, for people and for placement"),
+    key("server.zone", Text, Value(""), "rack or data centre, used for placement"),
     maintenance::SERVER_MACHINE,
-    key("server.capacity", Size, Absent("the size of the disk"), "the most that it stores"),
+    key("server.capacity", Size, Absent("the disk size"), "maximum bytes stored"),
     key(
         "store.pack_below",
         Size,
         Value("128KiB"),
-        "blobs up to this size share files, and syncs; `0` for a file of its own for each",
+        "blobs up to this size share pack files; 0 disables packing",
     ),
     key(
         "cluster.directory",
         Urls,
         Required,
-        "addresses of the directory nodes for other members, as in their `node.peer_advertise`",
+        "each directory node's `node.peer_advertise`",
     ),
     key(
         "cluster.join_token_file",
         Path,
-        Absent("no token: the cluster knows this server already"),
-        "file with the join token of a server that is new (`ringmaster join-token`); it is used up by the first that comes with it",
+        Absent("none: already joined"),
+        "file with a single-use token from `ringmaster join-token`",
     ),
     key(
         "scrub.interval",
         Duration,
         Value("7d"),
-        "in what time everything stored is read once and checked, so that damage is found in what nobody reads; `0s` for never",
+        "period in which all stored data is verified; `0s` disables scrubbing",
     ),
-    key("scrub.max_rate", Size, Value("32MiB"), "the most bytes per second that are read for it"),
+    key("scrub.max_rate", Size, Value("32MiB"), "maximum bytes/s read for scrubbing"),
     key(
         "connections.max",
         Integer,
-        Absent("a quarter of the limit of open files, from 64 to 8192"),
-        "the most connections; a half at most of callers who have not authenticated",
+        Absent("1/4 of the open file limit, 64 to 8192"),
+        "connection limit; unauthenticated clients get half",
     ),
     CONNECTIONS_HEAD,
     CONNECTIONS_IDLE,
@@ -448,7 +450,7 @@ const FILE_SERVER: &[Key] = &[
         "connections.pause",
         Duration,
         Value("15m"),
-        "how long a directory node or a file server may pause in sending a blob, and in reading one; longer than `connections.pause` of the directory nodes",
+        "longest pause in a blob transfer; must exceed the directory nodes' value",
     ),
     METRICS_LISTEN,
     METRICS_TOKEN_FILE,
@@ -465,7 +467,8 @@ pub fn reference() -> String {
         let title = format!("{}{}", noun[..1].to_uppercase(), &noun[1..]);
         let _ = write!(
             text,
-            "## {title} (`ringmaster {}`)\n\n| key | takes | default | environment | is |\n|---|---|---|---|---|\n",
+            "## {title} (`ringmaster {}`)\n\n| key | type | default | environment | description \
+             |\n|---|---|---|---|---|\n",
             role.command()
         );
         for key in role.keys().iter().filter(|key| !key.hidden) {

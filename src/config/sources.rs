@@ -93,7 +93,8 @@ pub(super) fn load<T: DeserializeOwned>(
     if file.contains_key(role.other().section()) && !file.contains_key(role.section()) {
         let (other, command) = (role.other().noun(), role.other().command());
         return Err(ConfigError::one(format!(
-            "{file} is the configuration of a {other}, not of a {}: start it with `ringmaster {command} --config {file}`",
+            "{file} is the configuration of a {other}, not of a {}: start it with `ringmaster {command} --config \
+             {file}`",
             role.noun(),
             file = quote_path(path),
         )));
@@ -174,7 +175,7 @@ fn read_file(path: &Path) -> Result<Dict, ConfigError> {
     let text = std::fs::read_to_string(path).map_err(|error| {
         let advice = match error.kind() {
             std::io::ErrorKind::InvalidData => "save it as UTF-8, not as UTF-16 or in a legacy encoding",
-            _ => "name another one with --config",
+            _ => "specify another file with --config",
         };
         ConfigError::one(format!("cannot read the configuration {shown}: {error}; {advice}"))
     })?;
@@ -207,10 +208,10 @@ fn unknown(role: Role, key: &str, source: &str) -> String {
     }
     if role.other().key(key).is_some() {
         let (other, this) = (role.other().noun(), role.noun());
-        return format!("`{key}`, set by {source}, is a key of a {other}; this is a {this}: take it out");
+        return format!("`{key}`, set by {source}, is a key of a {other}, but this is a {this}: remove it");
     }
     match nearest(key, role.keys().iter().filter(|key| !key.hidden).map(|key| key.name)) {
-        Some(near) => format!("`{key}`, set by {source}, is not a key that is known: did you mean `{near}`?"),
+        Some(near) => format!("`{key}`, set by {source}, is not a known key: did you mean `{near}`?"),
         None => {
             let sections: Vec<&str> = role
                 .keys()
@@ -222,7 +223,8 @@ fn unknown(role: Role, key: &str, source: &str) -> String {
             sections.dedup();
             let sections = sections.join(", ");
             format!(
-                "`{key}`, set by {source}, is not a key that is known: the sections are {sections}, the keys stand in docs/operate/configuration.md"
+                "`{key}`, set by {source}, is not a known key: the sections are {sections}; \
+                 docs/operate/configuration.md lists all keys"
             )
         }
     }
@@ -253,17 +255,17 @@ fn describe(role: Role, error: &figment::Error) -> String {
     };
     let path = error.path.join(".");
     let key = role.keys().iter().find(|key| path == key.name || path.starts_with(&format!("{}.", key.name)));
-    let expected = key.map(|key| format!("; it takes {}", key.takes.expected())).unwrap_or_default();
+    let expected = key.map(|key| format!("; expected {}", key.takes.expected())).unwrap_or_default();
     match &error.kind {
         Kind::UnknownField(name, known) => {
             let hint = match nearest(name, known.iter().copied()) {
                 Some(near) => format!("did you mean `{near}`?"),
-                None => format!("it has {}", known.join(", ")),
+                None => format!("the valid keys are {}", known.join(", ")),
             };
-            format!("`{path}.{name}`, set by {source}, is not a key that is known: {hint}")
+            format!("`{path}.{name}`, set by {source}, is not a known key: {hint}")
         }
         Kind::MissingField(name) => format!("`{path}.{name}`, in {source}, is missing{expected}"),
-        Kind::Message(why) => format!("`{path}`, set by {source}, is wrong: {why}{expected}"),
-        kind => format!("`{path}`, set by {source}, is wrong: {kind}{expected}"),
+        Kind::Message(why) => format!("`{path}`, set by {source}, is not valid: {why}{expected}"),
+        kind => format!("`{path}`, set by {source}, is not valid: {kind}{expected}"),
     }
 }

@@ -64,18 +64,18 @@ impl FromStr for BaseUrl {
 /// Splits an HTTP or HTTPS URL without a path into its scheme and `host:port`. An error completes a sentence whose subject
 /// is the URL; `schemes` is how it names the expected schemes.
 pub(super) fn parse_url(text: &str, schemes: &str) -> Result<(String, String), String> {
-    let url = url::Url::parse(text.trim()).map_err(|error| format!("is not a url ({error})"))?;
+    let url = url::Url::parse(text.trim()).map_err(|error| format!("is not a URL ({error})"))?;
     if !matches!(url.scheme(), "http" | "https") {
         return Err(format!("does not start with {schemes}"));
     }
     if !url.username().is_empty() || url.password().is_some() {
-        return Err("holds a user name or a password, which are not used".into());
+        return Err("contains a username or password, which is not supported".into());
     }
     if url.path() != "/" || url.query().is_some() || url.fragment().is_some() {
-        return Err("has something behind the port".into());
+        return Err("has a path, query or fragment after the port".into());
     }
     if url.port() == Some(0) {
-        return Err("has port 0, at which nobody can call".into());
+        return Err("has port 0, which cannot be connected to".into());
     }
     let (host, port) = url.host_str().zip(url.port_or_known_default()).ok_or("has no host")?;
     Ok((url.scheme().to_owned(), format!("{host}:{port}")))
@@ -105,7 +105,7 @@ impl Visitor<'_> for SizeVisitor {
     }
 
     fn visit_i64<E: Error>(self, value: i64) -> Result<u64, E> {
-        u64::try_from(value).map_err(|_| E::custom(format!("{value} is less than nothing")))
+        u64::try_from(value).map_err(|_| E::custom(format!("{value} is negative")))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<u64, E> {
@@ -128,7 +128,7 @@ pub(super) fn plant<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option
         return Ok(None);
     }
     if !injected_bug::is_possible() {
-        return Err(D::Error::custom("this build cannot have a bug planted: only that of the tests can"));
+        return Err(D::Error::custom("bug injection is available only in test builds"));
     }
     name.parse().map(Some).map_err(D::Error::custom)
 }
@@ -151,7 +151,7 @@ pub(super) fn networks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec
         let network =
             found.ok_or_else(|| D::Error::custom(format!("\"{text}\" is neither an address nor a network")))?;
         if network.prefix_len() == 0 {
-            let why = format!("\"{text}\" is everybody, and so whoever calls could say that he is somebody else");
+            let why = format!("\"{text}\" matches every address, so any client could forge its own address");
             return Err(D::Error::custom(why));
         }
         Ok(network.trunc())

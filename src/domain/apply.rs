@@ -170,7 +170,7 @@ fn run(
 ) -> Result<Outcome, Stop> {
     let first = matches!(command, Command::Bootstrap(_));
     if !first && !set_up {
-        return Err(reject(RejectionKind::StaleState, "the cluster is not set up yet: try again in a moment"));
+        return Err(reject(RejectionKind::StaleState, "the cluster is not initialized yet: try again in a moment"));
     }
     let restoring = || Ok::<_, Fault>(tables::restore(change.store)?.is_some_and(|restore| !restore.done));
     if !command.is_taken_while_restoring() && restoring()? {

@@ -158,14 +158,14 @@ pub(super) fn answer(
 
 /// The refusal of an operation's id for another request.
 pub(super) fn reused() -> Rejection {
-    let detail = "this Idempotency-Key was used for another request: use a fresh one for each change";
+    let detail = "this Idempotency-Key was used for another request: use a new key for each change";
     Rejection { kind: RejectionKind::IdempotencyKeyReused, detail: detail.to_owned() }
 }
 
 /// The refusal of an operation under a name that has run out: what an earlier attempt came to is not known any more.
 pub(super) fn forgotten() -> Rejection {
     let detail =
-        "the name under which a node tried this change has run out: look whether it was made, then send it again";
+        "the idempotency record of this change has expired: check whether the change was made before you send it again";
     Rejection { kind: RejectionKind::OutcomeUnknown, detail: detail.to_owned() }
 }
 

@@ -16,7 +16,7 @@ use super::{Fault, ReadStore, ServerId, tables};
 const MAX_MACHINE_BYTES: usize = 253;
 /// What [`is_machine_name`] accepts, for error messages.
 pub const MACHINE_NAME_RULE: &str =
-    "a machine's name has up to 253 letters, digits, dashes, underscores, dots and colons";
+    "a machine name consists of up to 253 letters, digits, dashes, underscores, dots and colons";
 
 /// Whether `name` is a valid `server.machine`. The empty name stands for the host of the server's URL.
 pub fn is_machine_name(name: &str) -> bool {

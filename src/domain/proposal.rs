@@ -169,8 +169,8 @@ fn taken_by(schema: Schema, needs: Schema) -> Result<(), Fault> {
         return Ok(());
     }
     Err(Fault(format!(
-        "this change is of schema {needs}, and the cluster is at {schema}: upgrade all directory nodes; the schema rises by \
-         itself then"
+        "this change requires schema {needs}, but the cluster uses schema {schema}: upgrade all directory nodes; the \
+         schema is then raised automatically"
     )))
 }
 

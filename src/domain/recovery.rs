@@ -37,7 +37,7 @@ pub fn begin_generation(
     detail: &str,
 ) -> Result<u64, Fault> {
     let steps = counter.checked_sub(generation_counter(store)?).filter(|steps| *steps > 0);
-    let steps = u64::from(steps.ok_or_else(|| Fault(format!("the state has reached generation {counter} already")))?);
+    let steps = u64::from(steps.ok_or_else(|| Fault(format!("the state has already reached generation {counter}")))?);
     let distance = steps * GAP;
     let advance = |value: u64| {
         let next = value.checked_add(distance).filter(|next| *next <= MAX_ID);

@@ -30,7 +30,7 @@ pub const GAP: u64 = 1 << 32;
 
 /// What everybody is told until a restore has ended.
 pub const RESTORING: &str =
-    "the cluster is being restored from a backup and serves nobody yet: try again when `ringmaster restore` has ended";
+    "the cluster is being restored from a backup and is not available yet: try again when the restore has finished";
 
 /// The longest time that something of a backup can have left: ten years.
 pub(crate) const MAX_LEFT_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
@@ -73,7 +73,7 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
         Table::Entries => {
             let entry = Box::new(Entry::from_bytes(value)?);
             if key != keys::entry(entry.file_id) {
-                return Err(Fault(format!("entry {} is stored under another id", entry.file_id)));
+                return Err(Fault(format!("entry {} is stored under a different id", entry.file_id)));
             }
             Piece::Entry(entry)
         }
@@ -82,7 +82,7 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
             let (file, version) = keys::read_version(key)?;
             let old = Box::new(OldVersion::from_bytes(value)?);
             if old.file.version != version {
-                return Err(Fault(format!("version {version} of file {file} says that it is another")));
+                return Err(Fault(format!("version {version} of file {file} is stored under a different number")));
             }
             Piece::Version(file, old)
         }
@@ -96,7 +96,7 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
         Table::Users => {
             let user = User::from_bytes(value)?;
             if key != keys::user(user.user_id) {
-                return Err(Fault(format!("account {} is stored under another id", user.user_id)));
+                return Err(Fault(format!("account {} is stored under a different id", user.user_id)));
             }
             Piece::User(user)
         }
@@ -236,7 +236,7 @@ fn fit(holds: bool, what: &str) -> Result<(), Stop> {
 
 /// Where a counter of the backup goes on.
 pub(crate) fn beyond(number: u64) -> Result<u64, Stop> {
-    fit(number <= MAX_ID, "a counter is beyond all that a cluster can have counted")?;
+    fit(number <= MAX_ID, "a counter is out of range")?;
     Ok(number.saturating_add(GAP))
 }
 
@@ -245,31 +245,31 @@ pub(crate) fn check_user(user: &User) -> Result<(), Stop> {
     rules::check_password_hash(&user.password_hash)?;
     user.identity.as_ref().map_or(Ok(()), rules::check_identity)?;
     let by_issuer = !user.admin_by_issuer || (user.admin && user.identity.is_some());
-    fit(by_issuer, "an account is an admin's by the word of no issuer")?;
-    fit((1..=MAX_ID).contains(&user.user_id.0), "an account has no valid id")?;
-    fit(is_file_id(user.root), "an account's root has no valid id")
+    fit(by_issuer, "an account has the admin role from an identity provider, but is not an admin or has no linked identity")?;
+    fit((1..=MAX_ID).contains(&user.user_id.0), "an account has an invalid id")?;
+    fit(is_file_id(user.root), "an account's root directory has an invalid id")
 }
 
 /// What can be told from the row alone.
 pub(crate) fn check_group(id: GroupId, group: &Group) -> Result<(), Stop> {
     rules::check_group_name(&group.name)?;
-    fit((1..=MAX_ID).contains(&id.0), "a group has no valid id")?;
+    fit((1..=MAX_ID).contains(&id.0), "a group has an invalid id")?;
     let listed =
         group.members.len() <= rules::MAX_MEMBERS && group.members.is_sorted_by(|one, next| one.user < next.user);
-    fit(listed, "a group has too many members, or one of them twice")
+    fit(listed, "a group has too many members, or a duplicate member")
 }
 
 /// What can be told from the row alone.
 pub(crate) fn check_entry(entry: &Entry) -> Result<(), Stop> {
-    fit(is_file_id(entry.file_id), "an entry has no valid id")?;
-    fit((1..=MAX_ID).contains(&entry.owner.0), "an entry's owner has no valid id")?;
+    fit(is_file_id(entry.file_id), "an entry has an invalid id")?;
+    fit((1..=MAX_ID).contains(&entry.owner.0), "an entry's owner has an invalid id")?;
     let named = match entry.parent {
         NO_PARENT => entry.name.is_empty() && entry.is_directory(),
         DOOMED => entry.name == keys::doomed_name(entry.file_id),
         BIN => keys::read_binned_name(&entry.name, entry.file_id).is_some(),
         parent => is_file_id(parent) && parent != entry.file_id && path::is_component(&entry.name),
     };
-    fit(named, "an entry has no valid place or name")?;
+    fit(named, "an entry has an invalid parent or name")?;
     if let Some(metadata) = &entry.folder {
         fit(entry.is_folder_object(), "a file or an implicit directory has the metadata of a folder object")?;
         rules::check_folder(metadata)?;
@@ -278,7 +278,7 @@ pub(crate) fn check_entry(entry: &Entry) -> Result<(), Stop> {
         EntryKind::Directory(span) => check_span(*span),
         EntryKind::File(file) => {
             let counted = (1..=MAX_ID).contains(&file.current.version.0) && file.last_fence.0 <= MAX_ID;
-            fit(counted, "a file has counted further than a cluster can")?;
+            fit(counted, "a counter of a file is out of range")?;
             rules::check_described(&file.current)
         }
     }
@@ -286,48 +286,48 @@ pub(crate) fn check_entry(entry: &Entry) -> Result<(), Stop> {
 
 fn check_span(span: Span) -> Result<(), Stop> {
     let bounded = span.components as usize <= MAX_COMPONENTS && span.bytes as usize <= MAX_PATH_BYTES;
-    fit(bounded, "a directory reaches deeper than paths may")
+    fit(bounded, "a directory exceeds the maximum path depth or length")
 }
 
 pub(crate) fn check_grant(grant: &Grant) -> Result<(), Stop> {
     let named = (1..=MAX_ID).contains(&grant.user.0) && is_file_id(grant.file_id);
-    fit(named, "a grant names no valid account or file")
+    fit(named, "a share refers to an invalid account or file")
 }
 
 /// Nothing but an account's own root is its root: whoever came in elsewhere could change what others hold, or what is
 /// being removed.
 pub(crate) fn check_root(user: &User, root: Option<&Entry>) -> Result<(), Stop> {
     let holds = root.is_some_and(|root| root.is_directory() && root.parent == NO_PARENT && root.owner == user.user_id);
-    fit(holds, "an account has no root of its own")
+    fit(holds, "an account has no root directory of its own")
 }
 
 /// What is told by the entry that an entry is in, where that has come.
 pub(crate) fn check_parent(entry: &Entry, parent: &Entry) -> Result<(), Stop> {
-    fit(parent.is_directory() && parent.owner == entry.owner, "an entry is in a file, or in somebody else's tree")
+    fit(parent.is_directory() && parent.owner == entry.owner, "the parent of an entry is a file, or is in another user's tree")
 }
 
 /// What can be told of a content from its row alone.
 pub(crate) fn check_content(content: &Content) -> Result<(), Stop> {
     let whole = content.state == ContentState::Sealed && content.part_of.is_none();
-    fit(whole, "a content is dead, was never whole, or is a part of another")
+    fit(whole, "a content is deleted, incomplete, or part of another content")
 }
 
 /// Whether a version is what its content is.
 pub(crate) fn check_named(file: &FileVersion, content: &Content) -> Result<(), Stop> {
     let same = file.size == content.size() && (file.sha256.is_none() || file.sha256 == content.sha256());
-    fit(same, "a file and its content are not of one size and digest")
+    fit(same, "a file and its content differ in size or digest")
 }
 
 pub(crate) fn check_version(old: &OldVersion, file: &File) -> Result<(), Stop> {
     let older = (1..file.current.version.0).contains(&old.file.version.0);
-    fit(older, "an old version is no older than its file")?;
+    fit(older, "an old version is not older than the current version")?;
     rules::check_described(&old.file)
 }
 
 /// Whether a row may be the directory's own.
 pub(crate) fn check_retention(row: &Retention, entry: Option<&Entry>) -> Result<(), Stop> {
     let directory = entry.is_some_and(|entry| entry.is_directory() && entry.owner == row.owner);
-    fit(directory && !row.is_empty(), "a retention is of no directory of its owner, or says nothing")?;
+    fit(directory && !row.is_empty(), "a retention rule is empty, or does not refer to a directory of its owner")?;
     rules::check_retention(row)
 }
 

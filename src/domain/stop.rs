@@ -27,7 +27,7 @@ pub(crate) fn astray(what: impl std::fmt::Display) -> Stop {
     reject(
         RejectionKind::Astray,
         format!(
-            "{what}: the index does not fit together there; have the admin run `ringmaster verify` on a stopped node"
+            "{what}: the index is inconsistent; ask an admin to run `ringmaster verify` on a stopped node"
         ),
     )
 }

@@ -83,7 +83,8 @@ impl SharedClock {
         if wrong {
             tracing::warn!(
                 seconds,
-                "this machine's clock is {seconds} s {way} that of {with}: set it, best by NTP; the cluster goes by the time of most until then"
+                "this machine's clock is {seconds} s {way} that of {with}: correct it, preferably with NTP; until then \
+                 the cluster uses the time of the majority"
             );
         } else {
             tracing::info!("this machine's clock agrees with that of {with} again");

@@ -83,7 +83,7 @@ pub fn read_secret(path: &Path) -> io::Result<String> {
     let mode = file.metadata()?.permissions().mode() & 0o777;
     if mode & 0o077 != 0 {
         let path = quote_path(path);
-        let text = format!("its mode is {mode:o}, so that others on this machine may use it: `chmod 600 {path}`");
+        let text = format!("its mode is {mode:o}, so other users of this machine can access it: run `chmod 600 {path}`");
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, text));
     }
     let mut bytes = Vec::new();
@@ -152,7 +152,8 @@ pub fn close_folder(path: &Path) -> io::Result<()> {
         io::Error::new(
             error.kind(),
             format!(
-                "others on this machine may use {shown}, and that cannot be changed ({error}): `chmod 700 {shown}`"
+                "other users of this machine can access {shown}, and its mode cannot be changed ({error}): run `chmod \
+                 700 {shown}`"
             ),
         )
     })

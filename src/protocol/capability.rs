@@ -133,7 +133,7 @@ pub enum CapabilityError {
     Malformed,
     #[error("the capability is not signed by this cluster's directory")]
     Forged,
-    #[error("the capability has ended: ask a directory node for another one")]
+    #[error("the capability has expired: request a new one from a directory node")]
     Ended,
     #[error("the capability is for another method")]
     WrongMethod,

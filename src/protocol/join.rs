@@ -46,12 +46,13 @@ pub struct SignedToken(String);
 /// Why a join token is not taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    #[error("this is no join token: make one with `ringmaster join-token` and put the whole of it into a file")]
+    #[error("this is not a join token: create one with `ringmaster join-token` and save the complete token in a file")]
     Malformed,
-    #[error("the join token is not this cluster's: make one with the secret of this cluster (`ringmaster join-token`)")]
+    #[error("the join token is for another cluster: create one with the secret of this cluster (`ringmaster join-token`)")]
     Forged,
     #[error(
-        "the join token has ended: make another one (`ringmaster join-token`); should a new one have ended as well, compare the clocks of the machines"
+        "the join token has expired: create another one (`ringmaster join-token`); if a new token is also rejected, \
+         compare the clocks of the machines"
     )]
     Ended,
 }

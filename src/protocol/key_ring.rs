@@ -25,7 +25,7 @@ pub const MOST_KEYS: usize = 4;
 /// Names of stolen keys that a file may have.
 const MOST_STOLEN: usize = 16;
 const STOLEN: &str = "stolen ";
-const ADVICE: &str = "copy the file from another directory node, or make a secret with `openssl rand -hex 32`";
+const ADVICE: &str = "copy the file from another directory node, or generate a secret with `openssl rand -hex 32`";
 
 /// At least one key. The first is in use, all are believed.
 #[derive(Clone, Debug)]
@@ -39,14 +39,14 @@ impl KeyRing {
     /// When there is no key, too many, one twice, or one that is said to be stolen.
     pub fn new(keys: Vec<ClusterSecret>, stolen: Vec<SecretId>) -> anyhow::Result<Self> {
         ensure!(!keys.is_empty(), "it has no key: {ADVICE}");
-        ensure!(keys.len() <= MOST_KEYS, "it has more than {MOST_KEYS} keys: remove the oldest, they stand below");
-        ensure!(stolen.len() <= MOST_STOLEN, "it names more than {MOST_STOLEN} stolen keys: remove the oldest");
+        ensure!(keys.len() <= MOST_KEYS, "it has more than {MOST_KEYS} keys: remove the oldest, which are at the end");
+        ensure!(stolen.len() <= MOST_STOLEN, "it lists more than {MOST_STOLEN} stolen keys: remove the oldest");
         let ids: Vec<SecretId> = keys.iter().map(ClusterSecret::id).collect();
         for (at, id) in ids.iter().enumerate() {
             ensure!(!ids[..at].contains(id), "it has the key {id} twice: remove one of the two lines");
             ensure!(
                 !stolen.contains(id),
-                "it has the key {id} and says that it was stolen: remove the line of the key"
+                "it has the key {id} and also lists it as stolen: remove the line with the key"
             );
         }
         Ok(Self { keys, stolen })
@@ -61,9 +61,9 @@ impl KeyRing {
             let number = at + 1;
             match line.strip_prefix(STOLEN) {
                 Some(id) => stolen.push(SecretId::parse(id.trim()).with_context(|| {
-                    format!("line {number} names no stolen key: `ringmaster key-rotate --stolen` writes such lines")
+                    format!("line {number} is not a valid stolen key id, as written by `ringmaster key-rotate --stolen`")
                 })?),
-                None => keys.push(ClusterSecret::parse(line).with_context(|| format!("line {number} is no key"))?),
+                None => keys.push(ClusterSecret::parse(line).with_context(|| format!("line {number} is not a valid key"))?),
             }
         }
         Self::new(keys, stolen)
@@ -207,16 +207,16 @@ mod tests {
             (String::new(), "no key"),
             (" \n\n".to_owned(), "no key"),
             ("stolen 00000000000000ff".to_owned(), "no key"),
-            (one[1..].to_owned(), "line 1 is no key"),
-            (format!("{one}\n{one}1"), "line 2 is no key"),
-            (format!("{one}\nsecret"), "line 2 is no key"),
-            (format!("{one} {one}"), "line 1 is no key"),
+            (one[1..].to_owned(), "line 1 is not a valid key"),
+            (format!("{one}\n{one}1"), "line 2 is not a valid key"),
+            (format!("{one}\nsecret"), "line 2 is not a valid key"),
+            (format!("{one} {one}"), "line 1 is not a valid key"),
             (format!("{one}\n\n{one}"), "twice"),
             (format!("{one}\n{}", one.to_uppercase()), "twice"),
             (five, "more than 4 keys"),
-            (format!("{one}\nstolen"), "line 2 is no key"),
-            (format!("{one}\nstolen ff"), "line 2 names no stolen key"),
-            (format!("{one}\nstolen {own}"), "says that it was stolen"),
+            (format!("{one}\nstolen"), "line 2 is not a valid key"),
+            (format!("{one}\nstolen ff"), "line 2 is not a valid stolen key id"),
+            (format!("{one}\nstolen {own}"), "also lists it as stolen"),
         ] {
             let error = format!("{:#}", KeyRing::parse(&text).expect_err(&text));
             assert!(error.contains(said), "{text:?}: {error}");

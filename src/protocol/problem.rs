@@ -36,32 +36,32 @@ codes! {
     Unauthenticated "unauthenticated" 401 "Not logged in";
     Forbidden "forbidden" 403 "Not allowed";
     NotFound "not_found" 404 "Not found";
-    MethodNotAllowed "method_not_allowed" 405 "The call takes another method";
+    MethodNotAllowed "method_not_allowed" 405 "Method not allowed";
     AlreadyExists "already_exists" 409 "Already exists";
-    ChangeUnderWay "change_under_way" 409 "Another change is under way";
-    OffsetConflict "offset_conflict" 409 "The upload is at another byte";
+    ChangeUnderWay "change_under_way" 409 "Another change is in progress";
+    OffsetConflict "offset_conflict" 409 "The upload offset does not match";
     NotEmpty "not_empty" 409 "The directory is not empty";
-    VersionConflict "version_conflict" 412 "Another version is there";
+    VersionConflict "version_conflict" 412 "Version conflict";
     TooLarge "too_large" 413 "Too large";
     RangeNotSatisfiable "range_not_satisfiable" 416 "The range is outside the file";
     IdempotencyKeyReused "idempotency_key_reused" 422 "The Idempotency-Key was used for another request";
     ChecksumMismatch "checksum_mismatch" 422 "The checksum does not match";
     Locked "locked" 423 "The file is locked";
     TooManyRequests "too_many_requests" 429 "Too many requests";
-    HeadTooLarge "head_too_large" 431 "The request's head is too large";
+    HeadTooLarge "head_too_large" 431 "The request headers are too large";
     DataCorrupt "data_corrupt" 500 "The stored data is damaged";
-    Internal "internal" 500 "Something went wrong inside";
-    NotImplemented "not_implemented" 501 "This is not done here";
-    Overloaded "overloaded" 503 "Too much in hand at the moment";
-    IssuerUnavailable "issuer_unavailable" 503 "The issuer of logins does not answer";
-    NoLeader "no_leader" 503 "No leader at the moment";
-    NoFileServer "no_file_server" 503 "No file server can take the file";
+    Internal "internal" 500 "Internal server error";
+    NotImplemented "not_implemented" 501 "Not implemented";
+    Overloaded "overloaded" 503 "The node is overloaded";
+    IssuerUnavailable "issuer_unavailable" 503 "The identity provider is unavailable";
+    NoLeader "no_leader" 503 "The cluster has no leader";
+    NoFileServer "no_file_server" 503 "No file server can store the file";
     Restoring "restoring" 503 "The cluster is being restored";
     NoReplicaAvailable "no_replica_available" 503 "No copy of the file can be reached";
-    OutcomeUnknown "outcome_unknown" 504 "The outcome is not known";
+    OutcomeUnknown "outcome_unknown" 504 "The outcome is unknown";
     StorageFull "storage_full" 507 "The file servers are full";
     DirectoryFull "directory_full" 507 "The directory nodes are full";
-    QuotaExceeded "quota_exceeded" 507 "The quota is used up";
+    QuotaExceeded "quota_exceeded" 507 "Quota exceeded";
 }
 
 impl Code {

@@ -28,8 +28,8 @@ impl ClusterSecret {
         let mut bytes = [0; 32];
         if hex::decode_to_slice(text.trim(), &mut bytes).is_err() {
             bail!(
-                "a cluster secret is 64 hexadecimal digits and nothing else: copy it again from another directory node \
-                 (only for a new cluster, make one with `openssl rand -hex 32`)"
+                "a cluster secret must be exactly 64 hexadecimal digits: copy it again from another directory node \
+                 (for a new cluster only, generate one with `openssl rand -hex 32`)"
             );
         }
         Ok(Self(bytes))

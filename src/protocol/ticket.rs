@@ -77,12 +77,13 @@ pub struct TicketHolder {
 /// Why a ticket is not taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TicketError {
-    #[error("there are no tickets for this request: log in and send it with an Authorization header")]
+    #[error("this request does not accept a ticket: log in and send it with an Authorization header")]
     NotAllowed,
-    #[error("the ticket is not valid: send the request to the address that gave it again")]
+    #[error("the ticket is not valid: repeat the request to the node that issued it")]
     Malformed,
     #[error(
-        "the ticket has expired, or the clocks of the two nodes are far apart: ask the address that gave it for another one, and should that not help have the clocks compared (`ringmaster cluster status`)"
+        "the ticket has expired, or the clocks of the two nodes differ: request a new ticket from the node that issued \
+         it; if that fails, ask an admin to check the clocks (`ringmaster cluster status`)"
     )]
     Expired,
     #[error("the ticket is for another request: send this one with an Authorization header")]

@@ -31,7 +31,7 @@ pub(crate) type Stream = TokioIo<TlsStream<TcpStream>>;
 pub async fn dial(credentials: &Credentials, to: Identity, address: &str) -> Result<(Stream, HeaderValue), String> {
     let connect = async {
         let uri: Uri = address.parse()?;
-        let host = HeaderValue::from_str(uri.authority().ok_or("the address names no host")?.as_str())?;
+        let host = HeaderValue::from_str(uri.authority().ok_or("the address has no host")?.as_str())?;
         let tls = TlsConnector::from(Arc::new(credentials.client(Expected::Member(to))?));
         let mut connector = HttpConnector::new();
         connector.enforce_http(false);

@@ -66,7 +66,7 @@ impl Members {
         let client = (self.0.build)(http().https_only(true))
             .tls_backend_preconfigured(tls)
             .build()
-            .context("cannot make an HTTP client")?;
+            .context("cannot create an HTTP client")?;
         if clients.known.len() >= MOST {
             clients.known.clear();
         }

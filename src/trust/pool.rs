@@ -97,7 +97,7 @@ impl Pool {
             self.keep(to, connection);
             Ok(answer)
         };
-        timeout(patience, call).await.unwrap_or_else(|_| Err(PostError(format!("no answer in {patience:.1?}"))))
+        timeout(patience, call).await.unwrap_or_else(|_| Err(PostError(format!("no response within {patience:.1?}"))))
     }
 
     fn take(&self, to: Identity, address: &str) -> Option<Box<Connection>> {

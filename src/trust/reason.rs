@@ -40,21 +40,21 @@ fn refusal(cause: &(dyn std::error::Error + 'static)) -> Option<String> {
     let rustls::Error::InvalidCertificate(why) = error else { return None };
     Some(match why {
         CertificateError::BadSignature | CertificateError::UnknownIssuer => {
-            "it has another cluster secret, or is a stranger: give all directory nodes the same secret_file, and file \
-             servers a join token of this cluster"
+            "it has another cluster secret, or this is not its peer port: check the address, give all directory \
+             nodes the same secret_file, and give file servers a join token of this cluster"
                 .to_owned()
         }
         CertificateError::NotValidForNameContext { presented, .. } => {
             let who = presented.first().and_then(|name| Identity::parse(name));
             let who = who.map_or_else(|| "another member".to_owned(), |identity| identity.describe());
-            format!("{who} of this cluster answers there: correct the address")
+            format!("the address belongs to {who} of this cluster: correct the address")
         }
         CertificateError::Expired
         | CertificateError::ExpiredContext { .. }
         | CertificateError::NotValidYet
         | CertificateError::NotValidYetContext { .. } => {
-            "its certificate is not valid at this time: compare the clocks of the two machines".to_owned()
+            "its certificate has expired or is not valid yet: compare the clocks of the two machines".to_owned()
         }
-        other => format!("its certificate is not taken: {other}"),
+        other => format!("its certificate was rejected: {other}"),
     })
 }

@@ -38,7 +38,7 @@ impl UsersCa {
         // One seed of four billion is no number of the curve's.
         let key = (0..8)
             .find_map(|turn| p256::SecretKey::from_slice(&secret.derive(&format!("users' authority {turn}"))).ok())
-            .context("no seed is a key")?;
+            .context("cannot derive a valid CA key from the cluster secret")?;
         let name = hex::encode(&secret.derive("users' authority's name")[..4]);
         let der = key.to_pkcs8_der()?;
         let mut params = CertificateParams::default();

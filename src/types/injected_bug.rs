@@ -117,7 +117,7 @@ impl FromStr for InjectedBug {
     fn from_str(text: &str) -> Result<Self, String> {
         Self::all().find(|plant| plant.name() == text).ok_or_else(|| {
             let names: Vec<_> = Self::all().map(Self::name).collect();
-            format!("no bug to plant is called \"{text}\": there are {}", names.join(", "))
+            format!("unknown injected bug \"{text}\": the valid names are {}", names.join(", "))
         })
     }
 }

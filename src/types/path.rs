@@ -103,11 +103,11 @@ impl Value for FilePath {
 
 fn check_component(component: &str) -> Result<(), PathError> {
     if component.is_empty() {
-        Err(PathError("the path has an empty component: write one slash between names and none at the end"))
+        Err(PathError("the path has an empty component: use one slash between names and none at the end"))
     } else if component == "." || component == ".." {
-        Err(PathError("the path has a . or .. component: write the path out from the root"))
+        Err(PathError("the path has a . or .. component: use the full path from the root"))
     } else if component.len() > MAX_COMPONENT_BYTES {
-        Err(PathError("a name in the path is too long: use at most 255 bytes a name"))
+        Err(PathError("a name in the path is too long: use at most 255 bytes per name"))
     } else if component.chars().any(char::is_control) {
         Err(PathError("the path has a NUL or another control character: remove it"))
     } else {

@@ -31,7 +31,7 @@ pub(super) async fn none(node: &App, parts: &Parts, body: Body) -> Result<(), Re
     if decode(bytes.bytes()).is_some_and(|text| text.trim().is_empty() || xml::is_property_behavior(&text)) {
         return Ok(());
     }
-    let detail = format!("{} takes no body: send none", parts.method);
+    let detail = format!("{} does not accept a request body: omit it", parts.method);
     Err(Refusal::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, Code::InvalidRequest, &detail))
 }
 

@@ -61,7 +61,7 @@ pub(super) async fn check_parent(caller: &Caller, place: &Place) -> Result<(), R
 pub(super) async fn make(caller: &Caller, place: &Place, headers: &HeaderMap, shown: &Shown) -> Answer {
     // rclone creates every directory on the way to a file, and accepts only this status for one that exists.
     if shares::leads_to_share(caller, place).await? {
-        return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, Code::AlreadyExists, "this directory exists already"));
+        return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, Code::AlreadyExists, "this directory already exists"));
     }
     check_parent(caller, place).await?;
     shown.require(caller, place, headers).await?;
@@ -88,7 +88,7 @@ pub(super) async fn delete(caller: &Caller, place: &Place, headers: &HeaderMap, 
 }
 
 fn partial_depth() -> ApiError {
-    ApiError::invalid("a directory is deleted or moved with everything in it: send Depth: infinity, or no Depth")
+    ApiError::invalid("a directory is always deleted or moved with its contents: send Depth: infinity, or omit Depth")
 }
 
 /// Where something goes, and what it may replace there.
@@ -102,7 +102,7 @@ struct Way {
 async fn way(caller: &Caller, from: &Place, parts: &Parts, shown: &Shown) -> Result<Way, Refusal> {
     let mut to = destination(parts)?.resolved(caller).await?;
     if to == *from {
-        let detail = "it is there already: name another destination";
+        let detail = "the source and the destination are the same: choose another destination";
         let respelled = to.respelling(from)?.filter(|_| parts.method == "MOVE");
         to = respelled.ok_or_else(|| Refusal::new(StatusCode::FORBIDDEN, Code::InvalidRequest, detail))?;
     }
@@ -153,7 +153,7 @@ pub(super) async fn copy(
             Depth::Zero => false,
             Depth::One => {
                 return Err(ApiError::invalid(
-                    "a directory is copied alone or with all that is in it: send Depth: 0 or infinity",
+                    "a directory is copied either empty or with all its contents: send Depth: 0 or infinity",
                 )
                 .into());
             }

@@ -119,7 +119,7 @@ pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) ->
     let lists = std::str::from_utf8(value.as_bytes()).ok().and_then(parse);
     let lists = lists.ok_or_else(|| {
         ApiError::invalid(
-            "the header If is not valid: send lists of lock tokens in <> and ETags in [], each list in ()",
+            "the If header is not valid: send lists of lock tokens in <> and ETags in [], each list in ()",
         )
     })?;
     let tokens = lists.iter().flat_map(|list| &list.conditions).filter_map(|condition| match condition.is {
@@ -144,8 +144,8 @@ pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) ->
     Err(Refusal::new(
         StatusCode::PRECONDITION_FAILED,
         Code::VersionConflict,
-        "no list of the header If holds: the lock has ended or is another one, or the file has changed; read it again, and lock it \
-         anew",
+        "no condition in the If header is met, because the lock or the file has changed: read the file again, and lock \
+         it again",
     ))
 }
 

@@ -29,7 +29,7 @@ impl Refusal {
     }
 
     pub(super) fn method(allowed: &'static str) -> Self {
-        let detail = format!("this is done with {allowed}: use one of these methods");
+        let detail = format!("method not allowed: use one of {allowed}");
         Self { allowed: Some(allowed), ..Self::from(ApiError::new(Code::MethodNotAllowed, detail)) }
     }
 

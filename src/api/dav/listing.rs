@@ -67,7 +67,7 @@ pub(super) async fn list(caller: Caller, place: Place, depth: Depth, wanted: Wan
 
 fn check_finite(depth: Depth) -> Result<(), Refusal> {
     if depth == Depth::Infinity {
-        let detail = "a whole tree is not listed at once: send Depth: 1, and go down directory by directory";
+        let detail = "recursive listings are not supported: send Depth: 1 for each directory";
         return Err(Refusal::new(StatusCode::FORBIDDEN, Code::Forbidden, detail));
     }
     Ok(())

@@ -94,7 +94,7 @@ pub(super) async fn lock(caller: &Caller, place: &Place, parts: &Parts, body: Bo
         Depth::Zero => ringmaster_domain::Depth::Zero,
         Depth::Infinity => ringmaster_domain::Depth::Infinity,
         Depth::One => {
-            let detail = "a directory is locked alone or with all that is in it: send Depth: 0 or infinity";
+            let detail = "a directory is locked either alone or with all its contents: send Depth: 0 or infinity";
             return Err(ApiError::invalid(detail).into());
         }
     };
@@ -136,7 +136,7 @@ async fn take(
             Err(error) => return Err(error.into()),
         }
     }
-    let detail = "what is there kept changing, and nothing was locked: try again";
+    let detail = "the resource kept changing and was not locked: try again";
     Err(Refusal::new(StatusCode::CONFLICT, Code::AlreadyExists, detail))
 }
 
@@ -144,7 +144,7 @@ async fn take(
 async fn renew(caller: &Caller, place: &Place, seconds: u64, shown: &Shown) -> Answer {
     let Some(held) = &shown.lock else {
         let detail =
-            "a lock is renewed by its token: send it in the header If; a new lock is asked for with a lockinfo";
+            "to refresh a lock, send its token in the If header; to create one, send a lockinfo body";
         return Err(ApiError::invalid(detail).into());
     };
     caller.renew(held.proof, Some(seconds * 1000)).await?;
@@ -159,10 +159,10 @@ pub(super) async fn unlock(caller: &Caller, place: &Place, headers: &HeaderMap, 
     shown.require(caller, place, headers).await?;
     let token = headers.get(LOCK_TOKEN).and_then(|value| value.to_str().ok());
     let token = token.and_then(|token| token.trim().strip_prefix('<')?.strip_suffix('>'));
-    let token = token.ok_or_else(|| ApiError::invalid("no lock is named: send its token as Lock-Token: <urn:…>"))?;
+    let token = token.ok_or_else(|| ApiError::invalid("the Lock-Token header is missing: send Lock-Token: <urn:…>"))?;
     let proof = proof_of(token);
     if standing(caller, place).await?.locks.iter().all(|lock| lock.proof != proof) {
-        let detail = "this is not locked, or this is not the lock's token: PROPFIND shows the lock as lockdiscovery";
+        let detail = "the resource is not locked, or the lock token does not match: check lockdiscovery with PROPFIND";
         return Err(Refusal::new(StatusCode::CONFLICT, Code::Locked, detail));
     }
     let others = |error| Refusal::of(error, Code::Locked, StatusCode::FORBIDDEN);

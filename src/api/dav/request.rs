@@ -22,7 +22,7 @@ pub(super) fn depth(headers: &HeaderMap) -> ApiResult<Depth> {
         None | Some(b"infinity") => Ok(Depth::Infinity),
         Some(b"0") => Ok(Depth::Zero),
         Some(b"1") => Ok(Depth::One),
-        Some(_) => Err(ApiError::invalid("the header Depth says 0, 1 or infinity: choose one")),
+        Some(_) => Err(ApiError::invalid("the Depth header must be 0, 1 or infinity")),
     }
 }
 
@@ -31,17 +31,17 @@ pub(super) fn overwrites(headers: &HeaderMap) -> ApiResult<bool> {
     match headers.get("overwrite").map(|value| value.as_bytes().to_ascii_uppercase()).as_deref() {
         None | Some(b"T") => Ok(true),
         Some(b"F") => Ok(false),
-        Some(_) => Err(ApiError::invalid("the header Overwrite says T or F: choose one")),
+        Some(_) => Err(ApiError::invalid("the Overwrite header must be T or F")),
     }
 }
 
 /// Refuses the parts of a changing request that would otherwise be ignored although they alter its meaning.
 pub(super) fn check_change(parts: &Parts) -> ApiResult<()> {
     if parts.uri.query().is_some() {
-        return Err(ApiError::invalid("a WebDAV URL has no query: write a ? in a name as %3F"));
+        return Err(ApiError::invalid("a WebDAV URL cannot have a query: encode a ? in a name as %3F"));
     }
     if parts.headers.get("x-http-method-override").is_some_and(|named| named != parts.method.as_str()) {
-        return Err(ApiError::invalid("X-HTTP-Method-Override is not supported: use that method itself"));
+        return Err(ApiError::invalid("X-HTTP-Method-Override is not supported: use the method directly"));
     }
     let is_repeated = |name: &&str| parts.headers.get_all(*name).iter().nth(1).is_some();
     match ["depth", "destination", "if", "lock-token", "overwrite"].into_iter().find(is_repeated) {
@@ -54,12 +54,12 @@ pub(super) fn check_change(parts: &Parts) -> ApiResult<()> {
 pub(super) fn destination(parts: &Parts) -> Result<Place, Refusal> {
     let named = parts.headers.get("destination").filter(|value| !value.is_empty());
     let named =
-        named.ok_or_else(|| ApiError::invalid("no destination is named: send its url in the header Destination"))?;
+        named.ok_or_else(|| ApiError::invalid("the Destination header is missing: send the destination URL in it"))?;
     let url = std::str::from_utf8(named.as_bytes()).map_err(|_| {
-        ApiError::invalid("the header Destination is not UTF-8: percent-encode the UTF-8 bytes of names")
+        ApiError::invalid("the Destination header is not UTF-8: percent-encode the UTF-8 bytes of names")
     })?;
     if url.contains(['?', '#']) {
-        let detail = "the header Destination has a query or a fragment: write a ? in a name as %3F, and a # as %23";
+        let detail = "the Destination header has a query or a fragment: encode a ? in a name as %3F, and a # as %23";
         return Err(ApiError::invalid(detail).into());
     }
     let (origin, path) = split(url);
@@ -70,8 +70,8 @@ pub(super) fn destination(parts: &Parts) -> Result<Place, Refusal> {
             return Err(Refusal::new(
                 StatusCode::BAD_GATEWAY,
                 Code::InvalidRequest,
-                "the destination is at another host than was called: name it as this one is named (a proxy in between has to keep \
-                 the header Host), or download and upload",
+                "the destination is on another host than the request: use the same host name (a proxy must preserve \
+                 the Host header), or download and upload the file",
             ));
         }
     }

@@ -23,11 +23,11 @@ pub(super) async fn copy(
     in_hand: Option<InFlightRequest>,
 ) -> ApiResult<()> {
     if to.is_within(&from) || from.is_within(&to) {
-        let detail = "a directory cannot be copied into itself, or over what it is in: name a destination outside it";
+        let detail = "a directory cannot be copied into itself or over one of its parents: choose a destination outside it";
         return Err(ApiError::new(Code::Forbidden, detail));
     }
     let Some(parent) = to.parent()? else {
-        return Err(ApiError::new(Code::Forbidden, "nothing can take the place of the root: name a destination in it"));
+        return Err(ApiError::new(Code::Forbidden, "the root directory cannot be replaced: choose a destination inside it"));
     };
     let random = hex::encode(caller.node().clock.random::<4>());
     // Short enough for any name that fits.
@@ -52,7 +52,7 @@ pub(super) async fn copy(
                 break_locks: false,
             };
             if let Err(error) = caller.delete(half).await {
-                tracing::warn!(path = %aside.at().path, error = error.detail, "a copy that broke off is left: delete it");
+                tracing::warn!(path = %aside.at().path, error = error.detail, "an interrupted copy could not be cleaned up: delete it");
             }
         }
         outcome

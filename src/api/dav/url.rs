@@ -53,7 +53,7 @@ impl Place {
             }
             None => {
                 let rest = url.strip_prefix(OWN).filter(|rest| rest.is_empty() || rest.starts_with('/'));
-                (None, rest.ok_or_else(|| ApiError::invalid("this is no address of WebDAV: it begins with /dav/"))?)
+                (None, rest.ok_or_else(|| ApiError::invalid("this is not a WebDAV URL: the path must start with /dav/"))?)
             }
         };
         let path = decoded(rest)?;
@@ -151,7 +151,7 @@ impl Place {
 fn decoded(text: &str) -> ApiResult<String> {
     let decoded = percent_decode_str(text).decode_utf8();
     let decoded =
-        decoded.map_err(|_| ApiError::invalid("the url is not UTF-8: percent-encode the UTF-8 bytes of names"))?;
+        decoded.map_err(|_| ApiError::invalid("the URL is not UTF-8: percent-encode the UTF-8 bytes of names"))?;
     Ok(decoded.into_owned())
 }
 

@@ -120,7 +120,7 @@ impl Claims {
 }
 
 fn wrong_length(header: &str) -> ApiError {
-    ApiError::invalid(format!("the body does not have the length in {header}, and nothing was stored: send it again"))
+    ApiError::invalid(format!("the body length does not match {header}, and nothing was stored: send it again"))
 }
 
 /// A body that ends with an error unless it matches its [`Claims`].

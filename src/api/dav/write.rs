@@ -64,7 +64,7 @@ async fn read_head(
     check_codings(headers)?;
     if let Some(name) = PARTIAL.into_iter().find(|name| headers.contains_key(*name)) {
         return Err(
-            ApiError::invalid(format!("a part of a file cannot be written ({name}): send the whole file")).into()
+            ApiError::invalid(format!("partial writes are not supported ({name}): send the whole file")).into()
         );
     }
     let (claims, digests) = (Claims::of(headers)?, Digests::of(headers)?);

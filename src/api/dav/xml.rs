@@ -81,7 +81,7 @@ pub(super) fn wanted(text: &str) -> ApiResult<Wanted> {
             _ => {}
         }
     }
-    Err(ApiError::invalid("the propfind asks for nothing: put prop, allprop or propname into it"))
+    Err(ApiError::invalid("the propfind element is empty: add prop, allprop or propname"))
 }
 
 /// Reads a `propertyupdate`: the properties in the order in which they are set, or removed where there is no value.
@@ -105,7 +105,7 @@ pub(super) fn changes(text: &str) -> ApiResult<Vec<(Name, Option<String>)>> {
         }
     }
     if changes.is_empty() {
-        return Err(ApiError::invalid("the propertyupdate changes nothing: put set or remove into it, with prop"));
+        return Err(ApiError::invalid("the propertyupdate element changes nothing: add set or remove, with prop"));
     }
     Ok(changes)
 }
@@ -134,7 +134,7 @@ pub(super) fn lock_info(text: &str) -> ApiResult<LockInfo> {
     let shared = is("lockscope", "shared");
     if shared == is("lockscope", "exclusive") || !is("locktype", "write") {
         return Err(ApiError::invalid(
-            "the lockinfo is not valid: ask for locktype write and lockscope exclusive or shared",
+            "the lockinfo element is not valid: use locktype write and lockscope exclusive or shared",
         ));
     }
     let mut owner = String::new();
@@ -152,10 +152,10 @@ fn parsed(text: &str) -> ApiResult<Document<'_>> {
     // Without document types there are no entities to expand.
     let options = ParsingOptions { allow_dtd: false, nodes_limit: 20_000, ..ParsingOptions::default() };
     let document = Document::parse_with_options(text, options)
-        .map_err(|error| ApiError::invalid(format!("the body is not the XML that this method takes: {error}")))?;
+        .map_err(|error| ApiError::invalid(format!("the body is not valid XML for this method: {error}")))?;
     let nowhere = |node: Node<'_, '_>| node.namespaces().any(|space| space.name().is_some() && space.uri().is_empty());
     if document.descendants().any(nowhere) {
-        return Err(ApiError::invalid("a prefix stands for no namespace (xmlns:x=\"\"): give it one, or use none"));
+        return Err(ApiError::invalid("a prefix is bound to an empty namespace (xmlns:x=\"\"): give it a namespace, or remove the prefix"));
     }
     Ok(document)
 }
@@ -165,7 +165,7 @@ fn rooted<'a, 'text>(document: &'a Document<'text>, name: &str) -> ApiResult<Nod
     if root.has_tag_name((DAV, name)) {
         return Ok(root);
     }
-    Err(ApiError::invalid(format!("the body is no {name} of the namespace DAV:")))
+    Err(ApiError::invalid(format!("the body is not a {name} element in the DAV: namespace")))
 }
 
 fn dav_children<'a, 'text>(node: Node<'a, 'text>) -> impl Iterator<Item = Node<'a, 'text>> {

@@ -135,7 +135,7 @@ pub(crate) async fn ring_plan(
 ) -> HttpResult<Body<admin::RingPlan>> {
     let ids = asked.without.split(',').map(|id| id.trim().parse().map(ServerId));
     let away = ids.collect::<Result<BTreeSet<_>, _>>();
-    let away = away.map_err(|_| ApiError::invalid("`without` names file servers by their numbers, as in 2,5"))?;
+    let away = away.map_err(|_| ApiError::invalid("`without` must be a list of file server ids, such as 2,5"))?;
     Ok(Body(caller.ring_plan(away, asked.cursor).await?))
 }
 

@@ -58,13 +58,15 @@ fn proof(headers: &HeaderMap) -> Option<ApiResult<Proof>> {
 fn no_token() -> ApiError {
     ApiError::new(
         Code::Unauthenticated,
-        "no login token was sent: log in with POST /login, then send `Authorization: Bearer <token>`; programs send an access key and its secret as username and password",
+        "no login token was sent: log in with POST /login, then send `Authorization: Bearer <token>`; or send an \
+         access key and its secret as username and password",
     )
 }
 
 fn no_key() -> ApiError {
     ApiError::new(
         Code::Unauthenticated,
-        "the username is no access key, and passwords are for POST /login alone: make a key with `ringmaster key make`, and send its two halves as username and password",
+        "the username is not an access key, and account passwords are accepted only by POST /login: create an access \
+         key (`ringmaster key make`), and send the key and its secret as username and password",
     )
 }

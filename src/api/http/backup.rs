@@ -23,7 +23,7 @@ pub(crate) async fn release(caller: Caller, Json(asked): Json<Release>) -> HttpR
 
 fn hold_id(text: &str) -> ApiResult<HoldId> {
     HoldId::parse(text)
-        .ok_or_else(|| ApiError::invalid("a hold_id is 32 lower-case hexadecimal digits: make a random one"))
+        .ok_or_else(|| ApiError::invalid("hold_id must be 32 lower-case hexadecimal digits: generate a random one"))
 }
 
 pub(crate) async fn index(caller: Caller) -> HttpResult<Response> {
@@ -32,11 +32,11 @@ pub(crate) async fn index(caller: Caller) -> HttpResult<Response> {
 
 pub(crate) async fn blob(caller: Caller, Query(asked): Query<BlobOfBackup>) -> HttpResult<Response> {
     let blob_id = BlobId::parse(&asked.blob_id)
-        .ok_or_else(|| ApiError::invalid("a blob_id is 32 lower-case hexadecimal digits: take it from the index"))?;
+        .ok_or_else(|| ApiError::invalid("blob_id must be 32 lower-case hexadecimal digits: take it from the index"))?;
     let left = asked
         .size
         .checked_sub(asked.offset)
-        .ok_or_else(|| ApiError::invalid("the offset is behind the end: leave it out to begin at the start"))?;
+        .ok_or_else(|| ApiError::invalid("the offset is beyond the end: omit it to read from the start"))?;
     let bytes = caller.backup_blob(blob_id, asked.offset..asked.size).await?;
     let mut response = octets(bytes.map_or_else(Body::empty, Body::from_stream));
     response.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(left));

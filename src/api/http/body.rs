@@ -39,7 +39,7 @@ pub(crate) fn content_type(headers: &HeaderMap) -> ApiResult<String> {
 
 pub(crate) fn checked_content_type(text: &str) -> ApiResult<String> {
     if text.bytes().any(|byte| byte.is_ascii_control()) {
-        return Err(ApiError::invalid("the Content-Type has a control character: send it without"));
+        return Err(ApiError::invalid("the Content-Type has a control character: remove it"));
     }
     if text.len() > 255 {
         return Err(ApiError::invalid("the Content-Type is longer than 255 bytes: send a shorter one"));
@@ -98,7 +98,7 @@ async fn feed(
                 return;
             }
             Ok(None) => {
-                let _ = head.send(Err(ApiError::invalid("the form has no field named file: send the bytes in it")));
+                let _ = head.send(Err(ApiError::invalid("the form has no field named file: send the content in that field")));
                 return;
             }
             Err(error) => {
@@ -126,7 +126,7 @@ async fn feed(
     in_file.store(false, Ordering::Relaxed);
     let rest = match form.next_field().await {
         Ok(None) => return,
-        Ok(Some(_)) => "the form goes on after its file: send one field named file, as the last".to_owned(),
+        Ok(Some(_)) => "the form has data after its file: send one field named file, as the last field".to_owned(),
         Err(error) => error.body_text(),
     };
     let _ = bytes.send(Err(rest)).await;
@@ -136,7 +136,7 @@ async fn feed(
 fn check_field_coding(headers: &HeaderMap) -> ApiResult<()> {
     let is_plain = |coding: &[u8]| [&b"binary"[..], b"8bit", b"7bit"].iter().any(|it| it.eq_ignore_ascii_case(coding));
     if headers.get("content-transfer-encoding").is_some_and(|coding| !is_plain(coding.as_bytes())) {
-        return Err(ApiError::invalid("the file field has a Content-Transfer-Encoding: send the file's own bytes"));
+        return Err(ApiError::invalid("the file field has a Content-Transfer-Encoding: send the content unencoded"));
     }
     Ok(())
 }
@@ -153,7 +153,7 @@ fn bounded_head(
         if !in_file.load(Ordering::Relaxed) {
             around += bytes.len();
             if around > MOST_AROUND {
-                return Err("too much comes before or after the file: send it as the only field".to_owned());
+                return Err("the form has too much data before or after the file: send the file as the only field".to_owned());
             }
         }
         Ok(bytes)
@@ -176,7 +176,7 @@ fn late_end() -> impl Stream<Item = Result<Bytes, String>> + Send + 'static {
 }
 
 fn form_error(cause: String) -> ApiError {
-    ApiError::invalid("the multipart body is broken: send one field named file, and all of it").because(cause)
+    ApiError::invalid("the multipart body is malformed or incomplete: send one complete field named file").because(cause)
 }
 
 /// Refuses bytes that are coded for the way: they would be stored as they come.
@@ -185,7 +185,7 @@ pub(crate) fn check_codings(headers: &HeaderMap) -> ApiResult<()> {
     let mut codings = codings.flat_map(|value| value.as_bytes().split(|byte| *byte == b',')).map(<[u8]>::trim_ascii);
     if codings.any(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case(b"identity")) {
         return Err(ApiError::invalid(
-            "the body is compressed for the way (Content-Encoding): send the file's own bytes",
+            "Content-Encoding is not supported: send the content unencoded",
         ));
     }
     // hyper removes one layer of chunks and no other coding: the bytes would be stored as they were coded.
@@ -195,11 +195,11 @@ pub(crate) fn check_codings(headers: &HeaderMap) -> ApiResult<()> {
     if codings.iter().any(|coding| !coding.eq_ignore_ascii_case(b"chunked")) {
         return Err(ApiError::new(
             Code::NotImplemented,
-            "the body is coded for the way (Transfer-Encoding): send the file's own bytes, in chunks if need be",
+            "this Transfer-Encoding is not supported: send the content unencoded, or chunked",
         ));
     }
     if codings.len() > 1 {
-        return Err(ApiError::invalid("Transfer-Encoding names `chunked` more than once: chunk the body once"));
+        return Err(ApiError::invalid("Transfer-Encoding lists `chunked` more than once: chunk the body once"));
     }
     Ok(())
 }

@@ -195,7 +195,7 @@ impl Digests {
                 None if hashers.drain(..).all(|(hasher, digest)| hasher.matches(&digest)) => {}
                 None => {
                     mismatch.store(true, Ordering::Relaxed);
-                    return Poll::Ready(Some(Err("the body has another digest".to_owned())));
+                    return Poll::Ready(Some(Err("the body does not match its digest".to_owned())));
                 }
             }
             Poll::Ready(item)

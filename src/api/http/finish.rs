@@ -104,7 +104,7 @@ pub(crate) async fn finish(
         } else if status > 500 {
             tracing::warn!(code, cause, "request not served");
         } else {
-            tracing::debug!(code, cause, "request refused");
+            tracing::debug!(code, cause, "request rejected");
         }
     }
     expectation.settle(&mut response);

@@ -32,7 +32,7 @@ pub(crate) async fn list(caller: Caller) -> HttpResult<Body<Invites>> {
 
 pub(crate) async fn revoke(Keyed(caller): Keyed, Json(body): Json<RevokeInvite>) -> HttpResult<StatusCode> {
     let hash = parse_sha256(&body.invite_id).ok_or_else(|| {
-        ApiError::invalid("invite_id is 64 hexadecimal digits: GET /admin/invites lists those that stand")
+        ApiError::invalid("invite_id must be 64 hexadecimal digits: GET /admin/invites lists the pending invitations")
     })?;
     caller.revoke_invite(hash).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -68,7 +68,7 @@ async fn read_json<T: DeserializeOwned>(node: &App, request: Request, most: usiz
     digests?.verify(bytes)?;
     let text: &[u8] = if bytes.iter().all(u8::is_ascii_whitespace) { b"{}" } else { bytes };
     let parsed = serde_json::from_slice(text).map_err(|error| {
-        ApiError::invalid(format!("the body is not the JSON that this call takes ({error}): send a JSON object"))
+        ApiError::invalid(format!("the body is not valid JSON for this endpoint ({error}): send a JSON object"))
     })?;
     if let Some(accepted) = accepted {
         accepted.check_json(uri.query().unwrap_or(""), text)?;
@@ -84,14 +84,14 @@ pub(crate) async fn read_bounded(node: &App, request: Request, most: usize) -> A
     let read = async {
         while let Some(piece) = rest.next().await {
             let piece = piece.map_err(|error| {
-                ApiError::invalid("the body broke off: send it again, with its right length").because(error)
+                ApiError::invalid("the body was interrupted: send it again, with the correct length").because(error)
             })?;
             let length = held.bytes().len() + piece.len();
             if length > most {
                 let most = most / 1024;
                 return Err(ApiError::new(
                     Code::TooLarge,
-                    format!("the body is larger than {most} KiB: send less at once"),
+                    format!("the body is larger than {most} KiB: send a smaller request"),
                 ));
             }
             if length > STRANGERS_BYTES && !is_known {
@@ -130,7 +130,7 @@ pub(crate) fn parse_query<T: DeserializeOwned>(uri: &axum::http::Uri) -> ApiResu
     }
     axum::extract::Query::try_from_uri(uri).map(|query| query.0).map_err(|error| {
         ApiError::invalid(format!(
-            "the query is not what this call takes ({}): percent-encode its values",
+            "the query is not valid for this endpoint ({}): check the parameters, and percent-encode their values",
             error.body_text()
         ))
     })
@@ -177,9 +177,9 @@ impl LockHeader {
     /// For a call that is about the lock itself.
     pub(crate) fn required(self, in_body: Option<String>) -> ApiResult<String> {
         if self.0.is_some() && in_body.is_some() && self.0 != in_body {
-            return Err(ApiError::invalid("Lock-Token and lock_token name different locks: send one of them"));
+            return Err(ApiError::invalid("Lock-Token and lock_token refer to different locks: send only one of them"));
         }
-        let detail = "no lock token was sent: give lock_token, or the header Lock-Token";
+        let detail = "no lock token was sent: send lock_token, or the Lock-Token header";
         self.0.or(in_body).ok_or_else(|| ApiError::new(Code::InvalidRequest, detail))
     }
 }
@@ -205,7 +205,7 @@ pub(super) fn text(headers: &HeaderMap, name: &str) -> ApiResult<Option<String>>
 pub(crate) fn paging(cursor: Option<String>, limit: Option<usize>) -> ApiResult<Paging> {
     match limit.unwrap_or(PAGE) {
         limit @ 1..=LARGEST_PAGE => Ok(Paging { cursor, limit }),
-        _ => Err(ApiError::invalid("limit must be 1 to 1,000: follow next_cursor for more")),
+        _ => Err(ApiError::invalid("limit must be 1 to 1,000: use next_cursor to get further pages")),
     }
 }
 
@@ -216,10 +216,10 @@ pub(crate) fn path(text: &str) -> ApiResult<FilePath> {
 /// The file that a body or a query names.
 pub(crate) fn file_ref(name: &FileName) -> ApiResult<FileRef> {
     match (name.file_id, name.path.as_deref()) {
-        (Some(_), Some(_)) => Err(ApiError::invalid("both file_id and path are given: name the file by one of them")),
+        (Some(_), Some(_)) => Err(ApiError::invalid("both file_id and path are given: send only one of them")),
         (Some(id), None) => Ok(FileRef::Id(FileId(id))),
         (None, Some(text)) => Ok(FileRef::Path(path_ref(text, name.owner.as_deref())?)),
-        (None, None) => Err(ApiError::invalid("no file is named: give path=… or file_id=…")),
+        (None, None) => Err(ApiError::invalid("no file is specified: send path=… or file_id=…")),
     }
 }
 
@@ -250,8 +250,8 @@ pub(super) fn check_new(headers: &HeaderMap) -> ApiResult<()> {
 fn translate(conditions: &Conditions, headers: &HeaderMap) -> ApiResult<Option<Precondition>> {
     let expected = conditions.expected(unmodified_since(headers)).ok_or_else(|| {
         ApiError::invalid(
-            "this call supports neither If-Unmodified-Since nor a file's ETag in If-None-Match: send If-Match with the ETag that \
-             the file must have",
+            "this endpoint supports neither If-Unmodified-Since nor a file's ETag in If-None-Match: send If-Match with \
+             the ETag that the file must have",
         )
     })?;
     Ok(expected.precondition())

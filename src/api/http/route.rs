@@ -113,7 +113,7 @@ async fn other_method(method: Method, allowed: &'static str) -> Response {
     let mut response = if method == Method::OPTIONS {
         StatusCode::NO_CONTENT.into_response()
     } else {
-        let detail = format!("this call takes {allowed}: use one of these methods");
+        let detail = format!("method not allowed: use one of {allowed}");
         HttpError(ApiError::new(Code::MethodNotAllowed, detail)).into_response()
     };
     response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(allowed));
@@ -121,5 +121,5 @@ async fn other_method(method: Method, allowed: &'static str) -> Response {
 }
 
 async fn no_such_call(method: Method) -> HttpError {
-    ApiError::new(Code::NotFound, format!("there is no such call ({method}): docs/use/http-api.md lists them all")).into()
+    ApiError::new(Code::NotFound, format!("there is no such endpoint ({method}): see docs/use/http-api.md")).into()
 }

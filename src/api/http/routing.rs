@@ -129,7 +129,7 @@ fn asked_routing(headers: &HeaderMap) -> ApiResult<Option<WriteRouting>> {
         None => Ok(None),
         Some(b"redirect") => Ok(Some(WriteRouting::Redirect)),
         Some(b"forward") => Ok(Some(WriteRouting::Forward)),
-        Some(_) => Err(ApiError::invalid("the header Ringmaster-Routing says `redirect` or `forward`: choose one")),
+        Some(_) => Err(ApiError::invalid("the Ringmaster-Routing header must be `redirect` or `forward`")),
     }
 }
 

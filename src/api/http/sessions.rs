@@ -52,7 +52,7 @@ pub(crate) async fn end(caller: Caller, Json(body): Json<EndSessions>) -> HttpRe
         }
         (None, true, false) => Ended::Others,
         (None, false, true) => Ended::All,
-        _ => return Err(ApiError::invalid("say which sessions end: send session_id, or others, or all").into()),
+        _ => return Err(ApiError::invalid("no session is specified: send session_id, others or all").into()),
     };
     caller.end_sessions(which).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -140,9 +140,9 @@ async fn read_creation(caller: Caller, parts: &Parts) -> ApiResult<(Caller, NewU
     let named = metadata.named(parse_query(&parts.uri)?)?;
     let length = number(headers, LENGTH)?;
     match headers.get(DEFER_LENGTH) {
-        Some(value) if value != "1" => return Err(ApiError::invalid("Upload-Defer-Length takes only the value 1")),
+        Some(value) if value != "1" => return Err(ApiError::invalid("Upload-Defer-Length must be 1")),
         None if length.is_none() => {
-            return Err(ApiError::invalid("the size is not given: send Upload-Length, or Upload-Defer-Length: 1"));
+            return Err(ApiError::invalid("the upload size is missing: send Upload-Length, or Upload-Defer-Length: 1"));
         }
         _ => {}
     }
@@ -203,7 +203,7 @@ pub(crate) async fn patch(caller: Caller, Path(id): Path<String>, request: Reque
     };
     if !has_upload_type(headers) {
         linger(body, headers);
-        let error = ApiError::invalid(format!("the body of a PATCH is {OFFSET_OCTETS}: say so in Content-Type"));
+        let error = ApiError::invalid(format!("the Content-Type of a PATCH request must be {OFFSET_OCTETS}"));
         return Ok((StatusCode::UNSUPPORTED_MEDIA_TYPE, HttpError(error)).into_response());
     }
     let (offset, length) = match read_patch(&upload, headers) {
@@ -252,7 +252,7 @@ async fn find(caller: &Caller, id: &str, headers: &HeaderMap) -> ApiResult<Uploa
 fn read_patch(upload: &Upload, headers: &HeaderMap) -> ApiResult<(u64, Option<u64>)> {
     check_codings(headers)?;
     let offset = number(headers, OFFSET)?
-        .ok_or_else(|| ApiError::invalid("no Upload-Offset is given: ask for it with HEAD, and go on from there"))?;
+        .ok_or_else(|| ApiError::invalid("Upload-Offset is missing: get the offset with HEAD, and resume from there"))?;
     let range = request::text(headers, header::CONTENT_RANGE.as_str())?;
     if range.is_some_and(|range| !range.starts_with(&format!("bytes {offset}-"))) {
         return Err(ApiError::invalid("Content-Range does not start at Upload-Offset: leave it out"));
@@ -364,15 +364,15 @@ fn check_version_if_named(headers: &HeaderMap) -> ApiResult<()> {
 fn check_version(headers: &HeaderMap) -> ApiResult<()> {
     match headers.get(RESUMABLE) {
         Some(version) if version == VERSION => Ok(()),
-        Some(_) => Err(ApiError::new(Code::VersionConflict, "this node speaks tus 1.0.0: send Tus-Resumable: 1.0.0")),
-        None => Err(ApiError::invalid("no Tus-Resumable is given: send Tus-Resumable: 1.0.0")),
+        Some(_) => Err(ApiError::new(Code::VersionConflict, "this node supports tus 1.0.0: send Tus-Resumable: 1.0.0")),
+        None => Err(ApiError::invalid("Tus-Resumable is missing: send Tus-Resumable: 1.0.0")),
     }
 }
 
 fn number(headers: &HeaderMap, name: &str) -> ApiResult<Option<u64>> {
     let Some(value) = request::text(headers, name)? else { return Ok(None) };
     let number = value.parse().ok();
-    number.map(Some).ok_or_else(|| ApiError::invalid(format!("{name} is no number of bytes: send one")))
+    number.map(Some).ok_or_else(|| ApiError::invalid(format!("{name} must be a number of bytes")))
 }
 
 /// Who is not logged in does not learn what an id looks like.
@@ -381,7 +381,7 @@ async fn known_id(caller: &Caller, text: &str) -> ApiResult<ContentId> {
         Some(id) => Ok(id),
         None => {
             caller.user().await?;
-            Err(ApiError::new(Code::NotFound, "there is no such upload: its id is 32 hexadecimal digits"))
+            Err(ApiError::new(Code::NotFound, "there is no such upload: an upload id is 32 hexadecimal digits"))
         }
     }
 }

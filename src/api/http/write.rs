@@ -79,7 +79,7 @@ fn refuse<T>(error: ApiError, body: Body, headers: &HeaderMap) -> ApiResult<T> {
 
 async fn read_head(parts: &Parts, caller: Caller, call: Call) -> ApiResult<(Caller, Storing, Digests)> {
     if parts.method != Method::PUT && parts.method != Method::POST {
-        return Err(ApiError::invalid("this call takes PUT or POST"));
+        return Err(ApiError::invalid("method not allowed: use PUT or POST"));
     }
     body::check_codings(&parts.headers)?;
     let name: FileName = parse_query(&parts.uri)?;
@@ -87,9 +87,9 @@ async fn read_head(parts: &Parts, caller: Caller, call: Call) -> ApiResult<(Call
     let target = match call {
         Call::Write => {
             let text =
-                name.path.as_deref().ok_or_else(|| ApiError::invalid("no path is named: give path=… in the query"))?;
+                name.path.as_deref().ok_or_else(|| ApiError::invalid("no path is specified: send path=… in the query"))?;
             if name.file_id.is_some() {
-                return Err(ApiError::invalid("a new file is named by its path: leave out file_id, or use /update"));
+                return Err(ApiError::invalid("a new file is identified by its path: omit file_id, or use /update"));
             }
             let at = path_ref(text, name.owner.as_deref())?;
             if parse_query::<Mode>(&parts.uri)?.replace {

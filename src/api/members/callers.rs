@@ -32,7 +32,7 @@ impl FromRequestParts<ApiState> for FileServer {
                 }
                 Ok(Self::new(node.0.clone(), *uuid, *key).on_machine(machine(parts)?))
             }
-            proven => Err(refused(proven, "file servers: give this one a join token").into()),
+            proven => Err(refused(proven, "file servers: give this server a join token").into()),
         }
     }
 }
@@ -44,7 +44,7 @@ impl FromRequestParts<ApiState> for LockService {
         match parts.extensions.get::<Proven>() {
             Some(Proven { identity: Identity::LockService | Identity::FileServer(_), .. }) => Ok(Self),
             proven => {
-                Err(refused(proven, "the lock service: make its certificate with `ringmaster certificate`").into())
+                Err(refused(proven, "the lock service: create its certificate with `ringmaster certificate`").into())
             }
         }
     }
@@ -56,7 +56,7 @@ impl FromRequestParts<ApiState> for Operator {
     async fn from_request_parts(parts: &mut Parts, _: &ApiState) -> Result<Self, HttpError> {
         match parts.extensions.get::<Proven>() {
             Some(Proven { identity: Identity::Operator, .. }) => Ok(Self),
-            proven => Err(refused(proven, "operators, who have the cluster secret: use the command line").into()),
+            proven => Err(refused(proven, "operators with the cluster secret: use the command line").into()),
         }
     }
 }
@@ -70,10 +70,10 @@ fn machine(parts: &Parts) -> Result<String, ApiError> {
 
 fn refused(proven: Option<&Proven>, whose: &str) -> ApiError {
     match proven {
-        None => ApiError::new(Code::Unauthenticated, format!("no certificate was shown; this call is for {whose}")),
+        None => ApiError::new(Code::Unauthenticated, format!("no client certificate was presented; this endpoint is for {whose}")),
         Some(proven) => {
             let who = proven.identity.describe();
-            ApiError::new(Code::Forbidden, format!("the certificate is that of {who}; this call is for {whose}"))
+            ApiError::new(Code::Forbidden, format!("the client certificate identifies {who}; this endpoint is for {whose}"))
         }
     }
 }

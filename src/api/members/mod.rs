@@ -72,7 +72,7 @@ async fn name_generation(State(node): State<App>, mut response: Response) -> Res
 
 async fn join(State(node): State<App>, request: Request) -> HttpResult<Body<JoinAnswer>> {
     let Ok(_place) = node.joining.try_acquire() else {
-        return Err(ApiError::new(Code::Overloaded, "many machines join at once: try again in a moment").into());
+        return Err(ApiError::new(Code::Overloaded, "too many machines are joining at once: try again in a moment").into());
     };
     let body = axum::body::to_bytes(request.into_body(), MAX_JOIN_BYTES);
     let body = tokio::time::timeout(JOIN_DEADLINE, body).await;
@@ -80,7 +80,7 @@ async fn join(State(node): State<App>, request: Request) -> HttpResult<Body<Join
         ApiError::invalid(format!("send at most {MAX_JOIN_BYTES} bytes, within {} s", JOIN_DEADLINE.as_secs()))
     })?;
     let asked: JoinRequest = serde_json::from_slice(&body)
-        .map_err(|error| ApiError::invalid(format!("send the JSON that this call asks for: {error}")))?;
+        .map_err(|error| ApiError::invalid(format!("the body is not valid JSON for this endpoint: {error}")))?;
     Ok(Body(membership::join(&node, asked).await?))
 }
 

@@ -147,7 +147,7 @@ pub(super) fn check(operation: &str, method: &Method, query: &str, headers: &Hea
     for (name, value) in query {
         match &*name {
             "x-id" if value != operation => {
-                return Err(s3_error!(NotImplemented, "x-id names another operation than the request, {operation}"));
+                return Err(s3_error!(NotImplemented, "x-id does not match the requested operation, {operation}"));
             }
             "versionId" if parameters.contains(&"versionId") => check_version(Some(&*value))?,
             // Amazon leaves names that start with `x-` to applications.

@@ -75,7 +75,7 @@ impl Claims {
             None => None,
             Some(text) => {
                 let digest = STANDARD.decode(text).ok().and_then(|bytes| bytes.try_into().ok());
-                Some(digest.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is not the base64 of an MD5"))?)
+                Some(digest.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is not a base64-encoded MD5 digest"))?)
             }
         };
         let said = ALGORITHMS
@@ -204,14 +204,14 @@ impl Arriving {
     /// The last byte has come.
     fn judge(&self, (md5, checksum): (Hasher, ChecksumHasher)) -> S3Result<Sums> {
         if self.claims.length.is_some_and(|length| length != self.bytes) {
-            return Err(s3_error!(IncompleteBody, "the body has {} bytes and not as many as it says", self.bytes));
+            return Err(s3_error!(IncompleteBody, "the body has {} bytes, which differs from its declared length", self.bytes));
         }
         self.check_trailers()?;
         let md5 = md5.finalize();
         if self.claims.md5.is_some_and(|said| said != md5) {
             return Err(s3_error!(
                 BadDigest,
-                "the bytes that came do not have the MD5 of Content-MD5: send them again"
+                "the body does not match Content-MD5: send it again"
             ));
         }
         let checksum = match (&self.claims.checksum, self.claims.computed) {
@@ -233,7 +233,7 @@ impl Arriving {
         match self.trailers.as_ref().and_then(|trailers| trailers.read(other).flatten()) {
             None => Ok(()),
             Some(name) => {
-                let message = format!("the trailer {name} was not announced in x-amz-trailer");
+                let message = format!("the trailer {name} was not declared in x-amz-trailer");
                 Err(custom("MalformedTrailerError", StatusCode::BAD_REQUEST, message))
             }
         }
@@ -248,14 +248,14 @@ impl Arriving {
         };
         let said = claim.value.clone().or_else(behind);
         let missing = || {
-            let message = format!("the trailer {name} was announced and did not come");
+            let message = format!("the trailer {name} was declared but not sent");
             custom("MalformedTrailerError", StatusCode::BAD_REQUEST, message)
         };
         let said = said.ok_or_else(missing)?;
         if said != computed {
             return Err(s3_error!(
                 BadDigest,
-                "the bytes that came do not have the checksum of {name}: send them again"
+                "the body does not match the checksum in {name}: send it again"
             ));
         }
         let value = STANDARD.decode(&computed).map_err(S3Error::internal_error)?;
@@ -267,12 +267,12 @@ impl Arriving {
 fn broken(error: &s3s::StdError) -> S3Error {
     let text = error.to_string();
     if text.contains("SignatureMismatch") {
-        s3_error!(SignatureDoesNotMatch, "a chunk of the body does not have the signature that it says")
+        s3_error!(SignatureDoesNotMatch, "the signature of a chunk does not match")
     } else if text.contains("Sha256Mismatch") {
-        let message = "the bytes that came do not have the digest of x-amz-content-sha256: send them again";
+        let message = "the body does not match x-amz-content-sha256: send it again";
         custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message)
     } else {
-        s3_error!(IncompleteBody, "the body broke off or is malformed: {text}")
+        s3_error!(IncompleteBody, "the body was interrupted or is malformed: {text}")
     }
 }
 

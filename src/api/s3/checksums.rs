@@ -43,7 +43,7 @@ fn check_listed(listed: &CompletedPart, stored: &Part) -> S3Result<()> {
         let Some(claim) = claim.as_ref().filter(|claim| !claim.is_empty()) else { continue };
         if stored != Some((algorithm, claim.clone())) {
             let number = listed.part_number.unwrap_or_default();
-            return Err(s3_error!(InvalidPart, "part {number} was not uploaded with the checksum that the list gives"));
+            return Err(s3_error!(InvalidPart, "the checksum of part {number} in the list does not match the uploaded part"));
         }
     }
     Ok(())
@@ -75,7 +75,7 @@ pub(super) async fn whole(
     if input.mpu_object_size.is_some_and(|said| u64::try_from(said) != Ok(size)) {
         return Err(s3_error!(
             InvalidRequest,
-            "the parts together have {size} bytes, and not as many as the request says"
+            "the parts have {size} bytes in total, which differs from the size in the request"
         ));
     }
     let said = begun.upload.attributes.as_ref();
@@ -89,12 +89,12 @@ pub(super) async fn whole(
             if text == *said || text.split('-').next() == Some(said) {
                 return Ok(Some(sum));
             }
-            Err(s3_error!(BadDigest, "the parts together have the checksum {text}, and not {said}: send them again"))
+            Err(s3_error!(BadDigest, "the checksum of the combined parts is {text}, not {said}: upload them again"))
         }
         (None, Some(_)) => Err(s3_error!(
             InvalidRequest,
-            "the parts came without checksums of one kind, so that of the whole cannot be compared: leave it out, or send the parts \
-             with theirs"
+            "the object checksum cannot be verified, because the parts do not all have a checksum of that algorithm: \
+             omit it, or upload each part with its checksum"
         )),
         (made, None) => Ok(made.map(|(sum, _)| sum)),
     }

@@ -60,7 +60,7 @@ impl Chunks {
                     let end = bytes.iter().position(|byte| *byte == b'\n').map_or(bytes.len(), |at| at + 1);
                     line.extend_from_slice(&bytes.split_to(end));
                     if line.len() > LONGEST_LINE {
-                        return Err(malformed("a line before a chunk is too long"));
+                        return Err(malformed("a chunk header is too long"));
                     }
                     if line.ends_with(b"\n") {
                         let line = std::mem::take(line);
@@ -86,7 +86,7 @@ impl Chunks {
                 At::Feed(there) => {
                     let expected = b"\r\n"[*there];
                     if bytes.split_to(1)[0] != expected {
-                        return Err(malformed("a chunk is longer than it says"));
+                        return Err(malformed("a chunk is longer than its declared size"));
                     }
                     *there += 1;
                     if *there == 2 {
@@ -106,9 +106,9 @@ impl Chunks {
     fn begin(&mut self, line: Vec<u8>) -> io::Result<()> {
         let digits = line.iter().take_while(|byte| byte.is_ascii_hexdigit()).count();
         let size = std::str::from_utf8(&line[..digits]).ok().and_then(|digits| u64::from_str_radix(digits, 16).ok());
-        let size = size.ok_or_else(|| malformed("a chunk does not say its size"))?;
+        let size = size.ok_or_else(|| malformed("a chunk header has no valid size"))?;
         if self.signed && size > LARGEST_SIGNED {
-            return Err(malformed("a signed chunk has more than 8 MiB: have the client send smaller ones"));
+            return Err(malformed("a signed chunk is larger than 8 MiB: configure the client to send smaller chunks"));
         }
         self.at = if size == 0 { At::Trailer } else { At::Data(size) };
         if self.signed || size == 0 {

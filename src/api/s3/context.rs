@@ -105,8 +105,8 @@ impl RequestContext {
             match status {
                 500 => tracing::error!(code, cause, "request failed"),
                 501.. => tracing::warn!(code, cause, status, "request not served"),
-                400.. => tracing::debug!(code, cause, status, "request refused"),
-                _ => tracing::debug!(status, "request answered"),
+                400.. => tracing::debug!(code, cause, status, "request rejected"),
+                _ => tracing::debug!(status, "request completed"),
             }
         });
     }

@@ -56,7 +56,7 @@ impl Source {
         self.conditions.check_source(&etag::of(content), stat.modified_at)?;
         match range {
             Some(range) if range.end <= content.size => Ok(range.clone()),
-            Some(_) => Err(s3_error!(InvalidRange, "the source has {} bytes: copy a range inside it", content.size)),
+            Some(_) => Err(s3_error!(InvalidRange, "the source has {} bytes: copy a range within it", content.size)),
             None => Ok(0..content.size),
         }
     }

@@ -30,7 +30,7 @@ pub(super) fn preflight(head: &Parts, origins: &Origins) -> Option<Result<Respon
         return None;
     }
     let Some(origin) = allowed(&head.headers, origins) else {
-        return Some(Err(s3_error!(AccessDenied, "pages of this origin may not call: list it in s3.cors_origins")));
+        return Some(Err(s3_error!(AccessDenied, "this origin is not allowed: add it to s3.cors_origins")));
     };
     let mut response = StatusCode::OK.into_response();
     let headers = response.headers_mut();

@@ -71,8 +71,8 @@ fn message(error: &ApiError, about: About) -> &str {
     let names_route =
         |hint: &str| ["GET /", "POST /", "PUT /", "PATCH", "DELETE /"].iter().any(|route| hint.contains(route));
     match (error.code, about) {
-        (Code::NotFound, About::Bucket) => "the bucket does not exist, or the access key does not reach it",
-        (Code::NotFound, About::Object) => "the key does not exist, or the access key does not reach it",
+        (Code::NotFound, About::Bucket) => "the bucket does not exist, or the access key has no access to it",
+        (Code::NotFound, About::Object) => "the key does not exist, or the access key has no access to it",
         (Code::NotFound, About::Upload) => "the upload does not exist: it was completed or aborted, or has expired",
         (Code::NotEmpty, About::Bucket) => "the bucket is not empty: delete its objects first",
         (Code::NotEmpty, _) => "the key is a folder that is not empty",

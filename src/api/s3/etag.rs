@@ -73,7 +73,7 @@ impl Conditions {
         match self.verdict(tag, changed_at) {
             Verdict::Proceed => Ok(()),
             Verdict::Same | Verdict::Failed => {
-                Err(s3_error!(PreconditionFailed, "the source is not as the conditions of the copy want it"))
+                Err(s3_error!(PreconditionFailed, "the source does not meet the conditions of the request"))
             }
         }
     }

@@ -34,7 +34,7 @@ impl Written {
         match asked.map(EncodingType::as_str) {
             None => Ok(Self { encoded: false }),
             Some(EncodingType::URL) => Ok(Self { encoded: true }),
-            Some(_) => Err(s3_error!(InvalidArgument, "the encoding type may be \"url\", or left out")),
+            Some(_) => Err(s3_error!(InvalidArgument, "the encoding type must be \"url\", or omitted")),
         }
     }
 
@@ -112,7 +112,7 @@ pub(super) async fn list_v2(door: &S3Session, mut input: ListObjectsV2Input) -> 
         Some(token) => {
             let text = URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
             let wrong =
-                || s3_error!(InvalidArgument, "the continuation token is none of ours: list from the beginning");
+                || s3_error!(InvalidArgument, "the continuation token is not valid: restart the listing");
             text.filter(|text| !text.is_empty()).ok_or_else(wrong)?
         }
         None => input.start_after.clone().unwrap_or_default(),

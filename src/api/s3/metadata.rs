@@ -109,13 +109,13 @@ pub(super) fn refuse_promises(headers: &HeaderMap) -> S3Result<()> {
     }) {
         return Err(s3_error!(
             NotImplemented,
-            "objects are not encrypted by their own keys here: leave server-side encryption out"
+            "server-side encryption is not supported: omit the encryption headers"
         ));
     }
     if names().any(|name| name.starts_with("x-amz-object-lock-")) {
         return Err(s3_error!(
             NotImplemented,
-            "objects have no retention of their own here: leave the object lock out"
+            "Object Lock is not supported: omit the object lock settings"
         ));
     }
     let acl = headers.get("x-amz-acl").map_or(&b"private"[..], |value| value.as_bytes());
@@ -123,7 +123,7 @@ pub(super) fn refuse_promises(headers: &HeaderMap) -> S3Result<()> {
     if !is_private || names().any(|name| name.starts_with("x-amz-grant-")) {
         return Err(s3_error!(
             AccessControlListNotSupported,
-            "objects are private here: share a file or a directory with somebody, or make a presigned url"
+            "only the private ACL is supported: share the file or directory with a user, or create a presigned URL"
         ));
     }
     Ok(())
@@ -151,8 +151,8 @@ fn check_tags(tags: Vec<NamedText>) -> S3Result<Vec<NamedText>> {
     if names.len() != tags.len() || tags.len() > MOST_TAGS || !tags.iter().all(fits) {
         return Err(s3_error!(
             InvalidTag,
-            "an object has at most {MOST_TAGS} tags of different names, of 1 to {LONGEST_TAG} characters and values of at most \
-             {LONGEST_VALUE}"
+            "an object can have at most {MOST_TAGS} tags, with unique names of 1 to {LONGEST_TAG} characters and \
+             values of at most {LONGEST_VALUE}"
         ));
     }
     Ok(tags)

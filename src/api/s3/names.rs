@@ -26,8 +26,8 @@ pub(super) fn check_new(name: &str) -> S3Result<()> {
     }
     Err(s3_error!(
         InvalidBucketName,
-        "a new bucket's name has 3 to 63 small letters, digits, dots and dashes, begins and ends with a letter or a digit, and \
-         is no IP address"
+        "a new bucket name must have 3 to 63 lower-case letters, digits, dots and dashes, start and end with a letter \
+         or a digit, and not be an IP address"
     ))
 }
 
@@ -56,7 +56,7 @@ pub(super) fn bucket(name: &str) -> S3Result<FilePath> {
 pub(super) fn no_bucket() -> S3Error {
     s3_error!(
         NoSuchBucket,
-        "there is no such bucket: a bucket is a directory at the root of the tree that the access key is for"
+        "there is no such bucket: a bucket is a top-level directory in the scope of the access key"
     )
 }
 
@@ -103,7 +103,7 @@ pub(super) fn existing(bucket: &str, key: &str) -> S3Result<Object> {
 }
 
 pub(super) fn no_key() -> S3Error {
-    s3_error!(NoSuchKey, "there is no object of that key")
+    s3_error!(NoSuchKey, "there is no object with that key")
 }
 
 fn unfit(key: &str, reason: &str) -> S3Error {

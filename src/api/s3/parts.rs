@@ -34,7 +34,7 @@ pub(super) async fn begin(
     let S3Request { input, headers, .. } = request;
     let object = names::object(&input.bucket, &input.key)?;
     if object.is_directory {
-        return Err(s3_error!(InvalidArgument, "a key that ends in a slash is a directory, which has no bytes"));
+        return Err(s3_error!(InvalidArgument, "a key that ends in a slash is a directory and cannot have content"));
     }
     find(door, &input.bucket).await?;
     let mut said = attributes(&headers, input.metadata, read_tags(input.tagging.as_deref())?);
@@ -131,14 +131,14 @@ fn range(text: &str) -> S3Result<std::ops::Range<u64>> {
     let ends = text.strip_prefix("bytes=").and_then(|text| text.split_once('-'));
     let ends = ends.and_then(|(first, last)| Some((first.parse::<u64>().ok()?, last.parse::<u64>().ok()?)));
     let ends = ends.filter(|(first, last)| first <= last && *last < u64::MAX);
-    let wrong = || s3_error!(InvalidArgument, "x-amz-copy-source-range is written bytes=FIRST-LAST");
+    let wrong = || s3_error!(InvalidArgument, "x-amz-copy-source-range must have the form bytes=FIRST-LAST");
     ends.map(|(first, last)| first..last + 1).ok_or_else(wrong)
 }
 
 /// What is to be completed, or has come already.
 fn limit(asked: Option<i32>) -> S3Result<usize> {
     let asked = asked.unwrap_or(PAGE).min(PAGE);
-    usize::try_from(asked).map_err(|_| s3_error!(InvalidArgument, "a page has up to {PAGE} rows, and no less than 0"))
+    usize::try_from(asked).map_err(|_| s3_error!(InvalidArgument, "the page size must not be negative: a page has up to {PAGE} entries"))
 }
 
 pub(super) async fn list(door: &S3Session, input: ListPartsInput) -> S3Result<ListPartsOutput> {
@@ -198,10 +198,10 @@ pub(super) async fn complete(
     let list: S3Result<Vec<(u32, PartDigest)>> = listed.iter().map(digest).collect();
     let list = list?;
     if list.is_empty() {
-        return Err(s3_error!(MalformedXML, "the list has no part: name those that the object is made of"));
+        return Err(s3_error!(MalformedXML, "the list of parts is empty: list the parts that make up the object"));
     }
     if !list.is_sorted_by(|one, other| one.0 < other.0) {
-        return Err(s3_error!(InvalidPartOrder, "the list of parts must be in the order of their numbers, each once"));
+        return Err(s3_error!(InvalidPartOrder, "the list of parts must be in ascending order, without duplicates"));
     }
     find(door, &input.bucket).await?;
     let is_open = uploads::find(door, upload_id, &path).await?.is_some();
@@ -246,11 +246,11 @@ pub(super) async fn complete(
 /// How a list names a part: by the MD5 that it was answered with.
 fn digest(part: &CompletedPart) -> S3Result<(u32, PartDigest)> {
     let number = part.part_number.and_then(|number| u32::try_from(number).ok());
-    let number = number.ok_or_else(|| s3_error!(MalformedXML, "a part of the list has no number"))?;
+    let number = number.ok_or_else(|| s3_error!(MalformedXML, "a part in the list has no number"))?;
     let text = part.e_tag.as_ref().map(|tag| tag.value().trim_matches('"')).filter(|text| text.len() == 32);
     let md5 = text.and_then(|text| u128::from_str_radix(text, 16).ok());
     let md5 = md5
-        .ok_or_else(|| s3_error!(InvalidPart, "part {number} is not listed with the ETag that it was answered with"))?;
+        .ok_or_else(|| s3_error!(InvalidPart, "the ETag of part {number} in the list does not match the uploaded part"))?;
     Ok((number, PartDigest::Md5(Md5(md5))))
 }
 
@@ -294,7 +294,7 @@ pub(super) async fn abort(door: &S3Session, input: AbortMultipartUploadInput) ->
     let (upload_id, upload) = uploads::named(door, &input.bucket, &input.key, &input.upload_id).await?;
     let initiated = seconds(&stamp(uploads::initiated(&upload)));
     if input.if_match_initiated_time.as_ref().is_some_and(|expected| seconds(expected) != initiated) {
-        return Err(s3_error!(PreconditionFailed, "the upload was initiated at another time than the request expects"));
+        return Err(s3_error!(PreconditionFailed, "the upload's initiation time does not match the request"));
     }
     let ended = door.caller.end_upload(upload_id).await;
     ended.map(|()| AbortMultipartUploadOutput::default()).map_err(|error| of(error, About::Upload))

@@ -93,7 +93,7 @@ pub(super) async fn check_bucket_configuration(request: &mut http::Request<Body>
     }
     let body = request.body_mut().store_all_limited(MAX_BUCKET_CONFIGURATION).await;
     let body =
-        body.map_err(|_| s3_error!(InvalidRequest, "the bucket configuration is damaged or larger than 64 KiB"))?;
+        body.map_err(|_| s3_error!(InvalidRequest, "the bucket configuration is malformed or larger than 64 KiB"))?;
     if body.is_empty() {
         return Ok(());
     }
@@ -180,7 +180,7 @@ fn split_query(uri: &Uri) -> S3Result<(Uri, HeaderMap)> {
         let header =
             name.strip_prefix("response-").and_then(|name| OVERRIDABLE.into_iter().find(|known| *known == name));
         if let Some(header) = header {
-            let invalid = |_| s3_error!(InvalidArgument, "{name} contains characters that a header cannot have");
+            let invalid = |_| s3_error!(InvalidArgument, "{name} contains characters that are not allowed in a header");
             if !value.is_empty() {
                 overrides.insert(header, HeaderValue::from_str(&value).map_err(invalid)?);
             }

@@ -32,7 +32,7 @@ pub(super) fn check_version(version: Option<&str>) -> S3Result<()> {
         None | Some("" | ONLY_VERSION) => Ok(()),
         Some(_) => Err(s3_error!(
             NoSuchVersion,
-            "versions are not told apart here: they are seen on the web and by the command line"
+            "S3 versioning is not supported: use the web page or the command line to access old versions"
         )),
     }
 }
@@ -92,7 +92,7 @@ impl Asked {
             Verdict::Failed => {
                 return Err(s3_error!(
                     PreconditionFailed,
-                    "the object is not as the conditions of the request want it"
+                    "the object does not meet the conditions of the request"
                 ));
             }
         }
@@ -125,7 +125,7 @@ impl Asked {
 impl Part {
     fn bytes(&self, content: &ContentStat) -> S3Result<Range<u64>> {
         if self.of != content.content_id {
-            return Err(s3_error!(ServiceUnavailable, "the object was replaced while it was read: read it again"));
+            return Err(s3_error!(ServiceUnavailable, "the object was replaced during the read: read it again"));
         }
         match &self.found {
             Some(piece) => Ok(piece.bytes.clone()),
@@ -137,7 +137,7 @@ impl Part {
 }
 
 fn no_part(number: i64) -> S3Error {
-    let message = format!("the object has no part {number}: ask for one that it has");
+    let message = format!("the object has no part {number}: request an existing part");
     custom("InvalidPartNumber", http::StatusCode::RANGE_NOT_SATISFIABLE, message)
 }
 
@@ -156,7 +156,7 @@ fn not_modified(tag: &ETag, stat: &Stat, content: &ContentStat) -> S3Error {
 }
 
 fn outside(size: u64) -> S3Error {
-    let mut error = s3_error!(InvalidRange, "the object has {size} bytes: ask for a range inside it");
+    let mut error = s3_error!(InvalidRange, "the object has {size} bytes: request a range within it");
     if let Ok(value) = HeaderValue::from_str(&format!("bytes */{size}")) {
         error.set_headers(HeaderMap::from_iter([(header::CONTENT_RANGE, value)]));
     }

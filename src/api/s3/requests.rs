@@ -246,7 +246,7 @@ impl Gate {
         if expected.iter().all(|expected| *expected == user.as_str()) {
             return Ok(());
         }
-        Err(s3s::s3_error!(AccessDenied, "the request expects another owner of the bucket: here that is user {user}"))
+        Err(s3s::s3_error!(AccessDenied, "the expected bucket owner does not match: the owner is user {user}"))
     }
 }
 

@@ -74,14 +74,14 @@ fn default_message(code: &str) -> &str {
         "MissingRequestBodyError" => "the operation needs an XML body, and the request has none",
         "MaxMessageLengthExceeded" => "the XML body is larger than 8 MiB",
         "MissingContentLength" => "the request needs a Content-Length header",
-        "IncompleteBody" => "the body is shorter than Content-Length says",
+        "IncompleteBody" => "the body is shorter than its Content-Length",
         "SignatureDoesNotMatch" => {
             "the signature is wrong: check the secret key, and that no proxy changes the host, the path or a signed header"
         }
         "InvalidBucketName" => "a bucket name consists of letters, digits, dots, dashes and underscores",
-        "KeyTooLongError" => "a key has at most 1024 bytes",
+        "KeyTooLongError" => "a key is limited to 1024 bytes",
         "InvalidURI" => "the URL is not percent-encoded UTF-8",
-        "InternalError" => "the request failed in the server: look for its request id in the log",
+        "InternalError" => "internal server error: search the server log for the request id",
         other => other,
     }
 }

@@ -70,14 +70,15 @@ pub(super) fn signer(head: &mut Parts) -> S3Result<String> {
     if has("Signature") || has("AWSAccessKeyId") || authorization.is_some_and(|text| text.starts_with("AWS ")) {
         return Err(s3_error!(
             InvalidRequest,
-            "signatures of version 2 are not taken: have the client sign with version 4, {ALGORITHM} (the tools of AWS call it signature_version = s3v4)"
+            "Signature Version 2 is not supported: configure the client for version 4, {ALGORITHM} (signature_version \
+             = s3v4 in AWS tools)"
         ));
     }
     let signature = match (authorization, has(SIGNATURE)) {
         (Some(_), true) => {
             return Err(s3_error!(
                 InvalidArgument,
-                "the request is signed twice, in its url and in a header: send one"
+                "the request is signed both in its URL and in a header: send one signature"
             ));
         }
         (Some(text), false) => Signature::of_header(text)?,
@@ -106,13 +107,13 @@ fn refuse_form(head: &Parts) -> S3Result<()> {
         start.is_some_and(|start| start.eq_ignore_ascii_case(b"multipart/form-data"))
     };
     if head.method == Method::POST && head.headers.get_all(CONTENT_TYPE).iter().any(is_form) {
-        return Err(s3_error!(NotImplemented, "form uploads are not implemented: have the page send a presigned PUT"));
+        return Err(s3_error!(NotImplemented, "form uploads are not implemented: use a presigned PUT"));
     }
     Ok(())
 }
 
 fn malformed() -> S3Error {
-    s3_error!(AuthorizationHeaderMalformed, "the Authorization header cannot be read: sign with {ALGORITHM}")
+    s3_error!(AuthorizationHeaderMalformed, "the Authorization header is malformed: sign with {ALGORITHM}")
 }
 
 struct Signature<'a> {
@@ -143,7 +144,7 @@ impl<'a> Signature<'a> {
         let one = |name: &str| {
             let mut values = query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.as_ref());
             values.next().filter(|_| values.next().is_none()).ok_or_else(|| {
-                s3_error!(AuthorizationQueryParametersError, "a presigned url has {name} once: have it made anew")
+                s3_error!(AuthorizationQueryParametersError, "a presigned URL must have {name} exactly once: generate a new URL")
             })
         };
         if !one("X-Amz-Expires")?.parse::<u64>().is_ok_and(|seconds| seconds <= MAX_EXPIRES_SECONDS) {

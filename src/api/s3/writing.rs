@@ -46,7 +46,7 @@ pub(super) async fn put(door: &S3Session, request: S3Request<PutObjectInput>) ->
     refuse_promises(&request.headers)?;
     let S3Request { input, headers, trailing_headers, .. } = request;
     if input.write_offset_bytes.is_some() {
-        return Err(s3_error!(NotImplemented, "nothing is appended to objects: put the whole, or send it in parts"));
+        return Err(s3_error!(NotImplemented, "appending to objects is not supported: upload the whole object, or use a multipart upload"));
     }
     let object = names::object(&input.bucket, &input.key)?;
     let new = NewObject {
@@ -164,12 +164,12 @@ impl Condition {
         };
         match (self, error.code) {
             (Self::Absent, Code::AlreadyExists) => {
-                s3_error!(PreconditionFailed, "there is an object of that key already, and none is to be replaced")
+                s3_error!(PreconditionFailed, "an object with that key already exists, and the request forbids replacing it")
             }
             (Self::Compared, Code::AlreadyExists | Code::VersionConflict) => {
                 s3_error!(
                     ConditionalRequestConflict,
-                    "the object was changed during the request: look at it and send it again"
+                    "the object was changed during the request: check it and send the request again"
                 )
             }
             _ => of(error, About::Object),
@@ -207,7 +207,7 @@ pub(super) async fn target(
     let holds = matches.is_none_or(|condition| is_named(&condition, &tag))
         && !differs.is_some_and(|condition| is_named(&condition, &tag));
     if !holds {
-        return Err(s3_error!(PreconditionFailed, "the object is not as the conditions of the request want it"));
+        return Err(s3_error!(PreconditionFailed, "the object does not meet the conditions of the request"));
     }
     let one_of = vec![Etag { file_id, version: content.version }];
     let replace = Replace { precondition: Some(Precondition { exists: false, one_of }), lock: None };

@@ -221,7 +221,7 @@ impl HttpBlobs {
     fn cluster(&self, at: &ServerAddress) -> Result<ClusterId, BlobError> {
         (self.cluster_id)().ok_or_else(|| BlobError::Refused {
             server_id: at.server_id,
-            cause: "this node does not know its cluster yet".to_owned(),
+            cause: "this node does not know its cluster id yet".to_owned(),
         })
     }
 
@@ -315,7 +315,7 @@ impl HttpBlobs {
             return Err(error);
         }
         if stored.size != sent.bytes() {
-            let cause = format!("its receipt is for {} bytes, {} were sent", stored.size, sent.bytes());
+            let cause = format!("its receipt is for {} bytes, but {} were sent", stored.size, sent.bytes());
             return Err(BlobError::Unreachable { server_id: to.server_id, cause });
         }
         Ok(stored)
@@ -336,7 +336,7 @@ impl HttpBlobs {
         let capability = self.mint(&to, Method::Copy, Some(order.blob_id), order.size)?;
         let signer = self.signer.as_ref().ok_or_else(|| BlobError::Refused {
             server_id: to.server_id,
-            cause: "only directory nodes order copies".to_owned(),
+            cause: "only directory nodes can request copies".to_owned(),
         })?;
         let source = self.capability(&order.source, Method::Get, Some(order.blob_id), order.size)?;
         let lifetime_ms = copy_lifetime_ms(order.size, order.bytes_per_second);
@@ -355,7 +355,7 @@ impl HttpBlobs {
         let response = request.send().await.map_err(|error| unreachable(to.server_id, &error))?;
         let stored = self.stored(&to, order.copy_id, response, order.source.server_id).await?;
         if stored.size != order.size || stored.sha256 != order.sha256 {
-            let cause = "its receipt is for other bytes than were to be copied".to_owned();
+            let cause = "its receipt does not match the data to be copied".to_owned();
             return Err(BlobError::Unreachable { server_id: to.server_id, cause });
         }
         Ok(stored)

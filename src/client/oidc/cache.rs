@@ -58,7 +58,7 @@ impl<T: Clone> Kept<T> {
         match (&last.value, &last.tried) {
             (Some((_, value)), _) => Ok(value.clone()),
             (None, Some((_, Some(error)))) => Err(error.clone()),
-            (None, _) => Err(IdentityProviderError::Unreachable("it was not asked yet".to_owned())),
+            (None, _) => Err(IdentityProviderError::Unreachable("no request to it has completed yet".to_owned())),
         }
     }
 }

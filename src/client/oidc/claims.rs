@@ -80,7 +80,7 @@ impl Claims {
             (Some(Value::Object(_) | Value::Number(_)), _) => Some("it is not a string, a boolean or a list"),
             (Some(_), _) => None,
             (None, _) if self.is_withheld(name) => Some("the provider sent an overage marker in its place"),
-            (None, UserInfo::Unavailable) => Some("the token that a program presented lacks it"),
+            (None, UserInfo::Unavailable) => Some("the token that the client presented lacks it"),
             (None, UserInfo::Failed) => Some("the UserInfo request failed"),
             (None, UserInfo::Complete(_)) => None,
         }

@@ -355,9 +355,9 @@ impl IdentityProvider {
         match answer.status() {
             status if status.is_success() => parse(url, &read(answer).await?),
             status if status.is_server_error() => {
-                Err(IdentityProviderError::Unreachable(format!("{url} answers {status}")))
+                Err(IdentityProviderError::Unreachable(format!("{url} returned {status}")))
             }
-            status => Err(IdentityProviderError::Wrong(format!("{url} answers {status}"))),
+            status => Err(IdentityProviderError::Wrong(format!("{url} returned {status}"))),
         }
     }
 }
@@ -367,7 +367,7 @@ async fn read(mut answer: Response) -> Result<Vec<u8>, IdentityProviderError> {
     let mut body = Vec::new();
     while let Some(piece) = answer.chunk().await.map_err(|error| unreachable(&error))? {
         if body.len() + piece.len() > MOST_BYTES {
-            return Err(IdentityProviderError::Wrong(format!("an answer is longer than {MOST_BYTES} bytes")));
+            return Err(IdentityProviderError::Wrong(format!("a response is longer than {MOST_BYTES} bytes")));
         }
         body.extend_from_slice(&piece);
     }

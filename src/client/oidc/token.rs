@@ -24,26 +24,28 @@ const REQUESTER_CLAIMS: [&str; 4] = ["azp", "client_id", "appid", "cid"];
 /// Why a token does not hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    #[error("this is no token of an issuer")]
+    #[error("the ID token is malformed")]
     Form,
     #[error(
-        "the token is signed in a way that is not taken: RS256, ES256 and EdDSA are, where the issuer says that it uses them"
+        "the token's signature algorithm is not supported: RS256, ES256 and EdDSA are accepted if the identity \
+         provider advertises them"
     )]
     Algorithm,
-    #[error("the token is signed with a key that is not the issuer's")]
+    #[error("the token is signed with a key that the identity provider does not publish")]
     Key,
-    #[error("the token's signature does not hold")]
+    #[error("the token's signature is not valid")]
     Signature,
-    #[error("the token is another issuer's")]
+    #[error("the token is from another issuer")]
     Issuer,
     #[error(
         "the token is for another client: its audience must include `oidc.client_id`, and the client that requested it \
          (`azp`) must be that one or be listed in `oidc.accepted_clients`"
     )]
     Audience,
-    #[error("the token has expired, or holds later: ask the issuer for a new one, and compare the clocks")]
+    #[error("the token has expired or is not valid yet: request a new one from the identity provider, and compare the \
+         clocks")]
     Time,
-    #[error("the token answers another login")]
+    #[error("the token belongs to another login attempt")]
     Nonce,
 }
 

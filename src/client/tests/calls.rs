@@ -329,7 +329,7 @@ async fn the_token_follows_no_redirect_out_of_the_cluster() {
     let location = format!("{}mkdir", thief.url);
     let node = Node::start(move |_, _| Play::with(307, &[("location", location.clone())], "")).await;
     let error = directory(&[&node.url]).mkdir(&mkdir()).await.expect_err("not followed");
-    assert!(error.to_string().contains("not known here"), "{error}");
+    assert!(error.to_string().contains("an unknown node"), "{error}");
     assert!(thief.seen().is_empty());
 }
 

@@ -47,7 +47,7 @@ async fn a_redirect_with_a_ticket_goes_only_to_a_proven_member() {
     })
     .await;
     let error = mkdir(&node.url).await.expect_err("the host is not a member");
-    assert!(error.contains("not known here"), "{error}");
+    assert!(error.contains("an unknown node"), "{error}");
     node.knows(&[(1, &node.url), (2, &host.url)], Some(1));
     mkdir(&node.url).await.expect("the node does it on the next attempt");
     assert!(host.seen().is_empty());

@@ -140,7 +140,7 @@ async fn a_file_that_is_cut_short_is_an_error_and_not_half_a_file() {
     let source = Source::file(file.path()).await.expect("readable");
     std::fs::write(file.path(), b"something else").expect("written");
     let error = directory.write(&path("/a"), source, WriteOptions::default()).await.expect_err("changed");
-    assert!(error.to_string().contains("was changed"), "{error}");
+    assert!(error.to_string().contains("was modified"), "{error}");
     assert!(Source::file(std::env::temp_dir()).await.is_err(), "a directory is no source");
 }
 
@@ -196,7 +196,7 @@ async fn a_file_that_is_changed_while_it_is_sent_is_not_stored() {
         let source = Source::file(file.path()).await.expect("readable");
         let options = WriteOptions { progress: Some(progress), ..WriteOptions::default() };
         let error = directory(&[&node.url]).write(&path("/a"), source, options).await.expect_err("changed");
-        assert!(error.to_string().contains("it was changed while it was sent"), "{error}");
+        assert!(error.to_string().contains("it was modified during the upload"), "{error}");
         assert!(node.seen().iter().all(|seen| (seen.body.len() as u64) < length), "no node has the whole of it");
     }
 }
@@ -214,7 +214,7 @@ async fn a_file_that_is_changed_after_an_attempt_that_may_have_stored_it_is_an_u
     let source = Source::file(file.path()).await.expect("readable");
     let error = directory(&[&node.url]).write(&path("/a"), source, WriteOptions::default()).await.expect_err("changed");
     assert!(matches!(error.kind(), ErrorKind::OutcomeUnknown { .. }), "{error:?}");
-    assert!(error.to_string().contains("it was changed while it was sent"), "{error}");
+    assert!(error.to_string().contains("it was modified during the upload"), "{error}");
 }
 
 #[tokio::test]
@@ -240,7 +240,7 @@ async fn the_digest_is_announced_and_the_answer_compared() {
     assert_eq!(node.seen()[1].header("repr-digest"), None, "it was not read before");
     for source in [hello(), unknown()] {
         let error = directory.update(&path("/bad"), source, UpdateOptions::default()).await.expect_err("other bytes");
-        assert!(error.to_string().contains("other bytes are stored than were sent"), "{error}");
+        assert!(error.to_string().contains("the stored data differs from the data sent"), "{error}");
     }
 }
 

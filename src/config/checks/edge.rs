@@ -23,8 +23,8 @@ pub(super) fn metrics(
     }
     problems.require(listen.ip().to_canonical().is_loopback() || token_file.is_some(), || {
         format!(
-            "`metrics.listen` is {listen}, which other machines reach, and everybody there could read what this process \
-             counts: set `metrics.token_file` to a file with a token, or `metrics.listen` to 127.0.0.1:{}",
+            "`metrics.listen` is {listen}, which would expose the metrics to other machines without authentication: \
+             set `metrics.token_file` to a file with a token, or `metrics.listen` to 127.0.0.1:{}",
             listen.port()
         )
     });
@@ -43,9 +43,9 @@ pub(super) fn users(config: &DirectoryConfig, problems: &mut Problems) {
         let Some(listen) = listen else { continue };
         problems.require(some || config.insecure || listen.ip().to_canonical().is_loopback(), || {
             format!(
-                "`{key}` is {listen}, which other machines reach, and there is no TLS: whoever is on the way could read \
-                 passwords and files. Set `tls.certificate` and `tls.key` under [tls]; or, where a proxy in front speaks TLS \
-                 and the way from it is private, write `insecure = true` above all sections"
+                "`{key}` is {listen}, which other machines can reach, and TLS is not configured: passwords and files \
+                 would be sent unencrypted. Set `tls.certificate` and `tls.key` under [tls]; or, behind a proxy that \
+                 terminates TLS on a private network, write `insecure = true` above all sections"
             )
         });
     }
@@ -70,7 +70,7 @@ pub(super) fn s3(config: &S3, taken: &[(&str, SocketAddr)], problems: &mut Probl
             && label.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
     };
     problems.require(domain.is_empty() || domain.split('.').all(is_name), || {
-        format!("`s3.domain` is \"{domain}\": write a name in small letters and without a port, as in s3.example.org")
+        format!("`s3.domain` is \"{domain}\": use a lower-case host name without a port, such as s3.example.org")
     });
 }
 
@@ -89,10 +89,11 @@ pub(super) fn oidc(config: &Oidc, problems: &mut Problems) {
     };
     let safe = url.is_some_and(|url| url.scheme() == "https" || (url.scheme() == "http" && own(url.host())));
     problems.require(safe, || {
-        format!("`oidc.issuer` is \"{issuer}\": write the issuer's url, which begins with https:// unless it is on this machine")
+        format!("`oidc.issuer` is \"{issuer}\": use the identity provider's issuer URL, which must start with https:// \
+             unless it is on this machine")
     });
     problems.require(!config.client_id.is_empty(), || {
-        "`oidc.issuer` is set and `oidc.client_id` is not: set it to what the issuer calls this cluster".into()
+        "`oidc.issuer` is set and `oidc.client_id` is not: set it to this cluster's client id at the identity provider".into()
     });
     problems.require(!config.username_claim.is_empty(), || {
         "`oidc.username_claim` is empty: new accounts would have no name; the default is \"preferred_username\"".into()

@@ -7,45 +7,45 @@ use super::{Key, key};
 pub(super) const METRICS_LISTEN: Key = key(
     "metrics.listen",
     Address,
-    Absent("`127.0.0.1`, with the port of `node.listen` or `server.listen` and 100"),
-    "address for `/metrics` and `/healthz`, in plain HTTP; other machines reach it only with `metrics.token_file`",
+    Absent("`127.0.0.1`, listen port + 100"),
+    "plain HTTP address of `/metrics` and `/healthz`",
 );
 pub(super) const METRICS_TOKEN_FILE: Key = key(
     "metrics.token_file",
     Path,
-    Absent("none: `metrics.listen` is on this machine alone"),
-    "file with a token of 16 letters and digits or more, which whoever reads `/metrics` has to send as `Authorization: Bearer`",
+    Absent("none: loopback only"),
+    "file with the bearer token for `/metrics` (16+ letters and digits)",
 );
 
 pub(super) const TLS_CERTIFICATE: Key = key(
     "tls.certificate",
     Path,
-    Absent("none: plain HTTP, see `insecure`"),
-    "file with the certificate for `node.listen` in PEM, the authorities between behind it; read again when it changes, and on SIGHUP",
+    Absent("none: plain HTTP"),
+    "PEM certificate chain for `node.listen`; reloaded on change and SIGHUP",
 );
 pub(super) const TLS_KEY: Key = key(
     "tls.key",
     Path,
     Absent("none"),
-    "file with the certificate's private key in PEM, for its owner alone; read again with it",
+    "PEM private key, mode 600",
 );
 pub(super) const INSECURE: Key = key(
     "insecure",
     Boolean,
     Value("false"),
-    "stands above all sections; `true` serves users of other machines without `tls.certificate`: passwords and files go over the network in clear, unless a proxy in front speaks TLS and the way to it is private",
+    "serve other machines without TLS; safe only behind a TLS proxy on a private network",
 );
 
 pub(super) const PUBLIC_URL: Key = key(
     "http.public_url",
     Url,
-    Absent("the URL that the user is connected to"),
-    "base URL of public links, such as that of a proxy or a DNS name for all nodes",
+    Absent("the URL in use"),
+    "base URL of public links",
 );
 
 pub(super) const TRUSTED_PROXIES: Key = key(
     "trusted_proxies",
     Networks,
     Value(""),
-    "stands above all sections; proxies in front whose `X-Forwarded-For` or `Forwarded` is believed: the rightmost address that is none of them is where a request comes from",
+    "proxies whose `X-Forwarded-For` or `Forwarded` is trusted; the client is the rightmost other address",
 );

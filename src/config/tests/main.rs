@@ -252,12 +252,12 @@ fn missing_keys_say_where_to_put_them() {
 
 #[test]
 fn values_of_the_wrong_type_say_what_is_expected() {
-    says(&refused("id = 1", "id = \"one\""), &["`node.id`", "a whole number"]);
-    says(&refused("id = 1", "id = -1"), &["`node.id`", "a whole number"]);
+    says(&refused("id = 1", "id = \"one\""), &["`node.id`", "an integer"]);
+    says(&refused("id = 1", "id = -1"), &["`node.id`", "an integer"]);
     says(&refused("\"30s\"", "30"), &["`replication.interval`", "a duration", "\"30s\""]);
     says(&refused("\"30s\"", "\"soon\""), &["`replication.interval`", "a duration"]);
-    says(&refused("\"127.0.0.1:3041\"", "\"127.0.0.1\""), &["`node.listen`", "an ip address with a port"]);
-    says(&refused("\"127.0.0.1:3041\"", "\"127.0.0.1:99999\""), &["`node.listen`", "an ip address with a port"]);
+    says(&refused("\"127.0.0.1:3041\"", "\"127.0.0.1\""), &["`node.listen`", "an IP address with a port"]);
+    says(&refused("\"127.0.0.1:3041\"", "\"127.0.0.1:99999\""), &["`node.listen`", "an IP address with a port"]);
     says(&refused("\"http://127.0.0.1:3041\"", "\"127.0.0.1:3041\""), &["`node.advertise`", "http://HOST:PORT"]);
     says(&refused("\"http://127.0.0.1:3041\"", "\"ftp://127.0.0.1:3041\""), &["http:// or https://"]);
     says(&refused("\"redirect\"", "\"sideways\""), &["`http.write_routing`", "\"redirect\" or \"forward\""]);
@@ -266,7 +266,7 @@ fn values_of_the_wrong_type_say_what_is_expected() {
 
     let file = File::new(DIRECTORY);
     let message = file.directory(&[("RINGMASTER__NODE__ID", "one")], &[]).expect_err("refused");
-    says(&message, &["RINGMASTER__NODE__ID", "\"one\"", "a whole number"]);
+    says(&message, &["RINGMASTER__NODE__ID", "\"one\"", "an integer"]);
     let message = file.directory(&[("RINGMASTER__CLUSTER__MEMBERS", "all")], &[]).expect_err("refused");
     says(&message, &["RINGMASTER__CLUSTER__MEMBERS", "a list of members"]);
     let message = file.directory(&[], &["replication.interval=5"]).expect_err("refused");
@@ -311,7 +311,7 @@ fn values_that_do_not_go_together() {
         .collect();
     says(
         &File::new(&all).directory(&[], &[]).expect_err("refused"),
-        &["`node.advertise`", "no other machine can call"],
+        &["`node.advertise`", "other machines cannot connect"],
     );
 
     let file = File::new(FILE_SERVER);
@@ -404,7 +404,7 @@ fn proxies_are_addresses_and_networks_and_not_everybody() {
     let told: Vec<String> = config.expect("it is right").trusted_proxies.iter().map(ToString::to_string).collect();
     assert_eq!(told, ["127.0.0.1/32", "10.9.0.0/16"]);
     for (wrong, says) in
-        [("localhost", "neither"), ("0.0.0.0/0", "everybody"), ("::/0", "everybody"), ("10.0.0.0/33", "neither")]
+        [("localhost", "neither"), ("0.0.0.0/0", "every address"), ("::/0", "every address"), ("10.0.0.0/33", "neither")]
     {
         let said = directory.directory(&[("RINGMASTER__TRUSTED_PROXIES", wrong)], &[]).expect_err(wrong);
         assert!(said.contains(says) && said.contains("`trusted_proxies"), "{said}");

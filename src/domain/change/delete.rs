@@ -29,24 +29,24 @@ impl Change<'_> {
         require(
             reached.may_take_out(),
             RejectionKind::Forbidden,
-            "deleting this needs a write grant on the directory that it is in: ask its owner",
+            "deleting this requires write access to its parent directory: ask the owner",
         )?;
         let grants = tables::grantees(self.store, entry.file_id, MAX_GRANTS_AT_ONCE + 1)?.len();
         require(
             reached.is_own || grants == 0,
             RejectionKind::Forbidden,
-            "this was shared, so only its owner may delete it: ask the owner",
+            "only the owner can delete a shared file or directory: ask the owner",
         )?;
         let filled = entry.is_directory() && tables::has_children(self.store, entry.file_id)?;
         require(
             how.recursive || !filled,
             RejectionKind::NotEmpty,
-            "the directory is not empty: delete what is in it first, or say recursive",
+            "the directory is not empty: delete its contents first, or delete it recursively",
         )?;
         require(
             reached.is_own || !filled,
             RejectionKind::Forbidden,
-            "only its owner may delete a directory with everything in it: ask the owner, or delete one by one",
+            "only the owner can delete a directory recursively: ask the owner, or delete the entries one by one",
         )?;
         rules::check_handed_over(self.store, &reached)?;
         self.pass_locks(user, &reached, how.lock, how.break_locks)?;
@@ -77,7 +77,7 @@ impl Change<'_> {
     ) -> Result<(), Stop> {
         let id = there.entry.file_id;
         let apart = id != source.entry.file_id && !source.above.contains(&id);
-        let detail = "what is to come here is in what it would replace, or is the same: choose another path";
+        let detail = "the source is the destination or is inside it: choose another path";
         require(apart, RejectionKind::InvalidRequest, detail)?;
         self.replaced = true;
         let Replace { precondition, lock } = replace;

@@ -22,7 +22,7 @@ impl Change<'_> {
     /// with the entry's parent and name.
     pub(crate) fn make_parents(&mut self, spot: &Spot, below: Span) -> Result<(FileId, String), Stop> {
         let missing = spot.missing();
-        let (name, directories) = missing.split_last().ok_or_else(|| astray("a path that is free is taken"))?;
+        let (name, directories) = missing.split_last().ok_or_else(|| astray("a path is both free and in use"))?;
         // What lies below each of the new directories, and last below the nearest one that is there: from the end.
         let mut spans = vec![above(below, name)];
         for directory in directories.iter().rev() {
@@ -59,7 +59,7 @@ impl Change<'_> {
             }
             directory = tables::known_entry(self.store, directory.parent)?;
         }
-        Err(astray(format!("entry {} is too deep, or above itself", directory.file_id)))
+        Err(astray(format!("entry {} is nested too deeply, or is its own ancestor", directory.file_id)))
     }
 
     fn entry(&mut self, parent: FileId, name: &str, owner: UserId, kind: EntryKind) -> Result<Entry, Stop> {

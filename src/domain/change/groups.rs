@@ -15,7 +15,7 @@ impl Change<'_> {
                 require(
                     group.members.len() < rules::MAX_MEMBERS,
                     RejectionKind::TooManyRequests,
-                    "the group has 500 members, as many as one may: make a second one, and share with both",
+                    "the group already has the maximum of 500 members: create a second group, and share with both",
                 )?;
                 self.note_group(id, member.user)?;
                 group.members.insert(at, member);
@@ -31,7 +31,7 @@ impl Change<'_> {
         require(
             groups.len() < rules::MAX_GROUPS_OF_USER,
             RejectionKind::TooManyRequests,
-            "the user is in 100 groups, as many as one may be in: have the user leave some",
+            "the user is already in the maximum of 100 groups: remove the user from a group first",
         )?;
         groups.insert(at, id);
         Ok(tables::put_groups_of(self.store, user, groups)?)
@@ -77,7 +77,7 @@ impl Change<'_> {
         require(
             grants.len() <= rules::MAX_GROUP_GRANTS,
             RejectionKind::TooManyRequests,
-            "more than 250 files or directories are shared with this group: take some back first",
+            "more than 250 files or directories are shared with this group: remove some shares first",
         )?;
         for grant in grants {
             tables::delete_grant(self.store, grant.user, grant.file_id)?;

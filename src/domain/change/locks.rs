@@ -35,28 +35,28 @@ impl Change<'_> {
         let conflicts = |lock: &Lock| !(lock.shared && new.shared);
         if let Some(lock) = present.iter().find(|lock| conflicts(lock)) {
             let detail = if lock.owner == user {
-                "you have locked this already: renew that lock, or unlock it first"
+                "you have already locked this file or directory: renew the lock, or unlock it first"
             } else {
-                "somebody else has locked this: try again when the lock has ended"
+                "another user has locked this file or directory: try again when the lock is released"
             };
             return Err(reject(RejectionKind::Locked, detail));
         }
         require(
             present.len() < MAX_SHARED_LOCKS,
             RejectionKind::Locked,
-            "this already has 16 shared locks, which is the maximum: try again when one has ended",
+            "this file or directory already has the maximum of 16 shared locks: try again when one is released",
         )?;
         require(
             InTheWay::default().deep(self.store, above)?.admits(new),
             RejectionKind::Locked,
-            "a directory that this is in is locked with all that is below it: use that lock, or wait until it has ended",
+            "a parent directory is locked recursively: use that lock, or wait until it is released",
         )?;
         let depth = entry.is_directory().then_some(new.depth);
         if depth == Some(Depth::Infinity)
             && let Some((_, path, _)) =
                 rules::locks_below(self.store, entry)?.iter().find(|(_, _, lock)| conflicts(lock))
         {
-            let detail = format!("{path} in this directory is locked: lock the directory alone, or try again later");
+            let detail = format!("{path} in this directory is locked: lock the directory without its contents, or try again later");
             return Err(reject(RejectionKind::Locked, detail));
         }
         self.check_more_locks(user, depth.is_some())?;
@@ -89,7 +89,7 @@ impl Change<'_> {
         require(
             held.len() < rules::MAX_LOCKS,
             RejectionKind::TooManyRequests,
-            "you hold 1,000 locks, as many as one user may: unlock some, or wait until some have ended",
+            "you already hold the maximum of 1,000 locks: release some, or wait until some expire",
         )?;
         if !directory {
             return Ok(());
@@ -101,7 +101,7 @@ impl Change<'_> {
         require(
             directories < rules::MAX_LOCKED_DIRECTORIES,
             RejectionKind::TooManyRequests,
-            "you have locked 100 directories, as many as one user may: unlock some, or wait until some have ended",
+            "you have already locked the maximum of 100 directories: unlock some, or wait until some locks expire",
         )
     }
 
@@ -118,7 +118,7 @@ impl Change<'_> {
         require(
             !break_locks || reached.is_owner(),
             RejectionKind::Forbidden,
-            "only the owner of the tree may break locks: ask the owner, or wait until they have ended",
+            "only the owner can break locks: ask the owner, or wait until they are released",
         )?;
         if break_locks && relied.is_none() {
             return Ok(self.end_lock(entry)?);
@@ -129,8 +129,8 @@ impl Change<'_> {
             for (id, path, lock) in rules::locks_below(self.store, entry)? {
                 if lock.owner != user {
                     let detail = format!(
-                        "somebody else has locked {path} in this directory: try again when the lock has ended, or, in your \
-                         own tree, say break_locks"
+                        "another user has locked {path} in this directory: try again when the lock is released or, if \
+                         you own the directory, break the lock"
                     );
                     return Err(reject(RejectionKind::Locked, detail));
                 }

@@ -16,7 +16,7 @@ impl Change<'_> {
         let content = tables::known_content(self.store, id)?;
         match content.layout {
             Layout::Pieces(pieces) if content.state == ContentState::Open => Ok((upload, parts, pieces)),
-            _ => Err(astray(format!("content {id} is being uploaded in parts and {:?}", content.state))),
+            _ => Err(astray(format!("content {id} belongs to a multipart upload but is {:?}", content.state))),
         }
     }
 

@@ -93,7 +93,8 @@ impl Change<'_> {
             self.hand_over_entry(&mut root, user.user_id, heir.user_id)?;
             return Ok(tables::link(self.store, &root)?);
         }
-        let detail = "the heir has a hundred directories of that name: rename some, or name another heir";
+        let detail = "the user who receives the files already has 100 directories of that name: rename some, or choose another \
+             user";
         Err(reject(RejectionKind::AlreadyExists, detail))
     }
 

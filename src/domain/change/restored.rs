@@ -16,12 +16,12 @@ impl Change<'_> {
     pub(crate) fn admit_backup(&mut self, backup: &Sha256) -> Result<Restore, Stop> {
         let refused = |detail: &str| Err(reject(RejectionKind::AlreadyExists, detail));
         match tables::restore(self.store)? {
-            Some(restore) if restore.done => refused("this cluster was restored before: restore into a new one"),
+            Some(restore) if restore.done => refused("a backup has already been restored into this cluster: restore into a new cluster"),
             Some(restore) if restore.backup != *backup => {
-                refused("another backup is being restored here: finish with that one, or begin with a new cluster")
+                refused("another backup is being restored into this cluster: finish that restore, or use a new cluster")
             }
             Some(restore) => Ok(restore),
-            None if !rules::is_unused(self.store)? => refused("this cluster is in use: restore into a new one"),
+            None if !rules::is_unused(self.store)? => refused("this cluster is in use: restore into a new cluster"),
             None => {
                 // What the backup has no row of begins at nothing there, and goes on above that all the same.
                 tables::put_last_fence(self.store, Fence(GAP))?;
@@ -59,11 +59,11 @@ impl Change<'_> {
             require(
                 !taken,
                 RejectionKind::InvalidRequest,
-                "the backup has two entries of one name in one directory: verify the backup",
+                "the backup has two entries with the same name in one directory: verify the backup",
             )?;
         }
         if !entry.is_directory() && tables::has_children(self.store, entry.file_id)? {
-            return Err(restored::unfit("an entry is in a file"));
+            return Err(restored::unfit("the parent of an entry is a file"));
         }
         tables::link(self.store, entry)?;
         self.give_none_below(Counter::File, entry.file_id.0.saturating_add(1))?;
@@ -85,7 +85,7 @@ impl Change<'_> {
     /// A version has come that names a content, which came before. What had no digest because it came in parts has one now:
     /// a restore sends it in order.
     pub(crate) fn name_restored(&mut self, file: &mut FileVersion, restore: &mut Restore) -> Result<(), Stop> {
-        let early = || restored::unfit("a file comes before its content");
+        let early = || restored::unfit("a file precedes its content");
         let content = tables::content(self.store, file.content_id)?.ok_or_else(early)?;
         restored::check_named(file, &content)?;
         file.sha256 = content.sha256();

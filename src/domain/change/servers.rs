@@ -47,7 +47,7 @@ impl Change<'_> {
     pub(crate) fn serving(&self, id: ServerId, epoch: Epoch) -> Result<Server, Stop> {
         tables::server(self.store, id)?
             .filter(|server| server.serves(epoch))
-            .ok_or_else(|| reject(RejectionKind::StaleState, format!("file server {id} is down or has another epoch")))
+            .ok_or_else(|| reject(RejectionKind::StaleState, format!("file server {id} is down or its epoch has changed")))
     }
 
     pub(crate) fn known_server(&self, id: ServerId) -> Result<Server, Stop> {

@@ -22,7 +22,7 @@ impl Change<'_> {
     /// The session that this login has opened already, where its answer was lost.
     pub(crate) fn opened_before(&self, login: Login<'_>) -> Result<Option<Outcome>, Stop> {
         let Some(token) = tables::token(self.store, &login.token_hash)? else { return Ok(None) };
-        require(token.user == login.user, RejectionKind::StaleState, "this token is in use: log in again")?;
+        require(token.user == login.user, RejectionKind::StaleState, "this token is already in use: log in again")?;
         Ok(Some(Outcome::Session { expires_at: token.wall_expires_at }))
     }
 

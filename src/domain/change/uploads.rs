@@ -16,7 +16,7 @@ impl Change<'_> {
         let content = tables::known_content(self.store, id)?;
         match content.layout {
             Layout::Many(run) if content.state == ContentState::Open => Ok((upload, content, run)),
-            _ => Err(astray(format!("content {id} is being uploaded and {:?}", content.state))),
+            _ => Err(astray(format!("content {id} belongs to an upload but is {:?}", content.state))),
         }
     }
 

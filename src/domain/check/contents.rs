@@ -36,13 +36,13 @@ pub(super) fn check(report: &mut Report<'_>, named: &Refs) -> Result<Held, Fault
         let shaped = !open || (content.refs == 1 && !matches!(content.layout, Layout::One(_)));
         report.expect("open_contents_have_one_upload", shaped, || format!("content {id}: {content:?}"));
         report.expect("what_nothing_names_is_dead", content.is_dead() == dead || restoring, || {
-            format!("content {id} is named {} times and {:?}", content.refs, content.state)
+            format!("content {id} has {} references and is {:?}", content.refs, content.state)
         });
         parts::check_part_of(report, store, id, &content)?;
         match &content.layout {
             Layout::One(extent) => {
                 let alive = !content.is_dead();
-                report.expect("small_contents_die_at_once", alive, || format!("content {id} is dead"));
+                report.expect("small_contents_die_at_once", alive, || format!("content {id} is marked as deleted"));
                 copies(report, store, id.start(), extent, &mut held)
             }
             Layout::Many(run) => {
@@ -70,7 +70,7 @@ pub(super) fn check(report: &mut Report<'_>, named: &Refs) -> Result<Held, Fault
         }
     })?;
     report.expect("refs_add_up", refs == *named, || {
-        "contents are not named as often as they say: restore from a backup, or tell the makers".to_owned()
+        "the reference counts of contents are wrong: restore from a backup, or report a bug".to_owned()
     });
     report.each(Table::Extents, |report, store, key, _| {
         let at = keys::read_extent(key, Table::Extents)?;
@@ -85,12 +85,12 @@ pub(super) fn check(report: &mut Report<'_>, named: &Refs) -> Result<Held, Fault
         report.expect("no_dead_content_is_before_the_mark", behind, || format!("{key:?} before {dead_from:?}"));
         let id = keys::read_dead(key)?.1;
         let dead = tables::content(store, id)?.is_some_and(|content| content.is_dead());
-        report.expect("dead_contents_are_listed", dead, || format!("content {id} is listed as dead"));
+        report.expect("dead_contents_are_listed", dead, || format!("content {id} is listed as deleted"));
         listed.add(id, 1);
         Ok(())
     })?;
     report.expect("dead_contents_are_listed", dead_contents == listed, || {
-        "a dead content is not listed, or twice: what it has would never be reaped".to_owned()
+        "a deleted content is not listed exactly once: its space would never be reclaimed".to_owned()
     });
     report.each(Table::Placements, |report, store, key, value| {
         let (server, blob) = keys::read_placement(key)?;
@@ -121,7 +121,7 @@ fn copies(
         format!("{at}: {:?}", extent.replicas)
     });
     let listed = extent.owed.map(|copies| tables::repair(store, copies, at)).transpose()?;
-    report.expect("owed_extents_are_listed", listed != Some(None), || format!("{at} is owed {:?}", extent.owed));
+    report.expect("owed_extents_are_listed", listed != Some(None), || format!("{at} has the pending repair {:?}", extent.owed));
     for (position, replica) in extent.replicas.iter().enumerate() {
         let server = replica.server_id;
         let placement = tables::placement(store, server, extent.blob_id)?;

@@ -32,7 +32,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     report.each(Table::GroupNames, |report, store, key, value| {
         let id = GroupId(Number::from_bytes(value)?.0);
         let holds = tables::group(store, id)?.is_some_and(|group| group.name.as_bytes() == key);
-        report.expect("names_of_groups_lead_to_them", holds, || format!("a name leads to group {id}"));
+        report.expect("names_of_groups_lead_to_them", holds, || format!("a name refers to group {id}"));
         Ok(())
     })?;
     report.each(Table::GroupsOf, |report, store, key, value| {

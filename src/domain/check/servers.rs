@@ -24,15 +24,15 @@ pub(super) fn check(report: &mut Report<'_>, held: &BTreeMap<ServerId, Named>) -
         let counted = server.tally();
         let Named { all, recounted, confirmed } = held.get(&id).copied().unwrap_or_default();
         report.expect("server_counters_are_exact", counted == all || server.recount.is_some(), || {
-            format!("server {id} counts {counted:?}, records name {all:?}")
+            format!("server {id} counts {counted:?}, but the records give {all:?}")
         });
         let exact = server.recount.is_none_or(|recount| recount.tally == recounted);
         report.expect("recounts_are_exact", exact, || {
-            format!("server {id} recounts {:?}, records name {recounted:?} so far", server.recount)
+            format!("server {id} has recounted {:?}, but the records give {recounted:?} so far", server.recount)
         });
         let doubted = server.doubt.and_then(|doubt| doubt.tally);
         report.expect("what_is_in_doubt_is_counted", doubted.is_none_or(|tally| tally == confirmed), || {
-            format!("server {id} is to count {doubted:?}, records name {confirmed:?}")
+            format!("server {id} has the unconfirmed count {doubted:?}, but the records give {confirmed:?}")
         });
         eligible += u64::from(server.is_eligible());
         let dated = server.down_since.is_some() == (server.state == ServerState::Down);
@@ -46,7 +46,7 @@ pub(super) fn check(report: &mut Report<'_>, held: &BTreeMap<ServerId, Named>) -
     report.expect("ring_is_who_is_up_and_not_draining", exact, || format!("ring {ring:?}, up {in_ring:?}"));
     let kept = tables::kept_eligible(report.store)?;
     report.expect("eligible_servers_are_counted", kept.is_none_or(|kept| kept == eligible), || {
-        format!("{kept:?} file servers are said to take files, {eligible} do")
+        format!("{kept:?} file servers are recorded as accepting files, but {eligible} do")
     });
     report.expect("ring_is_in_order", ring.is_sorted(), || format!("ring {ring:?}"));
 

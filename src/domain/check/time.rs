@@ -73,7 +73,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
         let before = tables::children_between(store, &keys::entry(directory), Some(&mark), 1)?;
         let known = directory == DOOMED || tables::entry(store, directory)?.is_some();
         report.expect("the_reaper_left_nothing_behind", known && (directory == DOOMED || before.is_empty()), || {
-            format!("it stands in {directory} and left {before:?}")
+            format!("it is in {directory} and was removed from {before:?}")
         });
     }
     let bootstrapped = tables::cluster(store)?.is_some();

@@ -19,7 +19,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
         if let Some(file) = entry.file() {
             let last = tables::last_fence(store)?;
             report.expect("fences_are_below_the_counter", file.last_fence <= last, || {
-                format!("file {id} had fence {}, the last given is {last}", file.last_fence)
+                format!("file {id} had fence {}, but the last one issued is {last}", file.last_fence)
             });
         }
         place(report, store, &entry)
@@ -30,7 +30,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
             let id = FileId(Number::from_bytes(value)?.0);
             let entry = tables::entry(store, id)?;
             let holds = entry.is_some_and(|entry| entry.parent == parent && entry.name == name);
-            report.expect("names_lead_to_their_entries", holds, || format!("name {name:?} in {parent} leads to {id}"));
+            report.expect("names_lead_to_their_entries", holds, || format!("name {name:?} in {parent} refers to {id}"));
             Ok(())
         })?;
     }
@@ -48,7 +48,7 @@ fn children(report: &mut Report<'_>) -> Result<(), Fault> {
             let named = table == Table::Names;
             let out = parent == DOOMED || parent == BIN;
             let holds = leads.is_none_or(|leads| leads == named || out && named);
-            report.expect("names_are_where_they_lead", holds, || format!("name {name:?} in {parent} leads to {id}"));
+            report.expect("names_are_where_they_lead", holds, || format!("name {name:?} in {parent} refers to {id}"));
             match &mut found {
                 Some((directory, count)) if *directory == parent => *count += 1,
                 _ => {
@@ -93,10 +93,10 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
         return Ok(());
     }
     let named = tables::child(store, entry.parent, &entry.name)?;
-    report.expect("entries_have_their_names", named == Some(id), || format!("entry {id}: its name leads to {named:?}"));
+    report.expect("entries_have_their_names", named == Some(id), || format!("entry {id}: its name refers to {named:?}"));
     if entry.parent == DOOMED {
         let holds = entry.name == keys::doomed_name(id);
-        report.expect("doomed_names_are_ids", holds, || format!("entry {id} is doomed and called {:?}", entry.name));
+        report.expect("doomed_names_are_ids", holds, || format!("entry {id} is marked for deletion and named {:?}", entry.name));
         return Ok(());
     }
     if entry.parent == BIN {
@@ -108,7 +108,7 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
         return Ok(());
     }
     let valid = FilePath::parse(&format!("/{}", entry.name)).is_ok_and(|path| path.components().len() == 1);
-    report.expect("names_are_valid", valid, || format!("entry {id} is called {:?}", entry.name));
+    report.expect("names_are_valid", valid, || format!("entry {id} is named {:?}", entry.name));
 
     let parent = tables::entry(store, entry.parent)?;
     let extent = parent.as_ref().and_then(|parent| match parent.kind {
@@ -122,7 +122,7 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
         }
         _ => true,
     };
-    report.expect("trees_have_one_owner", same, || format!("entry {id} is in somebody else's tree"));
+    report.expect("trees_have_one_owner", same, || format!("entry {id} is in another user's tree"));
     let own = match &entry.kind {
         EntryKind::Directory(extent) => *extent,
         EntryKind::File(_) => Span::default(),
@@ -130,7 +130,7 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
     let covered = extent.is_none_or(|extent| {
         extent.components > own.components && extent.bytes as usize > own.bytes as usize + entry.name.len()
     });
-    report.expect("extents_cover_what_is_below", covered, || format!("entry {id} reaches beyond its parent's extent"));
+    report.expect("extents_cover_what_is_below", covered, || format!("entry {id} exceeds the depth or path length recorded for its parent"));
     ancestors(report, store, entry)
 }
 
@@ -165,7 +165,7 @@ fn ancestors(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> R
     report.expect(
         "paths_are_bounded_and_have_no_circle",
         components <= MAX_COMPONENTS && bytes <= MAX_PATH_BYTES,
-        || format!("entry {id} has a path of {components} components and {bytes} bytes, or is above itself"),
+        || format!("entry {id} has a path of {components} components and {bytes} bytes, or is its own ancestor"),
     );
     Ok(())
 }

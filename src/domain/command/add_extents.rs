@@ -47,7 +47,7 @@ impl Act for AddExtents {
         }
         if (self.at, self.had) != (run.size, upload.tail.len() as u64) {
             let size = run.size.saturating_add(upload.tail.len() as u64);
-            let detail = format!("another attempt has brought this upload to byte {size}: go on from there");
+            let detail = format!("another request has advanced this upload to byte {size}: resume from that offset");
             return Err(reject(RejectionKind::VersionConflict, detail));
         }
         let bytes = self.extents.iter().fold(0, |sum: u64, new| sum.saturating_add(new.size));
@@ -81,14 +81,14 @@ impl AddExtents {
     fn check(&self) -> Result<(), Stop> {
         let invalid = RejectionKind::InvalidRequest;
         require(self.extents.len() <= MAX_EXTENTS_ADDED, invalid, "one command adds at most 40 extents")?;
-        require((self.tail.len() as u64) < EXTENT_UNIT, invalid, "what is left over is at most 63 bytes")?;
+        require((self.tail.len() as u64) < EXTENT_UNIT, invalid, "the remainder after the extents must be at most 63 bytes")?;
         rules::check_hash_state(&self.hash)?;
         self.extents.iter().try_for_each(rules::check_extent)?;
         let (last, others) = self.extents.split_last().map_or((0, &[][..]), |(last, others)| (last.size, others));
         let even = |size: u64| size > 0 && size.is_multiple_of(EXTENT_UNIT);
         let whole =
             others.iter().all(|new| even(new.size)) && (self.tail.is_empty() || even(last) || self.extents.is_empty());
-        require(whole, invalid, "extents but the last are multiples of 64 bytes")
+        require(whole, invalid, "every extent except the last must be a multiple of 64 bytes")
     }
 
     /// Whether these are the newest extents already.
@@ -104,7 +104,7 @@ impl AddExtents {
 
     fn set_length(&self, upload: &mut Upload) -> Result<(), Stop> {
         let same = self.length.is_none() || upload.length.is_none() || self.length == upload.length;
-        let detail = "this upload has another length: begin a new one";
+        let detail = "this upload was started with a different length: start a new upload";
         require(same, RejectionKind::InvalidRequest, detail)?;
         upload.length = upload.length.or(self.length);
         Ok(())
@@ -114,16 +114,16 @@ impl AddExtents {
         let invalid = RejectionKind::InvalidRequest;
         let ended = !run.size.is_multiple_of(EXTENT_UNIT) || (run.extents > 0 && run.size == 0);
         let more = !self.extents.is_empty() || !self.tail.is_empty();
-        require(!(ended && more), invalid, "the last extent of this upload has come: finish it")?;
+        require(!(ended && more), invalid, "this upload has received its last extent: finish it")?;
         let empty = self.extents.iter().any(|new| new.size == 0);
         let alone = self.extents.len() == 1 && run.extents == 0 && self.tail.is_empty();
-        require(!empty || alone, invalid, "an extent is empty: only a file without bytes has one")?;
+        require(!empty || alone, invalid, "an extent is empty: only an empty file can have an empty extent")?;
         let came = bytes.saturating_add(self.tail.len() as u64);
         let whole = came >= upload.tail.len() as u64;
-        require(whole, invalid, "what came before is left out: go on behind the bytes that the upload has")?;
+        require(whole, invalid, "the request omits data that the upload has already received: resume from the upload's offset")?;
         let size = run.size.saturating_add(came);
         let longer = upload.length.is_some_and(|length| size > length);
-        require(!longer, invalid, "more bytes came than were announced: begin a new upload with the right length")?;
+        require(!longer, invalid, "the upload exceeds its declared length: start a new upload with the correct length")?;
         rules::check_size(size)?;
         let many = run.extents.saturating_add(self.extents.len() as u64) > MAX_EXTENTS;
         require(!many, invalid, "the upload has more than a million pieces: send larger ones")

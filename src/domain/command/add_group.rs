@@ -31,7 +31,7 @@ impl Act for AddGroup {
         require(
             tables::number_of_groups(change.store, rules::MAX_GROUPS)? < rules::MAX_GROUPS,
             RejectionKind::TooManyRequests,
-            "there are 1,000 groups, as many as a cluster may have: remove some",
+            "the cluster already has the maximum of 1,000 groups: remove some",
         )?;
         let id = GroupId(Counter::User.take(change.store)?);
         let group = Group { name: self.name.clone(), created_at: change.wall, members: Vec::new() };

@@ -35,7 +35,7 @@ impl Act for AdmitKey {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let bounded = (1..=LONGEST_MS).contains(&self.ttl_ms);
-        require(bounded, RejectionKind::InvalidRequest, "a join token holds for a year at the most: make another one")?;
+        require(bounded, RejectionKind::InvalidRequest, "a join token can be valid for at most one year: create another one")?;
         let mut known = None;
         let rows = tables::member_keys(change.store)?;
         let many = rows.len();
@@ -50,8 +50,8 @@ impl Act for AdmitKey {
                 return Ok(Outcome::Done);
             }
             if has_come {
-                let detail = "this join token was used up by another file server, or by one that was removed: make \
-                              another one with `ringmaster join-token`";
+                let detail = "this join token was already used by another or a removed file server: create another one with \
+                     `ringmaster join-token`";
                 return Err(reject(RejectionKind::Forbidden, detail.to_owned()));
             }
             if uuid == self.uuid {
@@ -63,14 +63,15 @@ impl Act for AdmitKey {
                 require(
                     self.replaces,
                     RejectionKind::Forbidden,
-                    "a file server with this UUID has another key: if its key is lost, make a join token with --replace \
-                     UUID; if the disk is a copy of another, move its data directory aside",
+                    "a file server with this UUID is registered with a different key: if its key is lost, create a \
+                     join token with --replace UUID; if the disk is a copy of another, move its data directory aside",
                 )?;
                 row.used
             }
             Some(row) => row.used,
             None if many >= MAX_MEMBER_KEYS => {
-                let detail = "the cluster knows as many file servers as it can: remove those that are gone";
+                let detail = "the cluster has reached the maximum number of file servers: remove those that are no longer in \
+                     use";
                 return Err(reject(RejectionKind::TooManyRequests, detail.to_owned()));
             }
             None => Vec::new(),
@@ -80,7 +81,7 @@ impl Act for AdmitKey {
         require(
             most,
             RejectionKind::TooManyRequests,
-            "this file server has used up many join tokens: wait for their end",
+            "this file server has used too many join tokens: wait until they expire",
         )?;
         row.used.push(UsedToken { token: self.token, ends_at: change.now.plus_ms(self.ttl_ms) });
         tables::put_member_key(change.store, self.uuid, &row)?;

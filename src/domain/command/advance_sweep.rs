@@ -33,8 +33,8 @@ impl Act for AdvanceSweep {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let bounded = self.owed.len() <= MAX_COPIES_LISTED;
-        require(bounded, RejectionKind::InvalidRequest, "one command puts at most 250 files on the list of repairs")?;
-        let stale = || reject(RejectionKind::StaleState, "this walk was stopped, or begun anew");
+        require(bounded, RejectionKind::InvalidRequest, "one command queues at most 250 files for repair")?;
+        let stale = || reject(RejectionKind::StaleState, "this scan was stopped or restarted");
         let running = |sweep: &Sweep| sweep.since == self.since && !sweep.resting;
         let mut sweep = tables::sweep(change.store, self.kind)?.filter(running).ok_or_else(stale)?;
         for at in &self.owed {

@@ -27,7 +27,7 @@ impl Act for AnswerShare {
         rules::account(change.store, self.user)?;
         let waiting = tables::any_grant(change.store, self.user, self.file_id)?.filter(|grant| grant.waits);
         let nothing = || {
-            let detail = "nothing with this id waits for your answer: `ringmaster shares --waiting` lists what does";
+            let detail = "no pending share has this id: check the list of pending shares";
             reject(RejectionKind::NotFound, detail)
         };
         let grant = waiting.ok_or_else(nothing)?;

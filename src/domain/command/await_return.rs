@@ -27,7 +27,7 @@ impl Act for AwaitReturn {
     const BY_KEY: bool = false;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let detail = "a file server is awaited for a day at the most: drain one that stays away for longer";
+        let detail = "a restart can be announced for at most one day: drain a file server that will be down for longer";
         require(self.within_ms <= MAX_AWAITED_MS, RejectionKind::InvalidRequest, detail)?;
         let mut server = change.known_server(self.server_id)?;
         let was_eligible = server.is_eligible();

@@ -39,21 +39,21 @@ impl Act for BeginParts {
         rules::check_content_type(&self.content_type)?;
         rules::check_attributes(self.attributes.as_deref())?;
         let lasting = (1000..=DAY_MS).contains(&self.idle_ms);
-        require(lasting, invalid, "an upload waits for one second to a day for what is still to come")?;
+        require(lasting, invalid, "the inactivity timeout of an upload must be between one second and one day")?;
         let file = matches!(self.purpose, Purpose::Write { .. } | Purpose::Update { .. });
-        require(file, invalid, "what comes in parts becomes a file: name its path or its file_id")?;
+        require(file, invalid, "a multipart upload needs a destination file: specify its path or file_id")?;
         if tables::upload(change.store, user, id)?.is_some() {
             let (upload, parts, _) = change.known_parts(user, id)?;
             let said = joined(self.attributes.as_deref(), None);
             // Whoever completes it adds to what was said of it.
             let same = (&upload.purpose, &upload.content_type) == (&self.purpose, &self.content_type)
                 && (parts.completing.is_some() || upload.attributes == said);
-            let detail = "this Idempotency-Key was used for another upload: use a fresh one for each";
+            let detail = "this Idempotency-Key was used for another upload: use a new key for each upload";
             require(same, RejectionKind::IdempotencyKeyReused, detail)?;
             return Ok(parts_outcome(id, &upload, &parts));
         }
         let taken = tables::content(change.store, id)?.is_some();
-        require(!taken, RejectionKind::AlreadyExists, "this upload has come to its end: begin a new one")?;
+        require(!taken, RejectionKind::AlreadyExists, "this upload has already ended: start a new upload")?;
         allow(change, user, &self.purpose, 0)?;
         count_begun(change, user)?;
         let started = self.started(change.now, change.wall_in(self.idle_ms));

@@ -37,7 +37,7 @@ impl Act for BeginSession {
             return Ok(before);
         }
         let same = user.password_hash == self.password_hash;
-        require(same, RejectionKind::Unauthenticated, "the password was changed meanwhile: log in with the new one")?;
+        require(same, RejectionKind::Unauthenticated, "the password was changed during the login: log in with the new password")?;
         change.open_session(login)
     }
 }

@@ -46,17 +46,17 @@ impl Act for BeginUpload {
         rules::check_hash_state(&self.hash)?;
         rules::check_size(self.length.unwrap_or(0))?;
         let lasting = (1000..=DAY_MS).contains(&self.idle_ms);
-        require(lasting, invalid, "an upload waits for one second to a day for what is still to come")?;
+        require(lasting, invalid, "the inactivity timeout of an upload must be between one second and one day")?;
         if tables::upload(change.store, user, id)?.is_some() {
             let (upload, _, run) = change.known_upload(user, id)?;
             let same = (&upload.purpose, &upload.content_type, &upload.attributes)
                 == (&self.purpose, &self.content_type, &joined(self.attributes.as_deref(), None));
-            let detail = "this Idempotency-Key was used for another upload: use a fresh one for each";
+            let detail = "this Idempotency-Key was used for another upload: use a new key for each upload";
             require(same, RejectionKind::IdempotencyKeyReused, detail)?;
             return Ok(upload_outcome(id, &upload, run));
         }
         let taken = tables::content(change.store, id)?.is_some();
-        require(!taken, RejectionKind::AlreadyExists, "this upload has come to its end: begin a new one")?;
+        require(!taken, RejectionKind::AlreadyExists, "this upload has already ended: start a new upload")?;
         self.allow(change)?;
 
         count_begun(change, user)?;
@@ -101,7 +101,7 @@ impl BeginUpload {
 pub(super) fn count_begun(change: &mut Change<'_>, user: UserId) -> Result<(), Stop> {
     let mut usage = tables::usage(change.store, user)?;
     if usage.uploads >= MAX_UPLOADS {
-        let detail = "you have begun 1,000 uploads already: finish some of them, or give them up";
+        let detail = "you already have 1,000 unfinished uploads: finish or cancel some of them";
         return Err(reject(RejectionKind::TooManyRequests, detail));
     }
     usage.uploads = usage.uploads.saturating_add(1);
@@ -111,7 +111,7 @@ pub(super) fn count_begun(change: &mut Change<'_>, user: UserId) -> Result<(), S
 /// Whether so many bytes of a user could become this now.
 pub(super) fn allow(change: &Change<'_>, user: UserId, purpose: &Purpose, bytes: u64) -> Result<(), Stop> {
     match purpose {
-        Purpose::Restore { .. } => Err(reject(RejectionKind::InvalidRequest, "a restore sends contents whole")),
+        Purpose::Restore { .. } => Err(reject(RejectionKind::InvalidRequest, "this kind of upload cannot be used for a restore")),
         Purpose::Write { at, replace, shown, .. } => {
             rules::check_shown(shown)?;
             match rules::place(change.store, user, at, replace.as_ref(), &change.shown_with(shown))? {

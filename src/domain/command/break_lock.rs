@@ -29,12 +29,12 @@ impl Act for BreakLock {
             require(
                 reached.is_owner(),
                 RejectionKind::Forbidden,
-                "only the owner of the tree may break a lock: ask the owner, or wait until it has ended",
+                "only the owner can break a lock: ask the owner, or wait until it is released",
             )?;
             reached.entry
         };
         if tables::locks(change.store, entry.file_id)?.is_empty() {
-            return Err(reject(RejectionKind::NotFound, "this file is not locked: nothing has to be broken"));
+            return Err(reject(RejectionKind::NotFound, "this file is not locked"));
         }
         change.end_lock(&entry)?;
         Ok(Outcome::Done)

@@ -37,7 +37,7 @@ impl Act for CopyFile {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let source = rules::reach(change.store, self.user, &self.from)?;
         let Some(file) = source.entry.file() else {
-            let detail = "this is a directory: copy what is in it file by file, as `ringmaster cp -r` does";
+            let detail = "this is a directory: copy its files one by one";
             return Err(reject(RejectionKind::InvalidRequest, detail));
         };
         rules::check_precondition(&source.entry, self.precondition.as_ref())?;

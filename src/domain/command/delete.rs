@@ -30,7 +30,7 @@ impl Act for Delete {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let reached = rules::reach(change.store, self.user, &self.file)?;
-        let detail = "an access key deletes nothing past the trash: its user can have back what a program has deleted";
+        let detail = "an access key cannot delete permanently: move it to the trash instead, or log in as the user";
         require(!self.permanently || change.store.scope().is_none(), RejectionKind::Forbidden, detail)?;
         let how = Deletion {
             recursive: self.recursive,

@@ -32,7 +32,7 @@ impl Act for DropGroupMember {
             Some(user) => change.drop_member(id, &mut group, user)?,
             None => false,
         };
-        let detail = "no user of that name is in the group: `ringmaster groups members` lists them";
+        let detail = "the group has no member of that name: check the list of members";
         require(dropped, RejectionKind::NotFound, detail)?;
         Ok(Outcome::Done)
     }

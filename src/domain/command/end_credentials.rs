@@ -29,7 +29,7 @@ impl Act for EndCredentials {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let few = self.users.len() <= MOST_ENDED;
-        require(few, RejectionKind::InvalidRequest, "the credentials of 8 users end at once, at the most")?;
+        require(few, RejectionKind::InvalidRequest, "the credentials of at most 8 users can be revoked at once")?;
         for (hash, invite) in tables::invites(change.store, INVITES)? {
             tables::delete_invite(change.store, &hash, &invite)?;
         }

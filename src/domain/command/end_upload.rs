@@ -26,8 +26,8 @@ impl Act for EndUpload {
             return Ok(Outcome::Progress { rows: 0, more: false });
         };
         let completing = upload.parts.is_some_and(|parts| parts.completing.is_some());
-        let detail = "this upload is being completed and cannot be given up: complete it with the same list of parts, if need \
-                      be as another file, and delete that; left alone it ends by itself";
+        let detail = "this upload is being completed and cannot be cancelled: complete it with the same list of parts (under \
+             another name if necessary) and delete the file, or let it expire";
         require(!completing, RejectionKind::ChangeUnderWay, detail)?;
         let ended = change.end_upload(self.user, self.upload_id)?;
         Ok(Outcome::Progress { rows: u32::from(ended), more: false })

@@ -35,7 +35,7 @@ impl Act for Enroll {
         require(
             admin == (self.by == Admission::Setup),
             RejectionKind::Forbidden,
-            "the setup code makes the first account alone: sign up without it",
+            "the setup code is only for the first account: sign up without it",
         )?;
         if let (Admission::Open, Outcome::User { user_id, .. }) = (&self.by, &outcome) {
             change.watch_account(*user_id)?;

@@ -32,11 +32,11 @@ impl Act for EnrollIdentity {
         }
         rules::admit_identified(change.store, &change.policy, self.vouched)?;
         let free = tables::user_id(change.store, &self.username)?.is_none();
-        let taken = "there is an account with your name here already. If it is yours, log in to it with its password, and link \
-                     it on its page; if not, ask an admin for an account with another name";
+        let taken = "an account with your username already exists. If it is yours, log in with its password and link your \
+             identity on the account page; otherwise ask an admin for an account with another name";
         require(free, RejectionKind::AlreadyExists, taken)?;
         let outcome = change.open_account(&self.username, NO_PASSWORD)?;
-        let Outcome::User { user_id, .. } = outcome else { return Err(astray("an account has no outcome")) };
+        let Outcome::User { user_id, .. } = outcome else { return Err(astray("creating an account returned no result")) };
         let user = rules::account(change.store, user_id)?;
         tables::put_user(change.store, &User { identity: Some(self.identity.clone()), ..user })?;
         Ok(outcome)

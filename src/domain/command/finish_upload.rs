@@ -49,7 +49,7 @@ impl Act for FinishUpload {
         let purpose = self.purpose.as_ref().unwrap_or(&upload.purpose);
         let restores = matches!(purpose, Purpose::Restore { .. });
         let kept = same_kind(purpose, &upload.purpose);
-        require(kept, RejectionKind::InvalidRequest, "an upload for a restore, or for a part, becomes nothing else")?;
+        require(kept, RejectionKind::InvalidRequest, "the purpose of an upload for a restore or for a part cannot be changed")?;
         if !restores && change.is_restoring()? {
             return Err(reject(RejectionKind::Restoring, restored::RESTORING));
         }
@@ -90,7 +90,7 @@ const fn same_kind(a: &Purpose, b: &Purpose) -> bool {
 
 impl FinishUpload {
     fn check_looked(&self, change: &Change<'_>) -> Result<(), Stop> {
-        let detail = "file servers have changed since the extents were looked at: look again";
+        let detail = "file servers have changed since the extents were checked: check them again";
         require(tables::losses(change.store)? == self.losses, RejectionKind::StaleReceipt, detail)
     }
 
@@ -101,7 +101,7 @@ impl FinishUpload {
             && upload.tail.is_empty()
             && run.size == self.size
             && upload.length.is_none_or(|length| length == run.size);
-        let unfinished = "the upload is not whole yet: send what is missing, then finish it";
+        let unfinished = "the upload is incomplete: send the remaining data, then finish it";
         require(whole, RejectionKind::VersionConflict, unfinished)?;
         self.check_looked(change)?;
         change.close_upload(self.user, self.upload_id, upload, run.size)?;
@@ -111,7 +111,7 @@ impl FinishUpload {
     /// The content of an upload in parts, all of which are pieces.
     fn put_together(&self, change: &mut Change<'_>) -> Result<Content, Stop> {
         let (upload, parts, pieces) = change.known_parts(self.user, self.upload_id)?;
-        let unfinished = "the parts of this upload are not put together yet: complete it with the list of its parts";
+        let unfinished = "the parts of this upload have not been assembled: complete it with the list of its parts";
         let whole = parts.completing.is_some_and(|known| {
             parts.count == 0 && (pieces.pieces, pieces.size) == (known.pieces, known.size) && self.size == known.size
         });
@@ -204,7 +204,7 @@ impl Taken<'_> {
         let open = change.open_parts(self.user, upload_id, number)?;
         let (content_id, size) = (self.id, self.sealed.size());
         let Some(sha256) = self.sealed.sha256() else {
-            return Err(reject(RejectionKind::InvalidRequest, "a part has a digest: finish it with one"));
+            return Err(reject(RejectionKind::InvalidRequest, "a part must be finished with a digest"));
         };
         rules::check_part_attributes(self.attributes.as_deref())?;
         let content = Content { part_of: Some(upload_id), ..self.sealed };
@@ -221,7 +221,7 @@ impl Taken<'_> {
         require(
             row.size() == self.sealed.size() && row.sha256().is_none_or(|digest| self.sealed.sha256() == Some(digest)),
             RejectionKind::InvalidRequest,
-            "these are not the bytes that the row tells of: verify the backup",
+            "the data does not match its record in the index: verify the backup",
         )?;
         let id = self.id;
         self.put(change, FileId(row.made_for.0))?;

@@ -26,7 +26,7 @@ impl Act for FollowRotation {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let stands = tables::rotation(change.store)?;
         if stands != self.next {
-            let detail = "the change of the cluster secret has gone on meanwhile";
+            let detail = "the rotation of the cluster secret has already advanced";
             require(stands == Some(self.before), RejectionKind::StaleState, detail)?;
             tables::put_rotation(change.store, self.next.as_ref())?;
         }

@@ -25,7 +25,8 @@ impl Act for HeedIssuer {
 
     /// Answers with the account where that has changed it, or its groups.
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let detail = "the issuer names more than 100 groups, as many as one may be in: send those that are here";
+        let detail = "the identity provider lists more than the maximum of 100 groups: have it send only the groups used in \
+             this cluster";
         require(self.groups.len() <= rules::MAX_GROUPS_OF_USER, RejectionKind::InvalidRequest, detail)?;
         let user = rules::identified(change.store, &self.identity)?;
         let heard = rules::groups_by_issuer(change.store, user.user_id, &self.groups)?;

@@ -35,7 +35,7 @@ impl Act for Hold {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let bounded = TTL_MS.contains(&self.ttl_ms);
-        require(bounded, RejectionKind::InvalidRequest, "a hold lasts from 1,000 to 3,600,000 ms: ask for as much")?;
+        require(bounded, RejectionKind::InvalidRequest, "the duration of a hold must be 1,000 to 3,600,000 ms")?;
         let id = self.hold_id;
         let old = tables::hold(change.store, id)?;
         let since = match old {
@@ -46,20 +46,20 @@ impl Act for Hold {
             None if self.renew => {
                 return Err(reject(
                     RejectionKind::NotFound,
-                    "the hold has ended, and garbage may have gone since: begin the backup again",
+                    "the backup's hold has expired, and data may have been garbage-collected: start the backup again",
                 ));
             }
             None if tables::holds(change.store, MAX_HOLDS)? == MAX_HOLDS => {
                 return Err(reject(
                     RejectionKind::TooManyRequests,
-                    "too many backups run at once: wait until one has ended",
+                    "too many backups are running: wait until one has finished",
                 ));
             }
             None => {
                 // A restore knows nothing of trees that are half one's and half another's.
                 let whole = tables::removals(change.store)?.is_empty();
                 let detail =
-                    "an account is being removed: begin the backup when `ringmaster users` does not show it any more";
+                    "an account is being removed: start the backup when `ringmaster users` no longer lists it";
                 require(whole, RejectionKind::TooManyRequests, detail)?;
                 change.now
             }

@@ -34,14 +34,14 @@ impl Act for MakeInvite {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         rules::admin(change.store, self.user)?;
         let closed = change.policy.signup() == SignupMode::Closed;
-        let detail = "the policy's signup_mode is closed: add the account, or set signup_mode to invite";
+        let detail = "the policy's signup_mode is closed: add the account directly, or set signup_mode to invite";
         require(!closed, RejectionKind::Forbidden, detail)?;
         let bounded = (MIN_TTL_MS..=MAX_TTL_MS).contains(&self.ttl_ms);
-        require(bounded, RejectionKind::InvalidRequest, "an invitation holds from one minute to 30 days")?;
+        require(bounded, RejectionKind::InvalidRequest, "an invitation must be valid for between one minute and 30 days")?;
         let taken = tables::invite(change.store, &self.hash)?.is_some();
-        require(!taken, RejectionKind::AlreadyExists, "there is such an invitation: make another")?;
+        require(!taken, RejectionKind::AlreadyExists, "this invitation already exists: create another one")?;
         let few = tables::invites(change.store, MAX_INVITES)?.len() < MAX_INVITES;
-        let detail = "256 invitations stand already: revoke some, or wait until some have ended";
+        let detail = "there are already 256 pending invitations: revoke some, or wait until some expire";
         require(few, RejectionKind::TooManyRequests, detail)?;
         let invite = Invite {
             made_by: self.user,

@@ -36,7 +36,7 @@ impl Act for Label {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let reached = rules::reach(change.store, self.user, &self.file)?;
-        require(reached.may_write(), RejectionKind::Forbidden, "you may only read this: ask its owner")?;
+        require(reached.may_write(), RejectionKind::Forbidden, "you have read-only access: ask the owner for write access")?;
         put(change, reached.entry.file_id, &self.text)?;
         Ok(Outcome::Done)
     }
@@ -45,7 +45,7 @@ impl Act for Label {
 /// Puts a label on an entry.
 pub(crate) fn put(change: &mut Change<'_>, file: FileId, text: &str) -> Result<(), Stop> {
     let bounded = (1..=100).contains(&text.len());
-    require(bounded, RejectionKind::InvalidRequest, "a label has 1 to 100 bytes")?;
+    require(bounded, RejectionKind::InvalidRequest, "a label must be 1 to 100 bytes")?;
     Ok(change.store.put(Table::Labels, &keys::entry(file), &LabelRow(text.to_owned()).to_bytes())?)
 }
 

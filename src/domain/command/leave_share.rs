@@ -37,8 +37,8 @@ impl Act for LeaveShare {
             if self.group.is_some() {
                 return Err(rules::not_found());
             }
-            let detail = "this itself was not shared with you: name the file or directory that was, as `ringmaster ls -a` \
-                          shows it, or leave the group that it was shared with";
+            let detail = "this file or directory was not shared with you directly: leave the share of its parent directory, or \
+                 the group that it was shared with";
             return Err(reject(RejectionKind::NotFound, detail));
         }
         tables::delete_grant(change.store, receiver, entry.file_id)?;

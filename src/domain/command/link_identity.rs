@@ -28,12 +28,13 @@ impl Act for LinkIdentity {
             Some(own) if own == self.user => return Ok(Outcome::Done),
             Some(_) => {
                 let detail =
-                    "another account is linked with this identity: log in by the issuer, and unlink that one first";
+                    "this identity is linked to another account: log in with single sign-on, and unlink that account \
+                     first";
                 return Err(reject(RejectionKind::AlreadyExists, detail));
             }
             None => {}
         }
-        let other = "your account is linked with another identity: unlink that one first";
+        let other = "your account is linked to another identity: unlink that identity first";
         require(user.identity.is_none(), RejectionKind::AlreadyExists, other)?;
         tables::put_user(change.store, &User { identity: Some(self.identity.clone()), ..user })?;
         Ok(Outcome::Done)

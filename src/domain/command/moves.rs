@@ -72,7 +72,7 @@ impl Act for Move {
         require(
             reached.may_take_out(),
             RejectionKind::Forbidden,
-            "moving this needs a write grant on the directory that it is in: ask its owner",
+            "moving this requires write access to its parent directory: ask the owner",
         )?;
         rules::check_handed_over(change.store, &reached)?;
         rules::check_precondition(&entry, self.precondition.as_ref())?;
@@ -94,12 +94,12 @@ impl Act for Move {
         require(
             spot.owner == entry.owner,
             RejectionKind::InvalidRequest,
-            "a move stays inside one owner's tree: name the same owner for both paths, or write a copy",
+            "the source and the destination have different owners: copy the file instead of moving it",
         )?;
         require(
             !spot.above.contains(&entry.file_id),
             RejectionKind::InvalidRequest,
-            "a directory cannot be moved below itself: choose another path",
+            "a directory cannot be moved into itself: choose another path",
         )?;
         change.pass_locks(self.user, &reached, self.lock.as_ref(), self.break_locks)?;
         let below = rules::check_depth(&spot.path, &entry)?;

@@ -28,7 +28,7 @@ impl Act for OpenSession {
         rules::account(change.store, self.user)?;
         if let Some(token) = tables::token(change.store, &self.token_hash)? {
             // The same login proposed twice, after an answer was lost.
-            require(token.user == self.user, RejectionKind::StaleState, "this token is in use: log in again")?;
+            require(token.user == self.user, RejectionKind::StaleState, "this token is already in use: log in again")?;
             return Ok(Outcome::Session { expires_at: token.wall_expires_at });
         }
         let ttl_ms = change.policy.session_ttl_ms;

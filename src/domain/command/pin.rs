@@ -32,7 +32,7 @@ impl Act for PinContent {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let (user, id) = (self.user, self.content_id);
         let lasting = (1000..=LONGEST_MS).contains(&self.ttl_ms);
-        require(lasting, RejectionKind::InvalidRequest, "a pin holds for one second to an hour: renew it")?;
+        require(lasting, RejectionKind::InvalidRequest, "the duration of a pin must be between one second and one hour")?;
         let closed = tables::content(change.store, id)?.filter(|content| content.state != ContentState::Open);
         // The reaper takes the first extent or piece first.
         let whole = match closed.map(|content| content.layout) {
@@ -40,7 +40,7 @@ impl Act for PinContent {
             Some(Layout::Pieces(_)) => !tables::pieces_of(change.store, id, 0, 1)?.is_empty(),
             Some(Layout::One(_)) | None => false,
         };
-        require(whole, RejectionKind::NotFound, "what was being read is gone: read the file again")?;
+        require(whole, RejectionKind::NotFound, "the file content was deleted during the read: read the file again")?;
         let expires_at = change.now.plus_ms(self.ttl_ms);
         match tables::pin(change.store, id, user)? {
             Some(pin) if pin.expires_at >= expires_at => return Ok(Outcome::Done),
@@ -48,7 +48,7 @@ impl Act for PinContent {
             None => {
                 let (all, own) = tables::pins(change.store, user)?;
                 if all >= MAX_PINS || own >= MAX_OF_USER {
-                    let detail = "too many large files are being read for a long time: read fewer at once";
+                    let detail = "too many long reads of large files are in progress: read fewer files at once";
                     return Err(reject(RejectionKind::TooManyRequests, detail));
                 }
             }

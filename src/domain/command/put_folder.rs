@@ -30,7 +30,7 @@ impl Act for PutFolder {
         rules::check_folder(&self.metadata)?;
         let (mut entry, path, access) = match rules::look(change.store, self.user, &self.at)? {
             Found::Entry(there) if there.entry.is_directory() => {
-                let detail = "you may only read this directory: ask its owner for a write grant";
+                let detail = "you have read-only access to this directory: ask the owner for write access";
                 require(there.may_write(), RejectionKind::Forbidden, detail)?;
                 rules::check_lock(change.store, self.user, &there, change.tokens(None))?;
                 self.check_condition(!there.entry.implicit)?;
@@ -53,7 +53,7 @@ impl Act for PutFolder {
 
 impl PutFolder {
     fn check_condition(&self, exists: bool) -> Result<(), Stop> {
-        let detail = if exists { "the folder object exists already" } else { "the folder object does not exist" };
+        let detail = if exists { "the folder object already exists" } else { "the folder object does not exist" };
         require(self.exists.is_none_or(|expected| expected == exists), RejectionKind::VersionConflict, detail)
     }
 }

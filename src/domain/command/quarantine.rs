@@ -45,7 +45,7 @@ impl Act for Quarantine {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let bounded = (1..=MAX_COPIES_LISTED).contains(&self.orphans.len());
-        require(bounded, RejectionKind::InvalidRequest, "the command lists no orphan, or too many")?;
+        require(bounded, RejectionKind::InvalidRequest, "the command lists no orphans, or too many")?;
         let Some(server) = tables::server(change.store, self.server_id)? else {
             return Ok(Outcome::Progress { rows: 0, more: false });
         };

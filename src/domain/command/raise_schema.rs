@@ -45,7 +45,7 @@ impl Act for RaiseSchema {
         if to <= now {
             return Ok(Outcome::Done);
         }
-        require(to == now.next(), RejectionKind::StaleState, "a schema rises by one at a time")?;
+        require(to == now.next(), RejectionKind::StaleState, "the schema version can only increase by one at a time")?;
         tables::put_schema(change.store, to)?;
         if to == Schema::SECOND {
             change.begin_tracking_machines()?;

@@ -49,8 +49,8 @@ impl RegisterServer {
         let invalid = RejectionKind::InvalidRequest;
         let plain = |text: &str, max: usize| text.len() <= max && !text.chars().any(char::is_control);
         let url = &self.url;
-        require(!url.is_empty() && plain(url, MAX_URL_BYTES), invalid, "a file server's url is 1 to 2,048 bytes")?;
-        require(plain(&self.zone, MAX_ZONE_BYTES), invalid, "a file server's zone is at most 255 bytes")?;
+        require(!url.is_empty() && plain(url, MAX_URL_BYTES), invalid, "a file server's URL must be 1 to 2,048 bytes")?;
+        require(plain(&self.zone, MAX_ZONE_BYTES), invalid, "a file server's zone must be at most 255 bytes")?;
 
         let servers = tables::servers(change.store)?;
         let count = servers.len();
@@ -73,7 +73,7 @@ impl RegisterServer {
                 require(
                     count < MAX_SERVERS,
                     invalid,
-                    "the cluster has 1,000 file servers, which is the most it can have",
+                    "the cluster already has the maximum of 1,000 file servers",
                 )?;
                 newcomer(change, self.uuid)?
             }

@@ -32,7 +32,7 @@ impl Act for Rehome {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let bounded = (1..=MAX_REHOMES).contains(&self.changes.len());
-        require(bounded, RejectionKind::InvalidRequest, "one command puts copies into 1 to 40 records")?;
+        require(bounded, RejectionKind::InvalidRequest, "one command must change the copies of 1 to 40 records")?;
         let mut refused = Vec::new();
         for (position, new) in self.changes.iter().enumerate() {
             if !rehome(change, new)? {

@@ -28,21 +28,21 @@ impl Act for RemoveAccount {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let admin = rules::admin(change.store, self.user)?;
         let user = rules::named(change.store, &self.username)?;
-        let own = "nobody removes the own account: have another admin do it";
+        let own = "you cannot remove your own account: ask another admin";
         require(user.user_id != self.user, RejectionKind::Forbidden, own)?;
         let heir = match &self.heir {
             Some(name) => rules::named(change.store, name)?,
             None => admin,
         };
-        let other = "an account cannot be its own heir: name another one, or none";
+        let other = "an account cannot inherit its own files: choose another user, or none";
         require(heir.user_id != user.user_id, RejectionKind::InvalidRequest, other)?;
         let removals = tables::removals(change.store)?;
         let busy = removals.len() >= MAX_REMOVALS || removals.iter().any(|(_, other)| other.heir == user.user_id);
-        let wait = "16 accounts are being removed, or what another one had is being handed over to this one: try again \
-                    in some minutes";
+        let wait = "16 accounts are already being removed, or this account is receiving the files of a removed account: try \
+             again in a few minutes";
         require(!busy, RejectionKind::TooManyRequests, wait)?;
         let backup = tables::holds(change.store, 1)? > 0;
-        require(!backup, RejectionKind::TooManyRequests, "a backup is being taken: try again when it is done")?;
+        require(!backup, RejectionKind::TooManyRequests, "a backup is in progress: try again when it has finished")?;
         change.begin_removal(user, &heir, self.heir.is_none().then_some(self.user))?;
         Ok(Outcome::Done)
     }

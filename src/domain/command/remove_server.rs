@@ -27,18 +27,18 @@ impl Act for RemoveServer {
         require(
             server.state != ServerState::Up,
             RejectionKind::InvalidRequest,
-            "the file server is in use: drain it first, and remove it when nothing is left on it",
+            "the file server is in use: drain it first, and remove it when it is empty",
         )?;
         let named = server.named();
         if named > 0 {
             return Err(reject(
                 RejectionKind::NotEmpty,
-                format!("{named} copies are still named on file server {id}: wait until they have been moved"),
+                format!("file server {id} still holds {named} copies: wait until they have been moved"),
             ));
         }
         if !server.is_empty() {
             let detail =
-                format!("the copies that are named on file server {id} are being counted: try again in a moment");
+                format!("the copies on file server {id} are being counted: try again in a moment");
             return Err(reject(RejectionKind::NotEmpty, detail));
         }
         if let Some(key) = tables::member_key(change.store, server.uuid)? {

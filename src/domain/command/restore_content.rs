@@ -41,7 +41,7 @@ impl Act for RestoreContent {
         require(
             same,
             RejectionKind::InvalidRequest,
-            "these are not the bytes that the row tells of: verify the backup",
+            "the data does not match its record in the index: verify the backup",
         )?;
         rules::check_content(new)?;
         restored::check_content(&row)?;

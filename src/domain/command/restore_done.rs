@@ -41,17 +41,17 @@ impl Act for RestoreDone {
             ("contents", self.contents, restore.contents),
             ("old versions", self.versions, restore.versions),
             ("deleted entries", self.trash, restore.trash),
-            ("directories with a retention", self.retentions, restore.retentions),
+            ("directories with a retention rule", self.retentions, restore.retentions),
             ("properties", self.properties, restore.properties),
             ("access keys", self.keys, restore.keys),
             ("groups", self.groups, restore.groups),
         ];
         if let Some((what, has, came)) = counted.into_iter().find(|(_, has, came)| has != came) {
-            let detail = format!("the backup has {has} {what}, and {came} came: run the same restore again");
+            let detail = format!("the backup has {has} {what}, but {came} were received: run the same restore again");
             return Err(reject(RejectionKind::InvalidRequest, detail));
         }
         let named = restore.unnamed == 0;
-        require(named, RejectionKind::InvalidRequest, "the backup has contents that nothing names: verify the backup")?;
+        require(named, RejectionKind::InvalidRequest, "the backup has unreferenced contents: verify the backup")?;
         restore.done = true;
         tables::put_restore(change.store, &restore)?;
         Ok(Outcome::Done)

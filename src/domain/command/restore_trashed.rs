@@ -27,10 +27,10 @@ impl Act for RestoreTrashed {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let id = self.file_id;
         let gone =
-            || reject(RejectionKind::NotFound, "nothing of this id is in your trash: `ringmaster trash` lists what is");
+            || reject(RejectionKind::NotFound, "your trash has no item with this id: list the trash again");
         let deleted_at = tables::binned_at(change.store, self.user, id)?.ok_or_else(gone)?;
         let mut entry = tables::known_entry(change.store, id)?;
-        let lost = || astray(format!("entry {id} is in the trash and not listed there"));
+        let lost = || astray(format!("entry {id} is in the trash but not listed there"));
         let row = tables::trashed(change.store, self.user, deleted_at, id)?.ok_or_else(lost)?;
         let at = PathRef { owner: None, path: self.to.clone().unwrap_or_else(|| row.path.clone()) };
         let spot = rules::spot(change.store, self.user, &at, &change.shown)?;

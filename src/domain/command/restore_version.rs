@@ -30,15 +30,15 @@ impl Act for RestoreVersion {
         let (precondition, tokens) = (self.precondition.as_ref(), change.tokens(self.lock.as_ref()));
         let reached = rules::allow_update(change.store, self.user, &self.file, precondition, tokens)?;
         let Some(file) = reached.entry.file() else {
-            return Err(astray(format!("entry {} is no file", reached.entry.file_id)));
+            return Err(astray(format!("entry {} is not a file", reached.entry.file_id)));
         };
         require(
             file.current.version != self.version,
             RejectionKind::InvalidRequest,
-            "this is the file's current version: name an older one",
+            "this is the file's current version: choose an older one",
         )?;
         let old = tables::version(change.store, reached.entry.file_id, self.version)?.ok_or_else(|| {
-            reject(RejectionKind::NotFound, "this version is not kept: `ringmaster history` lists those that are")
+            reject(RejectionKind::NotFound, "this version does not exist or is no longer retained: check the file's version history")
         })?;
         change.name_content(old.file.content_id)?;
         let again = |version| FileVersion { version, made_by: self.user, ..old.file };

@@ -23,7 +23,7 @@ impl Act for RevokeInvite {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         rules::admin(change.store, self.user)?;
-        let gone = || reject(RejectionKind::NotFound, "there is no such invitation: it was used, or has ended");
+        let gone = || reject(RejectionKind::NotFound, "the invitation does not exist: it was used, or has expired");
         let invite = tables::invite(change.store, &self.hash)?.ok_or_else(gone)?;
         tables::delete_invite(change.store, &self.hash, &invite)?;
         Ok(Outcome::Done)

@@ -24,7 +24,7 @@ impl Act for RevokeKey {
         rules::account(change.store, self.user)?;
         let own = tables::program_key(change.store, self.access_key)?.filter(|row| row.user == self.user);
         let gone = || {
-            let detail = "you have no such access key: it was revoked or has ended; `ringmaster key ls` shows yours";
+            let detail = "you have no such access key: it may have been revoked or have expired";
             reject(RejectionKind::NotFound, detail)
         };
         tables::delete_program_key(change.store, self.access_key, &own.ok_or_else(gone)?)?;

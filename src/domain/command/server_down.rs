@@ -32,7 +32,7 @@ impl Act for ServerDown {
         if self.incarnation.is_some() && self.incarnation != server.incarnation {
             return Err(reject(
                 RejectionKind::StaleState,
-                format!("file server {} has registered again since", self.server_id),
+                format!("file server {} has registered again in the meantime", self.server_id),
             ));
         }
         let was_eligible = server.is_eligible();

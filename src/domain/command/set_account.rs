@@ -31,7 +31,7 @@ impl Act for SetAccount {
         require(
             user.user_id != self.user,
             RejectionKind::Forbidden,
-            "nobody disables the own account or takes the own rights: have another admin do it",
+            "you cannot disable your own account or remove your own admin role: ask another admin",
         )?;
         let disabled = self.disabled.unwrap_or(user.disabled);
         let (user_id, admin) = (user.user_id, self.admin.unwrap_or(user.admin));

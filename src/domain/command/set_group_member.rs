@@ -29,7 +29,7 @@ impl Act for SetGroupMember {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let (id, mut group) = rules::managed_group(change.store, self.user, &self.group)?;
         let member =
-            rules::user_called(change.store, &self.username, "there is no user of that name: look at the spelling")?;
+            rules::user_called(change.store, &self.username, "there is no user of that name: check the spelling")?;
         let member = GroupMember { user: member.user_id, manager: self.manager, by_issuer: false };
         change.set_member(id, &mut group, member)?;
         Ok(Outcome::Done)

@@ -33,12 +33,12 @@ impl Act for SetPassword {
             PasswordProof::Known(hash) => require(
                 user.password_hash == *hash,
                 RejectionKind::Forbidden,
-                "the password was changed meanwhile: send the one that holds now",
+                "the password was changed in the meantime: enter the current password",
             )?,
             PasswordProof::Code(hash) => require(
                 user.code.is_some_and(|code| code.hash == *hash && code.expires_at > change.now),
                 RejectionKind::Forbidden,
-                "this code was used, or has ended: ask an admin for another",
+                "this code was already used, or has expired: ask an admin for a new one",
             )?,
         }
         // A code for who had forgotten the password is worth nothing to who knows it again.

@@ -42,7 +42,7 @@ impl Act for SetProperties {
         require(
             reached.may_write(),
             RejectionKind::Forbidden,
-            "you may only read this: ask its owner for a write grant",
+            "you have read-only access: ask the owner for write access",
         )?;
         rules::check_properties(&self.set, &self.remove)?;
         rules::check_lock(change.store, self.user, &reached, change.tokens(self.lock.as_ref()))?;

@@ -31,7 +31,7 @@ impl Act for SetTags {
         let mut entry = rules::allow_update(change.store, self.user, &self.file, precondition, tokens)?.entry;
         change.end_void_lock(&entry)?;
         let EntryKind::File(file) = &mut entry.kind else {
-            return Err(astray(format!("entry {} is no file", entry.file_id)));
+            return Err(astray(format!("entry {} is not a file", entry.file_id)));
         };
         let current = &mut file.current;
         let said = current.attributes.take().map(|said| *said).unwrap_or_default();

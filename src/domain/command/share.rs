@@ -31,7 +31,7 @@ impl Act for Share {
         require(
             grantee.id != self.user,
             RejectionKind::InvalidRequest,
-            "this is yours already: share it with another user",
+            "you cannot share with yourself: choose another user",
         )?;
         let (file_id, permission) = (reached.entry.file_id, self.permission);
         let waits = match tables::any_grant(change.store, grantee.id, file_id)? {
@@ -52,18 +52,18 @@ impl Act for Share {
 /// Whether one more may be shared with somebody.
 fn check_room(store: &dyn ReadStore, grantee: &Grantee, waits: bool) -> Result<(), Stop> {
     let (most, detail) = if grantee.is_group {
-        let detail = "as much is shared with that group as may be, 250 files or directories: share a directory above, or \
-                      ask who manages the group to leave some";
+        let detail = "that group already has the maximum of 250 shares: share a parent directory, or ask a group manager to \
+             leave some shares";
         (rules::MAX_GROUP_GRANTS, detail)
     } else {
-        let detail = "as much is shared with that user as may be, 1,000 files or directories: share a directory above, or \
-                      ask the user to leave some";
+        let detail = "that user already has the maximum of 1,000 shares: share a parent directory, or ask the user to leave \
+             some shares";
         (rules::MAX_GRANTS, detail)
     };
     let given = tables::grants_of(store, grantee.id, FileId(0), most)?;
     require(given.len() < most, RejectionKind::TooManyRequests, detail)?;
     // Strangers do not take the room of others.
     let waiting = given.iter().filter(|grant| grant.waits).count();
-    let detail = "as much waits for that user's answer as may, 100 files or directories: ask the user to answer";
+    let detail = "that user already has the maximum of 100 pending shares: ask the user to accept or decline them";
     require(!waits || waiting < rules::MAX_WAITING, RejectionKind::TooManyRequests, detail)
 }

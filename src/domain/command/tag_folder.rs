@@ -26,7 +26,7 @@ impl Act for TagFolder {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let reached = rules::reach(change.store, self.user, &self.directory)?;
         require(reached.entry.is_folder_object(), RejectionKind::NotFound, "there is no folder object at this path")?;
-        let detail = "you may only read this directory: ask its owner for a write grant";
+        let detail = "you have read-only access to this directory: ask the owner for write access";
         require(reached.may_write(), RejectionKind::Forbidden, detail)?;
         rules::check_lock(change.store, self.user, &reached, change.tokens(None))?;
         let mut entry = reached.entry;

@@ -22,9 +22,9 @@ impl Act for UnlinkIdentity {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let user = rules::account(change.store, self.user)?;
-        require(user.identity.is_some(), RejectionKind::NotFound, "your account is linked with no identity")?;
+        require(user.identity.is_some(), RejectionKind::NotFound, "your account is not linked to an identity")?;
         let way_in = user.password_hash != NO_PASSWORD;
-        require(way_in, RejectionKind::Forbidden, "set a password first: nothing else would let you in any more")?;
+        require(way_in, RejectionKind::Forbidden, "set a password first: otherwise you could no longer log in")?;
         let user = change.unlink(user)?;
         tables::put_user(change.store, &user)?;
         Ok(Outcome::Done)

@@ -27,17 +27,17 @@ impl Act for WrapKey {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let bounded = (1..=LONGEST).contains(&self.next.sealed.len());
-        require(bounded, RejectionKind::InvalidRequest, "a data key has 1 to 128 bytes, sealed")?;
+        require(bounded, RejectionKind::InvalidRequest, "a wrapped data key must be 1 to 128 bytes")?;
         let stands = tables::data_key(change.store)?;
         if stands.as_ref() == Some(&self.next) {
             return Ok(Outcome::Done);
         }
-        require(stands == self.before, RejectionKind::StaleState, "another data key stands there by now")?;
+        require(stands == self.before, RejectionKind::StaleState, "the data key was changed in the meantime")?;
         if tables::schema(change.store)? >= Some(Schema::SECOND) {
             let reverts = tables::rotation(change.store)?
                 .zip(stands)
                 .is_some_and(|(rotation, stands)| rotation.forbids_wrapping(&stands, self.next.by));
-            let detail = "the data key is already wrapped by the secret that the rotation leads to";
+            let detail = "the data key is already wrapped by the new cluster secret";
             require(!reverts, RejectionKind::StaleState, detail)?;
         }
         tables::put_data_key(change.store, &self.next)?;

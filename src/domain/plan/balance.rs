@@ -28,10 +28,11 @@ pub(super) fn hindrance(scene: &ClusterView, refusals: &BTreeMap<ServerId, Strin
     }
     let mut why = unable(scene.servers.values(), refusals);
     if why.is_empty() {
-        why.push("there are no more".to_owned());
+        why.push("the cluster has no others".to_owned());
     }
     Some(format!(
-        "{able} file servers take files and {wanted} are needed ({}): make room, bring them back, or add a file server",
+        "{able} file servers accept files, but {wanted} are needed ({}): free some space, restart them, or add a file \
+         server",
         why.join(", ")
     ))
 }
@@ -43,7 +44,7 @@ pub fn unable<'a>(servers: impl Iterator<Item = &'a Server>, refusals: &BTreeMap
         let refusal = refusals.get(&id).map(|why| format!("file server {id} cannot write ({why})"));
         match server.state {
             ServerState::Down => Some(format!("file server {id} is down")),
-            ServerState::Draining => Some(format!("file server {id} is being emptied")),
+            ServerState::Draining => Some(format!("file server {id} is being drained")),
             ServerState::Up if refusal.is_some() => refusal,
             ServerState::Up => server.full.then(|| format!("file server {id} is full")),
         }

@@ -61,7 +61,7 @@ pub fn objects(store: &dyn ReadStore, user: UserId, directory: &PathRef, wanted:
 
 fn page(store: &Budget<'_>, user: UserId, directory: &PathRef, wanted: &Wanted) -> Result<ObjectPage, Stop> {
     let (reached, only) = rules::reach_or_pass(store, user, &FileRef::Path(directory.clone()))?;
-    let detail = "this is a file: list the directory that it is in";
+    let detail = "this is a file, not a directory: list its parent directory";
     require(reached.entry.is_directory(), RejectionKind::InvalidRequest, detail)?;
     let mut search = Search {
         store,

@@ -172,7 +172,7 @@ pub fn completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sha
 fn find_completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sha256) -> Result<Option<Stat>, Stop> {
     let Some(done) = tables::operation(store, user, &idempotency::completion(id))? else { return Ok(None) };
     if done.fingerprint != digest {
-        let detail = "this upload was completed with another list of parts: begin a new one for another file";
+        let detail = "this upload was completed with a different list of parts: start a new upload for another file";
         return Err(reject(RejectionKind::AlreadyExists, detail));
     }
     Ok(completed_file(store, user, id, &done)?)
@@ -236,7 +236,7 @@ fn find_pieces(
     (after, limit): (u32, usize),
 ) -> Result<(ContentId, Vec<PieceStat>), Stop> {
     let entry = rules::reach(store, user, file)?.entry;
-    let detail = "this is a directory, which has no bytes: name a file";
+    let detail = "this is a directory: specify a file";
     let file = entry.file().ok_or_else(|| reject(RejectionKind::InvalidRequest, detail))?;
     let id = file.current.content_id;
     let mut found = Vec::new();

@@ -181,7 +181,7 @@ fn extent_page(
     let cursor = Cursor::read(Paged::Extents, cursor)?;
     let reached = rules::reach(store, user, file)?;
     let Some(file) = reached.entry.file() else {
-        return Err(reject(RejectionKind::InvalidRequest, "this is a directory: only files have bytes"));
+        return Err(reject(RejectionKind::InvalidRequest, "this is a directory: only files have content"));
     };
     let mut found = extents(store, file.current.content_id, cursor.from, limit + 1)?;
     let mut page = ExtentPage::default();

@@ -71,7 +71,7 @@ fn history(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<(Reach
     require(
         reached.may_write(),
         RejectionKind::Forbidden,
-        "you may only read this file as it is: ask its owner for a write grant to see what it was",
+        "old versions require write access to the file: ask the owner",
     )?;
     Ok((reached, file))
 }
@@ -151,7 +151,7 @@ fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Ve
     if !is_current {
         let (reached, _) = history(store, user, file)?;
         let old = tables::version(store, reached.entry.file_id, version)?.ok_or_else(|| {
-            reject(RejectionKind::NotFound, "this version is not kept: `ringmaster history` lists those that are")
+            reject(RejectionKind::NotFound, "this version does not exist or is no longer retained: check the file's version history")
         })?;
         stat.content = Some(names.content(&old.file)?);
         stat.modified_at = old.made_at;

@@ -118,7 +118,7 @@ fn an_entry_of_a_newer_schema_is_known_by_its_frame() {
     let newer = whole.encode(Schema::NEWEST.next());
     for refused in [check_frame(&newer), LogEntry::decode(&newer).map(drop)] {
         let fault = refused.expect_err("a newer schema");
-        assert!(fault.0.contains("start the release that the other directory nodes run"), "{fault}");
+        assert!(fault.0.contains("run the same release as the other directory nodes"), "{fault}");
     }
     assert!(check_frame(&[]).is_err() && check_frame(&[0]).is_err());
 }

@@ -10,17 +10,17 @@ use crate::{ClusterTime, Fault, Fence, FileId, ReadStore, RejectionKind, Sha256,
 /// The account of an admin.
 pub(crate) fn admin(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> {
     let user = account(store, user)?;
-    require(user.admin, RejectionKind::Forbidden, "this is for admins: ask one of them")?;
+    require(user.admin, RejectionKind::Forbidden, "this operation is for admins only: ask an admin")?;
     Ok(user)
 }
 
 /// An account that an admin names.
 pub(crate) fn named(store: &dyn ReadStore, username: &str) -> Result<User, Stop> {
-    let nobody = || reject(RejectionKind::NotFound, "there is no such account: see `ringmaster users`");
+    let nobody = || reject(RejectionKind::NotFound, "there is no such account: check the username");
     let id = tables::user_id(store, username)?.ok_or_else(nobody)?;
     let user = tables::user(store, id)?.ok_or_else(nobody)?;
     let removed = tables::removal(store, id)?.is_some();
-    require(!removed, RejectionKind::NotFound, "this account is being removed: wait until it is gone")?;
+    require(!removed, RejectionKind::NotFound, "this account is being removed: wait until the removal has finished")?;
     Ok(user)
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn check_handed_over(store: &dyn ReadStore, reached: &Reached) -> Res
         require(
             entry.owner != user && !(inside && entry.is_directory() && !removal.walked),
             RejectionKind::Locked,
-            "the files of an account that was removed are being handed over here: try again in some minutes",
+            "this account is receiving the files of a removed account: try again in a few minutes",
         )?;
     }
     Ok(())
@@ -64,16 +64,16 @@ pub(crate) fn admit(store: &dyn ReadStore, policy: &Policy, by: &Admission) -> R
     let detail = match (by, is_unused(store)?, policy.signup()) {
         (Admission::Setup, true, _) => return Ok(()),
         (Admission::Setup, false, _) => {
-            "the setup code has made the first account, and makes no other: sign up without it, or ask an admin"
+            "the setup code was already used for the first account: sign up without it, or ask an admin"
         }
         (_, true, _) => {
-            "the first account needs the setup code, which the log of each directory node shows and \
-             `ringmaster setup-code` prints"
+            "the first account needs the setup code: find it in the log of a directory node, or run `ringmaster \
+             setup-code`"
         }
         (Admission::Open, false, SignupMode::Open)
         | (Admission::Invite(_), false, SignupMode::Open | SignupMode::Invite) => return Ok(()),
-        (Admission::Open, false, SignupMode::Invite) => "an account needs an invitation here: ask an admin for one",
-        (_, false, SignupMode::Closed) => "nobody makes an account here but the admins: ask one of them",
+        (Admission::Open, false, SignupMode::Invite) => "signing up requires an invitation: ask an admin for one",
+        (_, false, SignupMode::Closed) => "signups are closed: ask an admin to create an account",
     };
     Err(reject(RejectionKind::Forbidden, detail))
 }
@@ -84,14 +84,14 @@ pub(crate) fn admit_identified(store: &dyn ReadStore, policy: &Policy, vouched: 
         return admit(store, policy, &Admission::Open);
     }
     let open = vouched || policy.signup() == SignupMode::Open;
-    let detail = "who comes from the issuer gets no account here by that alone: ask an admin for one, log in to it, and link it \
-                  on its page";
+    let detail = "single sign-on does not create accounts on this cluster: ask an admin for an account, log in to it, and link \
+         your identity on the account page";
     require(open, RejectionKind::Forbidden, detail)
 }
 
 /// The account of whoever an issuer lets in.
 pub(crate) fn identified(store: &dyn ReadStore, identity: &Identity) -> Result<User, Stop> {
-    let unlinked = || reject(RejectionKind::Unauthenticated, "no account is linked with this identity: log in again");
+    let unlinked = || reject(RejectionKind::Unauthenticated, "no account is linked to this identity: log in again");
     let user = tables::identified(store, identity)?.ok_or_else(unlinked)?;
     let user = tables::user(store, user)?.ok_or_else(unlinked)?;
     require(!user.disabled, RejectionKind::Forbidden, "this account is disabled: ask an admin")?;
@@ -101,5 +101,5 @@ pub(crate) fn identified(store: &dyn ReadStore, identity: &Identity) -> Result<U
 /// An invitation that holds.
 pub(crate) fn standing_invite(store: &dyn ReadStore, hash: &Sha256, now: ClusterTime) -> Result<Invite, Stop> {
     let invite = tables::invite(store, hash)?.filter(|invite| invite.expires_at > now);
-    invite.ok_or_else(|| reject(RejectionKind::Forbidden, "this invitation was used, or has ended: ask for another"))
+    invite.ok_or_else(|| reject(RejectionKind::Forbidden, "this invitation was already used, or has expired: ask for a new one"))
 }

@@ -34,17 +34,17 @@ pub(crate) fn check_attributes(attributes: Option<&Attributes>) -> Result<(), St
     let Some(attributes) = attributes else { return Ok(()) };
     let invalid = RejectionKind::InvalidRequest;
     let Attributes { mtime, md5, parts, headers, checksums, tags } = attributes;
-    require(mtime.is_none_or(|at| at <= MAX_TIME), invalid, "the file's own time is after the year 9999: correct it")?;
+    require(mtime.is_none_or(|at| at <= MAX_TIME), invalid, "the file's modification time is after the year 9999: correct it")?;
     let counted = *parts <= MAX_PARTS && (*parts == 0 || md5.is_some());
-    require(counted, invalid, "a file has at most 10000 parts, and says so with an MD5 of theirs alone")?;
-    require(headers.len() <= MAX_HEADERS, invalid, "a file has at most 100 headers and metadata: leave some out")?;
+    require(counted, invalid, "a file can have at most 10000 parts, and a part count requires an MD5 of the parts")?;
+    require(headers.len() <= MAX_HEADERS, invalid, "a file can have at most 100 headers and metadata entries: remove some")?;
     let named = headers.iter().all(|header| is_header(&header.name) && is_plain(&header.value));
-    require(named && are_distinct(headers), invalid, "a header has no valid name, or comes twice: give each once")?;
+    require(named && are_distinct(headers), invalid, "a header name is invalid or repeated: send each header once")?;
     check_checksums(checksums)?;
     check_tags(tags)?;
     let bytes: usize = headers.iter().chain(tags).map(|said| said.name.len() + said.value.len()).sum();
     let detail =
-        "headers, metadata and tags of a file have at most 8 KiB together: leave some out, or store them as a file";
+        "the headers, metadata and tags of a file are limited to 8 KiB in total: remove some, or store them as a file";
     require(bytes <= MAX_BYTES, invalid, detail)
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn check_part_attributes(attributes: Option<&Attributes>) -> Result<(
         let Attributes { mtime, md5: _, parts, headers, checksums: _, tags } = said;
         mtime.is_none() && *parts == 0 && headers.is_empty() && tags.is_empty()
     });
-    require(digests, RejectionKind::InvalidRequest, "a part has digests alone: describe the upload that it is of")
+    require(digests, RejectionKind::InvalidRequest, "a part can have only digests: set other attributes on its upload")
 }
 
 fn check_checksums(checksums: &[Checksum]) -> Result<(), Stop> {
@@ -63,20 +63,19 @@ fn check_checksums(checksums: &[Checksum]) -> Result<(), Stop> {
     let valid = checksums
         .iter()
         .all(|checksum| checksum.value.len() == checksum.algorithm.length() && seen.insert(checksum.algorithm));
-    require(valid, RejectionKind::InvalidRequest, "a checksum has another length than its algorithm's, or comes twice")
+    require(valid, RejectionKind::InvalidRequest, "a checksum has the wrong length for its algorithm, or is repeated")
 }
 
 fn check_tags(tags: &[NamedText]) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
-    require(tags.len() <= MAX_TAGS, invalid, "a file has at most 10 tags: leave some out")?;
+    require(tags.len() <= MAX_TAGS, invalid, "a file can have at most 10 tags: remove some")?;
     let shaped = |tag: &NamedText| {
         (1..=MAX_TAG_NAME).contains(&tag.name.chars().count())
             && tag.value.chars().count() <= MAX_TAG_VALUE
             && is_plain(&tag.name)
             && is_plain(&tag.value)
     };
-    let detail = "a tag has a name of 1 to 128 characters and a value of at most 256, without control characters, and each \
-                  name comes once";
+    let detail = "a tag needs a unique name of 1 to 128 characters and a value of at most 256, without control characters";
     require(tags.iter().all(shaped) && are_distinct(tags), invalid, detail)
 }
 

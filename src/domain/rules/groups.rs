@@ -19,7 +19,8 @@ pub(crate) fn check_group_name(name: &str) -> Result<(), Stop> {
     require(
         is_name(name),
         RejectionKind::InvalidRequest,
-        "a group's name is 1 to 64 of a-z, 0-9, dot, dash and underscore, and starts with a letter or a digit",
+        "a group name must be 1 to 64 characters from a-z, 0-9, dot, dash and underscore, and start with a letter or a \
+         digit",
     )
 }
 
@@ -28,7 +29,7 @@ pub(crate) fn check_name_is_free(store: &dyn ReadStore, name: &str) -> Result<()
     let user = tables::user_id(store, name)?.is_some();
     require(!user, RejectionKind::AlreadyExists, "this username is taken: choose another")?;
     let group = tables::group_id(store, name)?.is_some();
-    require(!group, RejectionKind::AlreadyExists, "a group has this name: choose another")
+    require(!group, RejectionKind::AlreadyExists, "a group already has this name: choose another")
 }
 
 /// A group that the caller may know of, and the caller's account.
@@ -36,7 +37,7 @@ pub(crate) fn group_of(store: &dyn ReadStore, user: UserId, name: &str) -> Resul
     let caller = account(store, user)?;
     let found = tables::group_named(store, name)?;
     let known = found.filter(|(_, group)| caller.admin || group.member(user).is_some());
-    let detail = "there is no group of that name, or you are not in it: `ringmaster groups` lists yours";
+    let detail = "there is no group of that name, or you are not a member: check your list of groups";
     let (id, group) = known.ok_or_else(|| reject(RejectionKind::NotFound, detail))?;
     Ok((id, group, caller))
 }
@@ -47,7 +48,7 @@ pub(crate) fn managed_group(store: &dyn ReadStore, user: UserId, name: &str) -> 
     require(
         manages(&caller, &group),
         RejectionKind::Forbidden,
-        "this is for those who manage the group, and for admins: `ringmaster groups members` shows whom to ask",
+        "only group managers and admins can do this: ask one of them",
     )?;
     Ok((id, group))
 }

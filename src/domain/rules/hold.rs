@@ -135,16 +135,17 @@ impl InTheWay {
             let Some(lock) = group.iter().find(|lock| !passed(lock)) else { continue };
             let what = if lock.depth.is_some() { "the directory" } else { "the file" };
             let detail = if tokens.relied.is_none() && tokens.shown.is_empty() {
-                format!("{what} is locked: send its Lock-Token if the lock is yours, or try again when it has ended")
+                format!("{what} is locked: use the lock token if the lock is yours, or try again when the lock is released")
             } else {
-                format!("{what} is locked and this is not the lock's token: try again when the lock has ended")
+                format!("{what} is locked and the lock token does not match: try again when the lock is released")
             };
             return Err(reject(RejectionKind::Locked, detail));
         }
         require(
             tokens.relied.is_none_or(|proof| self.entry.iter().chain(&self.names).any(|lock| opens(lock, proof))),
             RejectionKind::Locked,
-            "this lock has ended, and the file may have changed since: read it again, then lock it anew, or send no token",
+            "the lock has expired or was released, and the file may have changed: read it again, then lock it again or \
+             omit the lock token",
         )
     }
 }
@@ -162,7 +163,7 @@ pub(crate) fn check_lock(
 /// What is locked below a directory, by its way from there.
 pub(crate) fn locks_below(store: &dyn ReadStore, directory: &Entry) -> Result<Vec<(FileId, String, Lock)>, Stop> {
     let locked = tables::locked_in_tree(store, directory.owner, MAX_LOCKS_IN_TREE + 1)?;
-    let too_many = "too many files are locked in this tree to look at all of them: try again later, or say break_locks";
+    let too_many = "this tree has too many locked files to check: try again later, or use the option to break locks";
     require(locked.len() <= MAX_LOCKS_IN_TREE, RejectionKind::Locked, too_many)?;
     let mut found = Vec::new();
     for id in locked {
@@ -194,7 +195,7 @@ fn proves(proof: &LockProof, lock: &Lock) -> bool {
 
 /// The lock that a user holds by a token, on a file that is still there.
 pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) -> Result<(FileId, Lock), Stop> {
-    let ended = || reject(RejectionKind::Locked, "this lock has ended, or the token is not yours: lock the file anew");
+    let ended = || reject(RejectionKind::Locked, "the lock has expired or was released, or the token is not yours: lock the file again");
     let file = tables::locked_file(store, user, proof.fence)?.ok_or_else(ended)?;
     let lock = tables::lock(store, file, proof.fence)?.ok_or_else(ended)?;
     if !proves(proof, &lock) || !is_live(store, file)? {
@@ -224,7 +225,7 @@ pub(crate) fn check_precondition(entry: &Entry, precondition: Option<&Preconditi
     require(
         holds,
         RejectionKind::VersionConflict,
-        "another version is there than If-Match names: read the file again and repeat the change on what is there",
+        "the file is not at the expected version: read it again, and repeat the change on the current version",
     )
 }
 
@@ -232,7 +233,7 @@ pub(crate) fn check_lock_ttl(ttl_ms: u64) -> Result<(), Stop> {
     require(
         (1000..=3_600_000).contains(&ttl_ms),
         RejectionKind::InvalidRequest,
-        "ttl_ms is 1,000 to 3,600,000: ask for less and renew the lock",
+        "the lock duration (ttl_ms) must be 1,000 to 3,600,000 ms: renew the lock to hold it for longer",
     )
 }
 
@@ -241,7 +242,7 @@ pub(crate) fn check_shown(shown: &[LockProof]) -> Result<(), Stop> {
     require(
         shown.len() <= MAX_SHOWN,
         RejectionKind::InvalidRequest,
-        "the request shows more than 64 lock tokens: send those that it needs",
+        "the request has more than 64 lock tokens: send only those that it needs",
     )
 }
 
@@ -251,7 +252,7 @@ pub(crate) fn check_new_lock(lock: &NewLock) -> Result<(), Stop> {
     require(
         lock.note.len() <= MAX_NOTE_BYTES,
         RejectionKind::InvalidRequest,
-        "a lock tells 1,024 bytes of its owner at most: say less",
+        "the owner description of a lock is limited to 1,024 bytes: shorten it",
     )
 }
 
@@ -259,6 +260,6 @@ pub(crate) fn check_may_lock(reached: &Reached) -> Result<(), Stop> {
     require(
         reached.may_write(),
         RejectionKind::Forbidden,
-        "you may only read this file: ask its owner for a write grant",
+        "you have read-only access to this file: ask the owner for write access",
     )
 }

@@ -11,7 +11,7 @@ pub(crate) fn known_parts(store: &dyn ReadStore, user: UserId, id: ContentId) ->
     match upload.parts {
         Some(parts) => Ok((upload, parts)),
         None => {
-            let detail = "this upload is not in parts: send it with PATCH, or begin one with POST /uploads/parts";
+            let detail = "this is not a multipart upload: resume it as a single upload, or start a multipart upload";
             Err(reject(RejectionKind::InvalidRequest, detail))
         }
     }
@@ -20,29 +20,29 @@ pub(crate) fn known_parts(store: &dyn ReadStore, user: UserId, id: ContentId) ->
 /// Whether a part of that number may come.
 pub(crate) fn check_open_for(parts: &Parts, number: u32) -> Result<(), Stop> {
     check_part_number(number)?;
-    let detail = "this upload is being completed and takes no more parts: begin a new one for what is to change";
+    let detail = "this upload is being completed and accepts no more parts: start a new upload";
     require(parts.completing.is_none(), RejectionKind::ChangeUnderWay, detail)
 }
 
 /// The refusal of a list of parts where there is another one.
 pub(crate) fn other_list() -> Stop {
-    let detail = "this upload is being completed with another list of parts: repeat that one, or begin a new upload";
+    let detail = "this upload is being completed with a different list of parts: repeat that list, or start a new upload";
     reject(RejectionKind::ChangeUnderWay, detail)
 }
 
 pub(crate) fn check_part_number(number: u32) -> Result<(), Stop> {
     let valid = (1..=MAX_PARTS).contains(&number);
-    require(valid, RejectionKind::InvalidRequest, "a part's number is 1 to 10000: choose one of these")
+    require(valid, RejectionKind::InvalidRequest, "a part number must be 1 to 10000")
 }
 
 /// What can be told of a list of parts without looking at any: their numbers and digests.
 pub(crate) fn check_list(list: &[(u32, PartDigest)]) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
-    require(!list.is_empty(), invalid, "the list of parts is empty: name those that the file is made of")?;
-    require(list.len() <= MAX_PARTS as usize, invalid, "the list has more than 10000 parts: send larger ones")?;
+    require(!list.is_empty(), invalid, "the list of parts is empty: list the parts that make up the file")?;
+    require(list.len() <= MAX_PARTS as usize, invalid, "the list has more than 10000 parts: use larger parts")?;
     list.iter().try_for_each(|(number, _)| check_part_number(*number))?;
     let sorted = list.is_sorted_by(|a, b| a.0 < b.0);
-    require(sorted, invalid, "the list of parts is out of order or names one twice: sort it by number, each once")
+    require(sorted, invalid, "the list of parts is out of order or has a duplicate: list each part once, in ascending order")
 }
 
 /// Whether a part is the one that a list names, and may stand where it does.
@@ -54,22 +54,23 @@ pub(crate) fn check_listed(
 ) -> Result<(), Stop> {
     let refuse = |detail: String| Err(reject(RejectionKind::InvalidRequest, detail));
     let Some(part) = part else {
-        return refuse(format!("there is no part {number}: send it, or leave it out of the list"));
+        return refuse(format!("there is no part {number}: upload it, or remove it from the list"));
     };
     if !part.has(digest) {
         let known = part.sha256;
         return refuse(format!(
-            "part {number} has the SHA-256 {known}, the list another digest: send it again, or list this"
+            "part {number} has the SHA-256 {known}, which differs from the list: upload it again, or correct the list"
         ));
     }
     if part.size == 0 && !alone {
-        return refuse(format!("part {number} is empty: leave it out of the list"));
+        return refuse(format!("part {number} is empty: remove it from the list"));
     }
     let least = policy.part_min_bytes;
     if !last && part.size < least {
         let size = part.size;
         return refuse(format!(
-            "part {number} has {size} bytes, and parts but the last have {least} at least: send it again with more"
+            "part {number} has {size} bytes, but every part except the last needs at least {least}: upload a larger \
+             part"
         ));
     }
     Ok(())
@@ -77,5 +78,5 @@ pub(crate) fn check_listed(
 
 /// What a list names has gone, though the upload has not changed since.
 pub(crate) fn gone(number: u32) -> Stop {
-    astray(format!("part {number} of an upload is to become a piece and is not there"))
+    astray(format!("part {number} of an upload that is being completed is missing"))
 }

@@ -17,7 +17,7 @@ pub(crate) fn check_property_name(name: &str) -> Result<(), Stop> {
     require(
         plain,
         RejectionKind::InvalidRequest,
-        "the name of a property is empty, too long, or has control characters: use 1 to 512 bytes",
+        "a property name is empty, too long, or has control characters: use 1 to 512 bytes",
     )
 }
 
@@ -25,9 +25,9 @@ pub(crate) fn check_property_name(name: &str) -> Result<(), Stop> {
 pub(crate) fn check_properties(set: &[Property], remove: &[String]) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
     let some = !set.is_empty() || !remove.is_empty();
-    require(some, invalid, "nothing is set and nothing removed: name a property")?;
+    require(some, invalid, "the request changes no property: specify a property to set or remove")?;
     let few = set.len() <= MAX_PROPERTIES && remove.len() <= MAX_PROPERTIES;
-    require(few, invalid, "too many properties at once: set and remove 64 at most")?;
+    require(few, invalid, "too many properties in one request: set or remove at most 64")?;
     let (mut names, mut sum) = (BTreeSet::new(), PropertySum::default());
     for property in set {
         sum.add(&property.name, &property.value);
@@ -35,7 +35,7 @@ pub(crate) fn check_properties(set: &[Property], remove: &[String]) -> Result<()
     for name in set.iter().map(|property| &property.name).chain(remove) {
         check_property_name(name)?;
         if !names.insert(name) {
-            return Err(reject(invalid, "a property is named twice: name each once, to be set or to be removed"));
+            return Err(reject(invalid, "a property is listed twice: set or remove each property once"));
         }
     }
     check_property_sum(&sum)
@@ -46,7 +46,7 @@ pub(crate) fn check_property_sum(sum: &PropertySum) -> Result<(), Stop> {
     require(
         sum.names as usize <= MAX_PROPERTIES && sum.bytes as usize <= MAX_BYTES,
         RejectionKind::InvalidRequest,
-        "a file or a directory has at most 64 properties, and 64 KiB of them with their names: remove some first, or \
-         store what is large as a file",
+        "a file or directory can have at most 64 properties, of 64 KiB in total including their names: remove some, or \
+         store large values as files",
     )
 }

@@ -23,8 +23,8 @@ pub(crate) fn check_room(usage: &Usage, policy: &Policy, bytes: u64, files: u64)
     if over(usage.bytes, bytes, usage.max_bytes, policy.quota_bytes)
         || over(usage.files, files, usage.max_files, policy.quota_files)
     {
-        let detail = "the quota of this tree's owner is used up: delete something for good (old versions and the trash \
-                      count), or ask the admin for more";
+        let detail = "the owner's quota is exceeded: delete files permanently (old versions and the trash count), or ask an \
+             admin for a larger quota";
         return Err(reject(RejectionKind::QuotaExceeded, detail));
     }
     Ok(())

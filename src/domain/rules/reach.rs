@@ -48,7 +48,7 @@ impl Reached {
 pub(crate) fn not_found() -> Stop {
     reject(
         RejectionKind::NotFound,
-        "there is no such file or directory, or it is not shared with you: GET /all lists what you can reach",
+        "there is no such file or directory, or it is not shared with you: check the path",
     )
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn account(store: &dyn ReadStore, user: UserId) -> Result<User, Stop>
 
 /// What a program is told that wants to do more than programs may.
 pub const NOT_BY_KEY: &str =
-    "no access key may do this, whatever it is bound to: log in with the password, and send the login token";
+    "an access key cannot be used for this operation: log in as the user";
 
 /// The caller's account, whoever acts for it.
 pub(crate) fn caller(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> {
@@ -82,7 +82,7 @@ pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Resu
             if tables::removal(store, id)?.is_some() {
                 return Err(not_found());
             }
-            tables::user(store, id)?.ok_or_else(|| astray(format!("the username of account {id} leads nowhere")))
+            tables::user(store, id)?.ok_or_else(|| astray(format!("the username of account {id} is missing from the index")))
         }
     }
 }
@@ -194,7 +194,7 @@ pub(crate) fn trace(store: &dyn ReadStore, user: UserId, id: FileId) -> Result<R
             return Err(not_found());
         }
         if above.len() > MAX_COMPONENTS {
-            return Err(astray(format!("entry {id} is too deep, or above itself")));
+            return Err(astray(format!("entry {id} is nested too deeply, or is its own ancestor")));
         }
         above.push(parent);
         names.push(name);

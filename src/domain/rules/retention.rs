@@ -51,11 +51,11 @@ pub(crate) fn retained(
 /// The directory whose values a user may set.
 pub(crate) fn retaining(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Reached, Stop> {
     let reached = super::reach(store, user, file)?;
-    require(reached.is_owner(), RejectionKind::Forbidden, "only its owner may say how long it keeps: ask the owner")?;
+    require(reached.is_owner(), RejectionKind::Forbidden, "only the owner can set a retention rule: ask the owner")?;
     require(
         reached.entry.is_directory(),
         RejectionKind::InvalidRequest,
-        "this is a file: name the directory that it is in, for all that is below that",
+        "this is a file: set the retention rule on its directory, where it applies to everything inside",
     )?;
     Ok(reached)
 }
@@ -71,14 +71,14 @@ pub(crate) fn check_more_retention(store: &dyn ReadStore, owner: UserId) -> Resu
     let refused = |detail: String| Err(reject(RejectionKind::QuotaExceeded, detail));
     if rows.iter().filter(|(_, row)| row.owner == owner).count() >= MAX_OF_ONE {
         return refused(format!(
-            "{MAX_OF_ONE} directories of this tree say how long they keep, those in the trash among them: clear one, \
-             `ringmaster retention` lists them, or set it further up"
+            "this tree already has the maximum of {MAX_OF_ONE} retention rules, including those in the trash: clear \
+             one, or set the rule on a parent directory"
         ));
     }
     if rows.len() >= MAX_RETENTIONS {
         return refused(format!(
-            "{MAX_RETENTIONS} directories of this cluster say how long they keep, and there may be no more: set it \
-             further up, or clear one that is needed no more, as `ringmaster retention` lists them"
+            "the cluster already has the maximum of {MAX_RETENTIONS} retention rules: clear one, or set the rule on a \
+             parent directory"
         ));
     }
     Ok(())

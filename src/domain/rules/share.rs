@@ -23,11 +23,11 @@ pub(crate) fn shareable(
     with: &str,
 ) -> Result<(Reached, Grantee), Stop> {
     let reached = reach(store, user, file)?;
-    require(reached.is_owner(), RejectionKind::Forbidden, "only its owner may share this: ask the owner")?;
+    require(reached.is_owner(), RejectionKind::Forbidden, "only the owner can share this: ask the owner")?;
     if let Some((id, group)) = tables::group_named(store, with)? {
         return Ok((reached, Grantee { id: id.grantee(), name: group.name, is_group: true }));
     }
-    let user = user_called(store, with, "there is no user or group of that name: look at the spelling")?;
+    let user = user_called(store, with, "there is no user or group of that name: check the spelling")?;
     Ok((reached, Grantee { id: user.user_id, name: user.username, is_group: false }))
 }
 
@@ -35,6 +35,6 @@ pub(crate) fn shareable(
 pub(crate) fn user_called(store: &dyn ReadStore, name: &str, nobody: &str) -> Result<User, Stop> {
     let id = tables::user_id(store, name)?.ok_or_else(|| reject(RejectionKind::NotFound, nobody))?;
     let removed = tables::removal(store, id)?.is_some();
-    require(!removed, RejectionKind::NotFound, "the account of that name is being removed: name another user")?;
-    tables::user(store, id)?.ok_or_else(|| astray(format!("the username of account {id} leads nowhere")))
+    require(!removed, RejectionKind::NotFound, "that account is being removed: choose another user")?;
+    tables::user(store, id)?.ok_or_else(|| astray(format!("the username of account {id} is missing from the index")))
 }

@@ -16,7 +16,7 @@ pub(crate) fn is_in_reach(store: &dyn ReadStore, user: UserId, upload: &Upload) 
 pub(crate) fn known_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<Upload, Stop> {
     let upload = tables::upload(store, user, id)?.filter(|upload| is_in_reach(store, user, upload));
     upload.ok_or_else(|| {
-        let detail = "there is no such upload of yours, it has come to its end or was given up: begin a new one";
+        let detail = "you have no such upload; it may have finished, expired or been cancelled: start a new upload";
         reject(RejectionKind::NotFound, detail)
     })
 }
@@ -24,7 +24,7 @@ pub(crate) fn known_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -
 /// The same of one whose bytes come in order.
 pub(crate) fn known_stream(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<Upload, Stop> {
     let upload = known_upload(store, user, id)?;
-    let detail = "this upload is in parts: send each with PUT /uploads/parts, and complete it with the list of them";
+    let detail = "this is a multipart upload: upload each part, then complete it with the list of parts";
     require(upload.parts.is_none(), RejectionKind::InvalidRequest, detail)?;
     Ok(upload)
 }

@@ -12,7 +12,7 @@ pub(crate) fn content(store: &dyn ReadStore, id: ContentId) -> Result<Option<Con
 
 /// A content that another row names.
 pub(crate) fn known_content(store: &dyn ReadStore, id: ContentId) -> Result<Content, Stop> {
-    content(store, id)?.ok_or_else(|| astray(format!("content {id} is named and not there")))
+    content(store, id)?.ok_or_else(|| astray(format!("content {id} is referenced but missing")))
 }
 
 pub(crate) fn put_content(store: &mut dyn Store, id: ContentId, content: &Content) -> Result<(), Fault> {

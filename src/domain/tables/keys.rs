@@ -464,5 +464,5 @@ fn split_u64(key: &[u8], table: Table) -> Result<(u64, &[u8]), Fault> {
 }
 
 fn bad(table: Table) -> Fault {
-    Fault(format!("a key of the table {} is damaged", table.name()))
+    Fault(format!("a key in the table {} is damaged", table.name()))
 }

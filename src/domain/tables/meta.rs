@@ -46,7 +46,7 @@ impl Counter {
     /// Refused when there are no more: no id is ever given twice.
     pub(crate) fn take(self, store: &mut dyn Store) -> Result<u64, Stop> {
         let id = self.peek(store)?;
-        let next = id.checked_add(1).ok_or_else(|| astray("all ids are given"))?;
+        let next = id.checked_add(1).ok_or_else(|| astray("no ids are left"))?;
         put_number(store, self.key(), next)?;
         Ok(id)
     }
@@ -93,7 +93,7 @@ pub(crate) fn last_fence(store: &dyn ReadStore) -> Result<Fence, Fault> {
 /// # Errors
 /// Refused when there are no more.
 pub(crate) fn take_fence(store: &mut dyn Store) -> Result<Fence, Stop> {
-    let fence = Fence(last_fence(store)?.0.checked_add(1).ok_or_else(|| astray("all fences are given"))?);
+    let fence = Fence(last_fence(store)?.0.checked_add(1).ok_or_else(|| astray("no fencing numbers are left"))?);
     put_number(store, keys::meta::FENCE, fence.0)?;
     Ok(fence)
 }

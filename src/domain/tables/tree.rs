@@ -14,7 +14,7 @@ pub(crate) fn entry(store: &dyn ReadStore, id: FileId) -> Result<Option<Entry>, 
 
 /// An entry that another row names.
 pub(crate) fn known_entry(store: &dyn ReadStore, id: FileId) -> Result<Entry, Stop> {
-    entry(store, id)?.ok_or_else(|| astray(format!("entry {id} is named and not there")))
+    entry(store, id)?.ok_or_else(|| astray(format!("entry {id} is referenced but missing")))
 }
 
 /// Changes an entry's row and no other.

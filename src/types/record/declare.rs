@@ -259,7 +259,7 @@ pub use {choice, field, message, numbered, record, single, transparent, variant}
 pub const fn ascending(tags: &[u32]) {
     let mut place = 1;
     while place < tags.len() {
-        assert!(tags[place - 1] < tags[place], "the tags of a record go up, and none is there twice");
+        assert!(tags[place - 1] < tags[place], "the tags of a record must be unique and in ascending order");
         place += 1;
     }
 }

@@ -27,7 +27,7 @@ pub const ENVELOPE: u8 = 1;
 const USUAL_BYTES: usize = 256;
 
 pub fn bad(what: &str) -> Fault {
-    Fault(format!("a record holds no valid {what}: it was written by a newer program, or is damaged"))
+    Fault(format!("a record has an invalid {what}: it was written by a newer release, or is damaged"))
 }
 
 /// What consists of tagged fields. Declared by `record!` or `choice!`.
@@ -84,7 +84,8 @@ pub trait Record: Message {
         match bytes.split_first() {
             Some((&ENVELOPE, fields)) => Ok(fields),
             Some((version, _)) => Err(Fault(format!(
-                "a stored {name} has envelope version {version}, this program reads {ENVELOPE}: run a newer one"
+                "a stored {name} has envelope version {version}, but this release reads version {ENVELOPE}: run a \
+                 newer release"
             ))),
             None => Err(Fault(format!("a stored {name} is empty"))),
         }

@@ -32,8 +32,8 @@ impl Schema {
     #[doc(hidden)]
     pub fn unknown(self, place: &str) -> Fault {
         Fault(format!(
-            "{place} is of schema {self}, and this release knows {}: start the release that the other directory nodes run, \
-             or a newer one",
+            "{place} uses schema {self}, but this release supports schema {}: run the same release as the other \
+             directory nodes, or a newer one",
             Self::NEWEST
         ))
     }

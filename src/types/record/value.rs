@@ -49,7 +49,7 @@ impl<V: Value> Field for V {
         match fields.take(tag)? {
             Some(payload) => {
                 let value = V::take(payload)?;
-                if value.is_implied() { Err(bad("default, which is left out")) } else { Ok(value) }
+                if value.is_implied() { Err(bad("field (its default value must be omitted)")) } else { Ok(value) }
             }
             None => V::implied().ok_or_else(|| fields.missing(tag)),
         }
@@ -171,7 +171,7 @@ impl Value for bool {
         match payload.number()? {
             0 => Ok(false),
             1 => Ok(true),
-            _ => Err(bad("yes or no")),
+            _ => Err(bad("boolean")),
         }
     }
 

@@ -202,13 +202,14 @@ impl<'a> Fields<'a> {
     }
 
     pub fn missing(&self, tag: u32) -> Fault {
-        Fault(format!("a {} has no field {tag}: it is damaged", self.name))
+        Fault(format!("a {} record lacks field {tag}: it is damaged", self.name))
     }
 
     /// The fault for a field that must not be there.
     pub fn unknown(&self, tag: u32) -> Fault {
         Fault(format!(
-            "a {} has a field {tag} that this program does not know there: run the version that wrote it, or a newer one",
+            "a {} record has a field {tag} that this release does not know: run the release that wrote it, \
+             or a newer one",
             self.name
         ))
     }

@@ -32,7 +32,8 @@ impl Expected {
     pub(crate) fn failed() -> ApiError {
         ApiError::new(
             Code::VersionConflict,
-            "If-Match, If-None-Match or If-Unmodified-Since does not hold, and nothing was changed: read the entry again",
+            "the If-Match, If-None-Match or If-Unmodified-Since condition is not met, and nothing was changed: read \
+             the entry again",
         )
     }
 

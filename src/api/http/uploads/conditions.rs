@@ -23,7 +23,7 @@ pub(super) fn check_repeated(purpose: &Purpose, headers: &HeaderMap) -> ApiResul
         ((None, false), _) => Ok(()),
         ((asked, false), Purpose::Update { precondition, .. }) if asked == *precondition => Ok(()),
         _ => Err(ApiError::invalid(
-            "the upload was begun without this condition: send it with the request that begins the upload",
+            "the upload was created without this condition: send it with the request that creates the upload",
         )),
     }
 }

@@ -79,7 +79,7 @@ impl Metadata {
             }
             if let Some(id) = self.get("file_id").filter(|_| named.path.is_none()) {
                 let id = id.parse();
-                named.file_id = Some(id.map_err(|_| ApiError::invalid("the file_id in Upload-Metadata is no number"))?);
+                named.file_id = Some(id.map_err(|_| ApiError::invalid("the file_id in Upload-Metadata is not a number"))?);
             }
         }
         named.update |= self.get("update") == Some("true");
@@ -93,10 +93,10 @@ pub(super) fn target(named: &Named, headers: &HeaderMap, lock: Option<LockProof>
     }
     check_new(headers)?;
     if named.file_id.is_some() {
-        return Err(ApiError::invalid("a new file is named by its path: leave out file_id, or say update=true"));
+        return Err(ApiError::invalid("a new file is identified by its path: omit file_id, or send update=true"));
     }
     let path = named.path.as_deref().ok_or_else(|| {
-        ApiError::invalid("no path is named: give path=… in the query, or `path` or `filename` in Upload-Metadata")
+        ApiError::invalid("no path is specified: send path=… in the query, or `path` or `filename` in Upload-Metadata")
     })?;
     Ok(Target::New(path_ref(path, named.owner.as_deref())?))
 }

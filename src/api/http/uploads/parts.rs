@@ -83,9 +83,9 @@ async fn read_part(caller: &Caller, id: &str, parts: &Parts) -> ApiResult<(NewPa
     check_codings(&parts.headers)?;
     let asked: Numbered = parse_query(&parts.uri)?;
     let number =
-        asked.part.as_deref().ok_or_else(|| ApiError::invalid("no part is named: give part=… (1 to 10000)"))?;
+        asked.part.as_deref().ok_or_else(|| ApiError::invalid("no part is specified: send part=… (1 to 10000)"))?;
     let number: u32 =
-        number.parse().map_err(|_| ApiError::invalid("the part has no number: give part=… from 1 to 10000"))?;
+        number.parse().map_err(|_| ApiError::invalid("the part number is missing: send part=… (1 to 10000)"))?;
     if let Some(purpose) = purpose_if_conditional(caller, upload_id, &parts.headers).await? {
         conditions::check_repeated(&purpose, &parts.headers)?;
     }
@@ -147,7 +147,8 @@ fn digest(number: u32, text: &str) -> ApiResult<Sha256> {
     let mut bytes = [0; 32];
     hex::decode_to_slice(text, &mut bytes).map_err(|_| {
         ApiError::invalid(format!(
-            "the sha256 of part {number} is no digest: give the 64 hexadecimal digits that the part was answered with"
+            "the sha256 of part {number} is not valid: send the 64 hexadecimal digits returned when the part was \
+             uploaded"
         ))
     })?;
     Ok(Sha256(bytes))

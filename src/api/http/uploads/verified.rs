@@ -55,5 +55,5 @@ impl Verified {
 }
 
 fn too_large() -> ApiError {
-    ApiError::new(Code::TooLarge, "a chunk with a digest has at most 32 MiB: send smaller chunks, or use /write")
+    ApiError::new(Code::TooLarge, "a chunk with a digest is limited to 32 MiB: send smaller chunks, or use /write")
 }

@@ -24,7 +24,7 @@ const MADE_BY: u16 = (3 << 8) | 45;
 pub(super) enum ZipError {
     #[error("the name of an entry is longer than 65,535 bytes")]
     LongName,
-    #[error("a file has another size than was announced")]
+    #[error("a file's size differs from its declared size")]
     WrongSize,
 }
 

@@ -222,7 +222,7 @@ impl<T, A> Batches<T, A> {
 }
 
 fn cut_short(at: &ServerAddress) -> BlobError {
-    BlobError::Unreachable { server_id: at.server_id, cause: "the call was cut short".to_owned() }
+    BlobError::Unreachable { server_id: at.server_id, cause: "the request was interrupted".to_owned() }
 }
 
 impl HttpBlobs {
@@ -282,7 +282,7 @@ impl HttpBlobs {
         let receiver = Receiver::new(self.cluster(from)?, from);
         let body = batch::write_parts(parts);
         let response = self.post_batch(from, Method::GetBatch, "/blobs/read", request_ids, None, body).await?;
-        let (head, mut bytes) = batch::read_answer(response).ok_or_else(|| receiver.nonsense("its answer is none"))?;
+        let (head, mut bytes) = batch::read_answer(response).ok_or_else(|| receiver.nonsense("its response is malformed"))?;
         let BatchRead { cluster_id, server_id, parts: outcomes, digests } = head;
         let mut digests = digests.into_iter();
         receiver.verify_identity(cluster_id, server_id)?;
@@ -290,7 +290,7 @@ impl HttpBlobs {
             let Some(length) = outcome.map_err(|failed| failed_at(from, failed))? else { return Ok(None) };
             let sha256 = digests.next();
             if length != part.end - part.start || length > bytes.len() as u64 {
-                return Err(receiver.nonsense("it sends other bytes than were asked for"));
+                return Err(receiver.nonsense("it sent different data than requested"));
             }
             Ok(Some(OpenCopy { sha256, body: stream::iter([Ok(bytes.split_to(length as usize))]).boxed() }))
         };
@@ -351,7 +351,7 @@ fn failed_at(at: &ServerAddress, failed: BatchFailure) -> BlobError {
     match (refusal, Code::parse(&code)) {
         (Some(cause), _) => BlobError::Unwritable { server_id, cause },
         (None, Some(code)) => meaning(server_id, server_id, code, detail),
-        (None, None) => BlobError::Unreachable { server_id, cause: format!("it answers {code}: {detail}") },
+        (None, None) => BlobError::Unreachable { server_id, cause: format!("it returned {code}: {detail}") },
     }
 }
 

@@ -34,7 +34,7 @@ impl Receiver {
     pub(super) fn whole_length(&self, response: &Response) -> Result<u64, BlobError> {
         header(response, header::CONTENT_LENGTH.as_str())
             .and_then(|text| text.parse().ok())
-            .ok_or_else(|| self.nonsense("its answer has no Content-Length"))
+            .ok_or_else(|| self.nonsense("its response has no Content-Length"))
     }
 
     /// Of an answer with a part. The server must have given exactly the part asked for.
@@ -44,7 +44,7 @@ impl Receiver {
         if given.starts_with(&asked) {
             Ok(range.end - range.start)
         } else {
-            Err(self.nonsense(&format!("asked for {asked}*, it answers {given:?}")))
+            Err(self.nonsense(&format!("requested {asked}*, but it returned {given:?}")))
         }
     }
 
@@ -52,7 +52,7 @@ impl Receiver {
     pub(super) fn digest(&self, response: &Response) -> Result<Sha256, BlobError> {
         header(response, headers::SHA256)
             .and_then(parse_sha256)
-            .ok_or_else(|| self.nonsense("its answer has no digest"))
+            .ok_or_else(|| self.nonsense("its response has no digest"))
     }
 
     pub(super) fn verify_headers(&self, response: &Response) -> Result<(), BlobError> {
@@ -60,13 +60,13 @@ impl Receiver {
         let server = header(response, headers::SERVER_ID).and_then(|text| text.parse().ok()).map(ServerId);
         match (cluster, server) {
             (Some(cluster), Some(server)) => self.verify_identity(cluster, server),
-            _ => Err(self.nonsense("what answers there is no file server")),
+            _ => Err(self.nonsense("the server at its address is not a file server")),
         }
     }
 
     pub(super) fn verify_identity(&self, cluster_id: ClusterId, server_id: ServerId) -> Result<(), BlobError> {
         if cluster_id != self.cluster_id || server_id != self.server_id {
-            let cause = format!("at its address answers file server {server_id} of cluster {cluster_id}");
+            let cause = format!("its address belongs to file server {server_id} of cluster {cluster_id}");
             return Err(BlobError::Refused { server_id: self.server_id, cause });
         }
         Ok(())
@@ -75,7 +75,7 @@ impl Receiver {
     pub(super) fn verify_receipt(&self, receipt: &Receipt, copy_id: CopyId) -> Result<(), BlobError> {
         self.verify_identity(receipt.cluster_id, receipt.server_id)?;
         if receipt.epoch != self.epoch {
-            let cause = format!("its receipt is of epoch {}, not {}", receipt.epoch, self.epoch);
+            let cause = format!("its receipt is for epoch {}, not {}", receipt.epoch, self.epoch);
             return Err(BlobError::Refused { server_id: self.server_id, cause });
         }
         if receipt.copy_id != copy_id {
@@ -97,7 +97,7 @@ impl Receiver {
                 sha256: parse_sha256(header(response, headers::SHA256)?)?,
             })
         };
-        parsed().ok_or_else(|| self.nonsense("its headers make no receipt"))
+        parsed().ok_or_else(|| self.nonsense("its response headers are not a valid receipt"))
     }
 
     pub(super) fn nonsense(&self, cause: &str) -> BlobError {
@@ -118,7 +118,7 @@ pub(super) async fn failure(server_id: ServerId, blamed: ServerId, response: Res
         Err(_) => in_header.map(|code| (code, code.title().to_owned())),
     };
     let Some((code, detail)) = code else {
-        return BlobError::Unreachable { server_id, cause: format!("it answers {status}") };
+        return BlobError::Unreachable { server_id, cause: format!("it returned {status}") };
     };
     meaning(server_id, blamed, code, detail)
 }
@@ -147,7 +147,7 @@ pub(super) async fn read_json<T: DeserializeOwned>(server_id: ServerId, response
 
 pub(super) fn parse_json<T: DeserializeOwned>(server_id: ServerId, body: &[u8]) -> Result<T, BlobError> {
     let broken = |cause: String| BlobError::Unreachable { server_id, cause };
-    serde_json::from_slice(body).map_err(|error| broken(format!("its answer is not understood: {error}")))
+    serde_json::from_slice(body).map_err(|error| broken(format!("its response cannot be parsed: {error}")))
 }
 
 /// The body of an answer that has at most so many bytes.
@@ -158,10 +158,10 @@ async fn read_whole(server_id: ServerId, response: Response, most: usize) -> Res
     loop {
         let piece = tokio::time::timeout(BODY_TIMEOUT, stream.next())
             .await
-            .map_err(|_| broken(format!("its answer stalled for {} s", BODY_TIMEOUT.as_secs())))?;
+            .map_err(|_| broken(format!("its response stalled for {} s", BODY_TIMEOUT.as_secs())))?;
         match piece {
             Some(Ok(piece)) if body.len() + piece.len() <= most => body.extend_from_slice(&piece),
-            Some(Ok(_)) => return Err(broken("its answer is too large".to_owned())),
+            Some(Ok(_)) => return Err(broken("its response is too large".to_owned())),
             Some(Err(error)) => return Err(unreachable(server_id, &error)),
             None => return Ok(body.freeze()),
         }

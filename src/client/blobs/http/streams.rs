@@ -63,7 +63,7 @@ pub(super) fn outgoing(body: Body, length: Option<u64>) -> (reqwest::Body, Sent)
         };
         let bytes = sent.add(piece.len());
         if let Some(length) = length.filter(|length| *length < bytes) {
-            let error = BlobError::BodyBroken(format!("it is longer than the announced {length} bytes"));
+            let error = BlobError::BodyBroken(format!("it is longer than the declared {length} bytes"));
             return Some((Err(sent.fail(error)), None));
         }
         Some((Ok(piece), Some((body, sent))))
@@ -78,14 +78,14 @@ pub(super) fn complete(server_id: ServerId, length: u64, stall: Duration, respon
         let (mut pieces, before) = state?;
         let broken = |cause: String| Some((Err(BlobError::Unreachable { server_id, cause }), None));
         match tokio::time::timeout(stall, pieces.next()).await {
-            Err(_) => broken(format!("nothing came for {} s", stall.as_secs())),
+            Err(_) => broken(format!("no data was received for {} s", stall.as_secs())),
             Ok(Some(Err(error))) => Some((Err(unreachable(server_id, &error)), None)),
             Ok(None) if before == length => None,
-            Ok(None) => broken(format!("it broke off after {before} of {length} bytes")),
+            Ok(None) => broken(format!("it was interrupted after {before} of {length} bytes")),
             Ok(Some(Ok(piece))) => {
                 let bytes = before + piece.len() as u64;
                 if bytes > length {
-                    return broken(format!("it sends more than the announced {length} bytes"));
+                    return broken(format!("it sent more than the declared {length} bytes"));
                 }
                 Some((Ok(piece), Some((pieces, bytes))))
             }

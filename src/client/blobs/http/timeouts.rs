@@ -23,7 +23,7 @@ pub(super) async fn within(
         Ok(answer) => answer.map_err(|error| unreachable(at.server_id, &error)),
         Err(_) => Err(BlobError::Unreachable {
             server_id: at.server_id,
-            cause: format!("no answer in {} s", patience.as_secs()),
+            cause: format!("no response within {} s", patience.as_secs()),
         }),
     }
 }

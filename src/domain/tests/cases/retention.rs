@@ -315,7 +315,7 @@ fn the_directories_that_say_it_are_few() {
     }
     let refused = cluster.run(set("/100", Some(1), None, None).into()).expect_err("too many");
     assert_eq!(refused.kind, RejectionKind::QuotaExceeded);
-    assert!(refused.detail.contains("`ringmaster retention` lists them"), "{}", refused.detail);
+    assert!(refused.detail.contains("retention rules"), "{}", refused.detail);
     // One that is among them can be changed, and one that is cleared makes room.
     cluster.must(set("/007", Some(2), None, None).into());
     cluster.must(set("/007", None, None, None).into());
