@@ -18,6 +18,7 @@ use super::request::Request;
 use super::response::Answer;
 use super::retry::Failure;
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::accounts::Endpoints;
 use ringmaster_protocol::api::Cluster;
 use ringmaster_protocol::node_proof::{CHALLENGE, CLUSTER_KEY, NODE_PROOF, PUBLIC_URL, Statement, parse_key};
 use ringmaster_protocol::problem::Code;
@@ -78,6 +79,15 @@ impl Directory {
         }
         let answer = self.call(&Request::get("/cluster")).await?;
         Ok(public_url(&answer).unwrap_or_else(|| self.wire.nodes.first_working()))
+    }
+
+    /// The S3 endpoint and region of the responding node.
+    ///
+    /// # Errors
+    /// When no node responds. A node of an earlier release responds with `not_found`.
+    #[doc(hidden)]
+    pub async fn endpoints(&self) -> Result<Endpoints, ClientError> {
+        self.call_json(&Request::get("/endpoints")).await
     }
 
     /// Records a node's response to `GET /cluster`. `None` if it is malformed.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error};
 
-use super::BaseUrl;
+use super::{BaseUrl, DirectoryConfig};
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -17,6 +17,23 @@ pub struct S3 {
     #[serde(deserialize_with = "origins")]
     pub cors_origins: Origins,
     pub retention: BucketRetention,
+}
+
+impl DirectoryConfig {
+    /// Where clients reach the S3 API, or `None` without `s3.listen`.
+    pub fn s3_url(&self) -> Option<BaseUrl> {
+        Some(endpoint(self.s3.listen?, self.node.listen, &self.node.advertise(), self.tls().is_some()))
+    }
+}
+
+/// Uses the advertised host wherever it leads to the S3 listener too, because the certificate names that host.
+fn endpoint(s3: SocketAddr, http: SocketAddr, advertised: &BaseUrl, tls: bool) -> BaseUrl {
+    let shares_host = s3.ip().is_unspecified() || s3.ip() == http.ip();
+    let named = || {
+        let url = url::Url::parse(advertised.as_str()).ok()?;
+        format!("{}://{}:{}", if tls { "https" } else { "http" }, url.host_str()?, s3.port()).parse::<BaseUrl>().ok()
+    };
+    named().filter(|_| shares_host).unwrap_or_else(|| BaseUrl::of(s3, tls))
 }
 
 /// What a bucket that is made by S3 keeps of what is replaced and deleted in it.
@@ -52,4 +69,22 @@ fn origins<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Origins, D::Err
         return Ok(Origins::All);
     }
     texts.iter().map(|text| text.parse().map_err(D::Error::custom)).collect::<Result<_, _>>().map(Origins::Listed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_endpoint_has_a_host_that_clients_can_reach() {
+        for (s3, http, advertised, tls, expected) in [
+            ("0.0.0.0:7401", "0.0.0.0:7400", "https://nas.example:7400", true, "https://nas.example:7401"),
+            ("10.0.0.1:7401", "10.0.0.1:7400", "https://nas.example", false, "http://nas.example:7401"),
+            ("[::]:7401", "[::]:7400", "http://[fd00::1]:7400", false, "http://[fd00::1]:7401"),
+            ("10.0.1.1:9000", "10.0.0.1:7400", "https://nas.example:7400", true, "https://10.0.1.1:9000"),
+        ] {
+            let (s3, http) = (s3.parse().expect("an address"), http.parse().expect("an address"));
+            assert_eq!(endpoint(s3, http, &advertised.parse().expect("a URL"), tls).as_str(), expected);
+        }
+    }
 }

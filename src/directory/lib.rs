@@ -58,7 +58,6 @@ use ringmaster_listener::monitoring::Monitoring;
 use ringmaster_listener::{Gate, Limits, Port, Proxies, Purpose};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::generation::Stamp;
-use ringmaster_rocks::Backlog;
 use ringmaster_telemetry::Metrics;
 pub use security::reload::Reload;
 use security::secrets::Secrets;
@@ -166,7 +165,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
     let handle = Handle::start(consensus, Arc::new(PeerCalls(switchboard.clone()))).await?;
     switchboard.open(handle.clone());
 
-    observe(&metrics, &handle);
+    metrics::consensus::observe(&metrics, &handle);
     metrics::gauges::observe_replicas(&metrics, &handle);
     let cluster_id = {
         let handle = handle.clone();
@@ -192,6 +191,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
         settings: Settings::of(&config),
         cors_origins: config.s3.cors_origins.clone(),
         public_url: config.http.public_url.clone(),
+        s3_url: config.s3_url(),
         servers,
         lookout: lookout.clone(),
         kept_blobs: Arc::new(BlobCache::new(config.storage.file_cache, &metrics)),
@@ -232,22 +232,22 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
     let address = open(socket, (doors.users)(node.clone()))?;
     if let Some(socket) = s3 {
         let address = open(socket, (doors.s3)(node.clone(), config.s3.clone()))?;
-        tracing::info!(%address, "S3 is spoken");
+        tracing::info!(%address, "S3 API is listening");
     }
-    let leader = tokio::spawn(vital("the leader's loop", node.clone(), repair::leader::run(node.clone())));
-    let endings = tokio::spawn(vital("the end of what has run out", node.clone(), repair::expiry::run(node.clone())));
+    let leader = tokio::spawn(vital("the leader loop", node.clone(), repair::leader::run(node.clone())));
+    let endings = tokio::spawn(vital("the expiry task", node.clone(), repair::expiry::run(node.clone())));
     let detection = tokio::spawn(vital(
-        "the detection of dead servers",
+        "the failure detector",
         node.clone(),
         health::detection::run(node.clone(), lookout),
     ));
     let clocks = tokio::spawn(vital(
-        "the asking for the other nodes' clocks",
+        "the clock synchronization task",
         node.clone(),
         health::timekeeping::run(node.clone()),
     ));
-    let secrets = tokio::spawn(vital("the care for its secrets", node.clone(), security::rotation::run(node.clone())));
-    tracing::info!(node_id = %node.node_id, %address, "directory node listens");
+    let secrets = tokio::spawn(vital("the secret rotation task", node.clone(), security::rotation::run(node.clone())));
+    tracing::info!(node_id = %node.node_id, %address, "directory node is listening");
     tokio::spawn(security::setup_code::tell(node.clone()));
     let witness = tokio::spawn(security::audit_head::run(node.clone()));
     let generations = tokio::spawn(membership::generation::watch(node.clone()));
@@ -310,12 +310,12 @@ impl Directory {
     pub async fn shutdown(self) {
         self.node.stop();
         if let Err(error) = self.handle.transfer_leadership().await {
-            tracing::warn!(%error, "leadership was not handed over: the others will elect a leader");
+            tracing::warn!(%error, "the leadership transfer failed: the other nodes will elect a leader");
         }
         self.close.cancel();
         for server in self.servers {
             if let Err(error) = server.await {
-                tracing::error!(%error, "the serving of requests ended by itself: this is a bug");
+                tracing::error!(%error, "the request listener stopped unexpectedly: this is a bug");
             }
         }
         self.leader.abort();
@@ -353,7 +353,7 @@ async fn vital(name: &'static str, node: App, run: impl Future<Output = ()> + Se
         fn drop(&mut self) {
             // One that is aborted when the node stops is dropped without having ended.
             if self.2 || std::thread::panicking() {
-                self.1.handle().stop(format!("{} ended unexpectedly: this is a bug, see the log for where", self.0));
+                self.1.handle().stop(format!("{} stopped unexpectedly: this is a bug, see the log for details", self.0));
             }
         }
     }
@@ -402,88 +402,4 @@ fn consensus_options(
             ..Tuning::default()
         },
     }
-}
-
-/// Registers what consensus counts.
-fn observe(metrics: &Metrics, handle: &Handle) {
-    let counter = |name: &str, help: &str, read: fn(&ringmaster_consensus::Metrics) -> u64| {
-        let handle = handle.clone();
-        metrics.observe_counter(name, help, move || read(&handle.metrics()));
-    };
-    let gauge = |name: &str, help: &str, read: fn(&ringmaster_consensus::Metrics) -> u64| {
-        let handle = handle.clone();
-        metrics.observe_gauge(name, help, move || i64::try_from(read(&handle.metrics())).unwrap_or(i64::MAX));
-    };
-    counter("ringmaster_raft_log_syncs_total", "Syncs of the Raft log to the disk", |raft| raft.log_syncs);
-    metrics.keep_histogram(
-        "ringmaster_raft_sync_seconds",
-        "How long syncs of the Raft log to the disk took",
-        &handle.sync_seconds(),
-    );
-    metrics.keep_histogram(
-        "ringmaster_raft_batch_proposals",
-        "How many changes went into one entry of the log, of those that this node made as the leader",
-        &handle.batches(),
-    );
-    let backlog = |name: &str, help: &str, read: fn(Backlog) -> u64| {
-        let handle = handle.clone();
-        metrics.observe_gauge(name, help, move || i64::try_from(read(handle.backlog())).unwrap_or(i64::MAX));
-    };
-    backlog("ringmaster_state_memory_bytes", "Changes of the index that are not in its files yet", |state| {
-        state.memory
-    });
-    backlog("ringmaster_state_compaction_bytes", "What compactions of the index have still to go through", |state| {
-        state.compactions
-    });
-    backlog("ringmaster_state_stopped", "1 while the index takes no changes because its disk is behind", |state| {
-        u64::from(state.is_stopped)
-    });
-    counter("ringmaster_raft_commits_total", "Changes applied", |raft| raft.commits);
-    counter("ringmaster_raft_snapshots_total", "Snapshots taken", |raft| raft.snapshots);
-    counter("ringmaster_raft_read_rounds_total", "Rounds that confirmed the leader for reads", |raft| raft.read_rounds);
-    counter("ringmaster_raft_reads_total", "Linearizable reads that these rounds served", |raft| raft.reads);
-    gauge("ringmaster_raft_reads_waiting", "Reads that wait for such a round to begin", |raft| raft.reads_waiting);
-    gauge("ringmaster_raft_proposals_waiting", "Changes that wait for an entry of the log", |raft| {
-        raft.proposals_waiting
-    });
-    gauge("ringmaster_raft_is_leader", "1 where this node leads", |raft| u64::from(raft.is_leader));
-    gauge("ringmaster_raft_term", "The Raft term", |raft| raft.term);
-    gauge("ringmaster_raft_applied_index", "Index of the last applied log entry", |raft| raft.applied_index);
-    gauge("ringmaster_raft_last_log_index", "Index of the last log entry", |raft| raft.last_log_index);
-    gauge("ringmaster_raft_lag_entries", "Entries that are committed and not applied here", |raft| raft.lag);
-    gauge("ringmaster_raft_snapshot_index", "Index that the newest snapshot covers", |raft| raft.snapshot_index);
-    counter("ringmaster_raft_snapshot_received_bytes_total", "Bytes of snapshots that came from other nodes", |raft| {
-        raft.snapshot_received
-    });
-    counter(
-        "ringmaster_raft_snapshot_resumed_bytes_total",
-        "Bytes of snapshots that did not come again, because a transfer that broke off went on where it was",
-        |raft| raft.snapshot_resumed,
-    );
-    gauge("ringmaster_raft_purged_index", "Index up to which the log is gone", |raft| raft.purged_index);
-    counter(
-        "ringmaster_raft_leader_changes_total",
-        "Times that this node came to know a leader, another one or one that it had lost",
-        |raft| raft.leader_changes,
-    );
-    counter("ringmaster_raft_leader_losses_total", "Times that this node knew no leader any more", |raft| {
-        raft.leader_losses
-    });
-    counter("ringmaster_directory_full_changes_total", "Times that ringmaster_directory_full changed", |raft| {
-        raft.full_changes
-    });
-    gauge("ringmaster_raft_members", "Members of the cluster, voters and learners", |raft| raft.members);
-    gauge("ringmaster_raft_members_unreachable", "Members that do not answer this node", |raft| raft.unreachable);
-    gauge(
-        "ringmaster_raft_members_went_back",
-        "Members whose disk is older than what they have acknowledged: they take no part, and are to be replaced",
-        |raft| raft.in_trouble,
-    );
-    gauge(
-        "ringmaster_directory_full",
-        "1 while the disks of most voters are below their floors and only deletions are taken",
-        |raft| u64::from(raft.is_full),
-    );
-    gauge("ringmaster_node_disk_floor_bytes", "Bytes of that disk that are to stay free", |raft| raft.disk_floor);
-    gauge("ringmaster_node_disk_free_bytes", "Bytes left on the disk of the data directory", |raft| raft.disk_free);
 }

@@ -56,6 +56,8 @@ pub struct Node {
     pub cors_origins: ringmaster_config::Origins,
     /// `http.public_url`.
     pub public_url: Option<BaseUrl>,
+    /// Where clients reach this node's S3 API, if it has one.
+    pub s3_url: Option<BaseUrl>,
     pub(super) servers: Arc<ServerWatch>,
     pub(super) blobs: Arc<dyn Blobs>,
     /// The same servers, by calls that no user waits in or behind.
@@ -168,12 +170,12 @@ impl Counters {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self {
             answered: RequestMetrics::new(metrics),
-            received: metrics.counter("ringmaster_received_bytes_total", "Bytes of files that came from users"),
-            sent: metrics.counter("ringmaster_sent_bytes_total", "Bytes of files that users have asked for"),
-            fallovers: metrics.counter("ringmaster_read_fallovers_total", "Reads that went on from another copy"),
+            received: metrics.counter("ringmaster_received_bytes_total", "File bytes received from users"),
+            sent: metrics.counter("ringmaster_sent_bytes_total", "File bytes requested by users"),
+            fallovers: metrics.counter("ringmaster_read_fallovers_total", "Reads that failed over to another copy"),
             orphans: metrics.counter(
                 "ringmaster_inventory_orphans_total",
-                "Copies that no record names, found at file servers and listed as garbage by this node",
+                "Unreferenced copies that this node found on file servers and marked as garbage",
             ),
             adopted: metrics.counter(
                 "ringmaster_inventory_adopted_total",

@@ -1,5 +1,7 @@
 //! The JSON of the calls by which accounts are kept. Unknown fields are refused.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::api::FileName;
@@ -252,6 +254,42 @@ pub struct Audit {
     pub entries: Vec<AuditEntry>,
     /// The number that the next page begins with.
     pub next: Option<u64>,
+}
+
+/// The whole response of `GET /admin/audit`: [`Audit`] and the paths of the files that its entries name by id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AuditReport {
+    #[serde(flatten)]
+    pub audit: Audit,
+    /// From `id:25` to `owner:/path`: the current path, or the last one of a file in the trash. A permanently deleted file
+    /// is absent.
+    #[serde(default)]
+    pub paths: BTreeMap<String, String>,
+}
+
+impl AuditReport {
+    pub const fn new(audit: Audit, paths: BTreeMap<String, String>) -> Self {
+        Self { audit, paths }
+    }
+}
+
+/// The response of `GET /endpoints`: where a program uses an access key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Endpoints {
+    /// The responding node's S3 endpoint; null if `s3.listen` is not set there.
+    pub s3_url: Option<String>,
+    pub s3_region: String,
+}
+
+impl Endpoints {
+    /// The only region of the S3 API. Most clients use it by default.
+    pub const S3_REGION: &'static str = "us-east-1";
+
+    pub fn new(s3_url: Option<String>) -> Self {
+        Self { s3_url, s3_region: Self::S3_REGION.to_owned() }
+    }
 }
 
 /// The query of `GET /admin/audit`.

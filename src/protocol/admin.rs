@@ -144,7 +144,25 @@ pub struct FullPolicyChange {
     pub garbage_quarantine_ms: Option<u64>,
 }
 
-/// The whole response of `GET /ring`: [`Ring`] and the machines of its file servers.
+/// The whole response of `GET /ring`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RingReport {
+    #[serde(flatten)]
+    pub status: RingStatus,
+    /// From a server id, in decimal, to the bytes that the server can still store. A server without a recent heartbeat is
+    /// absent.
+    #[serde(default)]
+    pub free_bytes: std::collections::BTreeMap<String, u64>,
+}
+
+impl RingReport {
+    pub const fn new(status: RingStatus, free_bytes: std::collections::BTreeMap<String, u64>) -> Self {
+        Self { status, free_bytes }
+    }
+}
+
+/// [`Ring`] and the machines of its file servers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RingStatus {

@@ -7,11 +7,11 @@ use super::view;
 use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query;
-use ringmaster_protocol::accounts::{Audit, AuditEntry, AuditQuery};
+use ringmaster_protocol::accounts::{Audit, AuditEntry, AuditQuery, AuditReport};
 
 const DEFAULT_PAGE: u32 = 100;
 
-pub(crate) async fn audit(caller: Caller, Query(asked): Query<AuditQuery>) -> HttpResult<Body<Audit>> {
+pub(crate) async fn audit(caller: Caller, Query(asked): Query<AuditQuery>) -> HttpResult<Body<AuditReport>> {
     let limit = usize::try_from(asked.limit.unwrap_or(DEFAULT_PAGE)).unwrap_or(usize::MAX);
     let page = caller.audit(asked.from.unwrap_or_default(), limit).await?;
     let entry = |stat: query::AuditStat| AuditEntry {
@@ -24,5 +24,6 @@ pub(crate) async fn audit(caller: Caller, Query(asked): Query<AuditQuery>) -> Ht
         from: stat.row.from,
         hash: stat.hash.to_string(),
     };
-    Ok(Body(Audit { entries: page.rows.into_iter().map(entry).collect(), next: page.next }))
+    let audit = Audit { entries: page.rows.into_iter().map(entry).collect(), next: page.next };
+    Ok(Body(AuditReport::new(audit, page.paths)))
 }

@@ -10,7 +10,8 @@ use crate::error::HttpResult;
 use ringmaster_directory::membership::member_url::member_url;
 use ringmaster_directory::membership::node_proof::{cluster_key, node_proof};
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_protocol::admin::RingStatus;
+use ringmaster_protocol::accounts::Endpoints;
+use ringmaster_protocol::admin::RingReport;
 use ringmaster_protocol::api::Replication;
 use ringmaster_protocol::cluster_health::ClusterHealth;
 use ringmaster_protocol::member_url::{MEMBER_URL, PROOF};
@@ -23,7 +24,12 @@ pub(crate) async fn cluster(State(node): State<App>, caller: Caller) -> HttpResu
     Ok((key, public_url, Body(cluster)))
 }
 
-pub(crate) async fn ring(caller: Caller) -> HttpResult<Body<RingStatus>> {
+pub(crate) async fn endpoints(State(node): State<App>, caller: Caller) -> HttpResult<Body<Endpoints>> {
+    caller.is_known().await?;
+    Ok(Body(Endpoints::new(node.s3_url.as_ref().map(ToString::to_string))))
+}
+
+pub(crate) async fn ring(caller: Caller) -> HttpResult<Body<RingReport>> {
     Ok(Body(caller.ring().await?))
 }
 

@@ -16,7 +16,7 @@ use ringmaster_domain::terms::{FileRef, PathRef};
 use ringmaster_protocol::problem::Code;
 
 /// There is one region, and no client asks for another by this name.
-pub(super) const REGION: &str = "us-east-1";
+pub(super) const REGION: &str = ringmaster_protocol::accounts::Endpoints::S3_REGION;
 /// Entries of the root that are looked at in one query.
 const PAGE: usize = 1000;
 /// The most buckets that are told at once.
@@ -85,7 +85,7 @@ pub(super) async fn create(door: &S3Session, request: S3Request<CreateBucketInpu
     if locks == Some(true) {
         return Err(s3_error!(
             NotImplemented,
-            "objects have no retention of their own here: leave the object lock out"
+            "Object Lock is not supported: omit the object lock settings"
         ));
     }
     names::check_new(&bucket)?;
@@ -164,5 +164,5 @@ pub(super) fn check_policy(policy: Option<&AccessControlPolicy>, stat: &Stat) ->
     if grants.into_iter().all(is_owners) {
         return Ok(());
     }
-    Err(s3_error!(AccessControlListNotSupported, "objects are private here: share a file or a directory with somebody"))
+    Err(s3_error!(AccessControlListNotSupported, "only the private ACL is supported: share the file or directory with a user instead"))
 }

@@ -44,7 +44,7 @@ const DESCRIPTION: &str = include_str!("../../../docs/openapi.json");
 /// A part of the page.
 pub(crate) async fn file(Path((folder, name)): Path<(String, String)>, headers: HeaderMap) -> HttpResult<Response> {
     let asset = assets::find(&folder, &name)
-        .ok_or_else(|| ApiError::new(Code::NotFound, "the page has no such part: load / again"))?;
+        .ok_or_else(|| ApiError::new(Code::NotFound, "there is no such web asset: reload the page"))?;
     let known = headers.get(header::IF_NONE_MATCH).is_some_and(|tag| tag.as_bytes() == asset.tag.as_bytes());
     let mut response = if known { StatusCode::NOT_MODIFIED.into_response() } else { asset.bytes.into_response() };
     let headers = response.headers_mut();

@@ -1,10 +1,13 @@
 //! Who did what.
 
+use std::collections::BTreeMap;
+
 use super::MAX_PAGE;
+use crate::path::MAX_COMPONENTS;
 use crate::record::Record;
-use crate::rows::{AuditRow, AuditState};
+use crate::rows::{AuditRow, AuditState, DOOMED, NO_PARENT};
 use crate::rules::Describer;
-use crate::{Fault, ReadStore, Sha256, audit as chain, tables};
+use crate::{Fault, FileId, ReadStore, Sha256, audit as chain, tables};
 
 /// A row of the audit, with the name of who did it and its own hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +24,8 @@ pub struct AuditPage {
     pub rows: Vec<AuditStat>,
     /// The number that the next page begins with.
     pub next: Option<u64>,
+    /// From the `id:25` of a row to `owner:/path`, for the files that still exist or are in the trash.
+    pub paths: BTreeMap<String, String>,
 }
 
 /// At most `limit` rows from a number on, the oldest first.
@@ -39,9 +44,36 @@ pub fn audit(store: &dyn ReadStore, from: u64, limit: usize) -> Result<AuditPage
         }
         let row = AuditRow::from_bytes(&bytes)?;
         let by = if row.actor.0 == 0 { None } else { Some(names.username(row.actor)?) };
+        // A detail has the file as its second word: `from id:25`, `read id:25 password`.
+        for word in [Some(row.on.as_str()), row.detail.split(' ').nth(1)].into_iter().flatten() {
+            if let Some(id) = word.strip_prefix("id:").and_then(|id| id.parse().ok())
+                && !page.paths.contains_key(word)
+                && let Some(path) = last_path(store, &mut names, FileId(id))?
+            {
+                page.paths.insert(word.to_owned(), path);
+            }
+        }
         page.rows.push(AuditStat { number, row, by, hash: chain::hash(&bytes) });
     }
     Ok(page)
+}
+
+/// `owner:/path` of an entry. One that is in the trash, by itself or with an ancestor, has the path it was deleted from.
+fn last_path(store: &dyn ReadStore, users: &mut Describer<'_>, file: FileId) -> Result<Option<String>, Fault> {
+    let (mut id, mut below) = (file, String::new());
+    for _ in 0..=MAX_COMPONENTS {
+        let Some(entry) = tables::entry(store, id)?.filter(|entry| entry.parent != DOOMED) else { break };
+        if entry.parent == NO_PARENT {
+            let path = if below.is_empty() { "/" } else { below.as_str() };
+            return Ok(Some(format!("{}:{path}", users.username(entry.owner)?)));
+        }
+        if let Some(deleted_at) = tables::binned_at(store, entry.owner, id)? {
+            let Some(trashed) = tables::trashed(store, entry.owner, deleted_at, id)? else { break };
+            return Ok(Some(format!("{}:{}{below}", users.username(entry.owner)?, trashed.path)));
+        }
+        (id, below) = (entry.parent, format!("/{}{below}", entry.name));
+    }
+    Ok(None)
 }
 
 /// Where the audit stands.

@@ -59,7 +59,7 @@ pub(crate) fn misfits(document: &Value, schema: &Value, value: &Value, at: &str)
             found.push(format!("{at}: {name} is required, and not there"));
         }
         for (name, field) in fields {
-            match schema["properties"].get(name) {
+            match schema["properties"].get(name).or(schema.get("additionalProperties").filter(|of| of.is_object())) {
                 Some(property) => found.extend(misfits(document, property, field, &format!("{at}.{name}"))),
                 None => found.push(format!("{at}: {name} is not told")),
             }

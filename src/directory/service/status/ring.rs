@@ -10,13 +10,13 @@ use ringmaster_domain::ServerId;
 use ringmaster_domain::placement::{Location, spread};
 use ringmaster_domain::query;
 use ringmaster_domain::rows::{self, Server};
-use ringmaster_protocol::admin::{Machine, RingStatus};
+use ringmaster_protocol::admin::{Machine, RingReport, RingStatus};
 use ringmaster_protocol::api::{self, Checking, Ring, ServerInfo, ServerState};
 
 impl Caller {
     /// # Errors
     /// When the proof does not hold.
-    pub async fn ring(&self) -> ApiResult<RingStatus> {
+    pub async fn ring(&self) -> ApiResult<RingReport> {
         let ring = self.read(|store, _| query::ring(store)).await?;
         let servers = ring.servers.iter().map(|server| self.node().server_info(&ring, server)).collect();
         let shown = Ring { copies: ring.copies, order: ring.order.iter().map(|id| id.0).collect(), servers };
@@ -26,7 +26,13 @@ impl Caller {
         }
         let machines = machines.into_iter().map(|(name, servers)| Machine::new(name.to_owned(), servers)).collect();
         let warnings = self.node().writes_refused(&ring).into_iter().chain(copies_share_a_machine(&ring)).collect();
-        Ok(RingStatus::new(shown, u32::try_from(ring.required_machines).unwrap_or(u32::MAX), machines, warnings))
+        let min_copies = u32::try_from(ring.required_machines).unwrap_or(u32::MAX);
+        let free = |server: &Server| {
+            let heartbeat = self.node().servers.last(server.server_id)?;
+            Some((server.server_id.0.to_string(), heartbeat.free))
+        };
+        let free_bytes = ring.servers.iter().filter_map(free).collect();
+        Ok(RingReport::new(RingStatus::new(shown, min_copies, machines, warnings), free_bytes))
     }
 }
 

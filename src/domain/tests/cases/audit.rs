@@ -1,6 +1,6 @@
 //! Who did what: one row for each change, within bounds, as a chain.
 
-use ringmaster_domain::terms::{Operation, Policy};
+use ringmaster_domain::terms::{FileRef, Operation, Policy};
 use ringmaster_domain::{Command, Permission, Proposal, Sha256, UserId, audit, command, query};
 
 use crate::cases::cluster::{ADA, BOB, Cluster, file};
@@ -52,6 +52,25 @@ fn a_change_is_told_once_and_a_refusal_never() {
     let what: Vec<String> = rows(&cluster).into_iter().map(|row| row.1).collect();
     assert_eq!(what, ["share", "share.leave", "delete"]);
     cluster.sound();
+}
+
+#[test]
+fn files_named_by_id_have_a_path_until_they_are_permanently_deleted() {
+    let mut cluster = Cluster::new();
+    let policy = query::policy(&cluster.store).expect("no fault");
+    cluster.must(command::SetPolicy(Policy { trash_ms: 1_000_000, ..policy }).into());
+    cluster.mkdir("/d");
+    let id = cluster.write("/d/a").file_id;
+    let (file, with) = (FileRef::Id(id), "bob".to_owned());
+    cluster.must(command::Share { user: ADA, file, with, permission: Permission::Read }.into());
+    let path = |cluster: &Cluster| {
+        query::audit(&cluster.store, 0, 1000).expect("no fault").paths.remove(&format!("id:{id}"))
+    };
+    assert_eq!(path(&cluster).as_deref(), Some("ada:/d/a"));
+    cluster.delete("/d").expect("it is hers");
+    assert_eq!(path(&cluster).as_deref(), Some("ada:/d/a"));
+    cluster.must(command::EmptyTrash { user: ADA, file_id: None }.into());
+    assert_eq!(path(&cluster), None);
 }
 
 #[test]
