@@ -58,6 +58,6 @@ tell(async (page, browser) => {
   step('accepting the last node brings the status back');
   await listed(3);
   await acceptNode(3);
-  await page.getByRole('heading', { name: /The directory cannot work/ }).waitFor();
+  await page.getByRole('heading', { name: /The cluster is unavailable/ }).waitFor();
   await notice.waitFor({ state: 'detached' });
 }, { expected: [/net::ERR_/, /status of (401|404|502|503|504)/] });

@@ -44,8 +44,8 @@ tell(async (page) => {
     await until('half of it is there', async () => (await share(page)) > 0.5);
     await ask('kill-node', here);
   }
-  await page.getByText('1 file is uploaded').waitFor();
-  await page.getByText(/You go on at node/).waitFor().catch(() => {});
+  await page.getByText('1 file uploaded').waitFor();
+  await page.getByText(/Switched to node/).waitFor().catch(() => {});
 
   step('the file is whole, and the page still works');
   await row(page, 'film.bin').waitFor();
@@ -70,10 +70,10 @@ tell(async (page) => {
   page.on('dialog', (dialog) => dialog.accept());
   await page.reload();
   await page.getByText('1 upload was interrupted').waitFor();
-  const [chooser] = await Promise.all([page.waitForEvent('filechooser'), page.getByRole('button', { name: 'Pick the file' }).click()]);
+  const [chooser] = await Promise.all([page.waitForEvent('filechooser'), page.getByRole('button', { name: 'Select file' }).click()]);
   await chooser.setFiles(film);
   await until('it begins where it was', async () => (await share(page)) > 0.15);
-  await page.getByText('1 file is uploaded').waitFor();
+  await page.getByText('1 file uploaded').waitFor();
   const { files } = await api(page, '/all');
   const stat = files.find(({ path }) => path === '/film.bin');
   check(stat?.sha256 === digest, `stored as ${stat?.sha256}, sent as ${digest}`);

@@ -47,13 +47,12 @@ export async function until(text, holds, patience = PATIENCE) {
 
 /**
  * Runs `story` with a page of the first node, and fails with what it or the page's console complained about. `expected` are
- * complaints of the browser that belong to the story.
+ * complaints of the browser that belong to the story. The story's third argument opens a page with cookies and storage of its own.
  */
 export async function tell(story, { expected = [], ...options } = {}) {
   mkdirSync(given.folder, { recursive: true });
-  const browser = await chromium.launchPersistentContext(given.folder, {
-    executablePath: given.browser, args: FLAGS, locale: 'en-GB', viewport: { width: 1280, height: 800 }, acceptDownloads: true, ...options,
-  });
+  const settings = { locale: 'en-GB', viewport: { width: 1280, height: 800 }, acceptDownloads: true, ...options };
+  const browser = await chromium.launchPersistentContext(given.folder, { executablePath: given.browser, args: FLAGS, ...settings });
   browser.setDefaultTimeout(PATIENCE);
   const complaints = [];
   const listen = (page) => {
@@ -65,8 +64,14 @@ export async function tell(story, { expected = [], ...options } = {}) {
   browser.on('page', listen);
   browser.pages().forEach(listen);
   const page = browser.pages()[0] ?? (await browser.newPage());
+  const otherBrowser = async () => {
+    const other = await browser.browser().newContext(settings);
+    other.setDefaultTimeout(PATIENCE);
+    other.on('page', listen);
+    return other.newPage();
+  };
   try {
-    await story(page, browser);
+    await story(page, browser, otherBrowser);
     check(complaints.length === 0, `the page complains:\n${complaints.join('\n')}`);
   } catch (error) {
     await page.screenshot({ path: `${given.pictures}/failed.png` }).catch(() => {});
@@ -81,17 +86,18 @@ export async function tell(story, { expected = [], ...options } = {}) {
 /** The first account, by the page. */
 export async function signUp(page, name = 'ann', code = given.setup_code) {
   await page.goto(given.urls[0]);
-  await page.getByRole('button', { name: 'Make an account' }).click();
-  await page.getByLabel('Name').fill(name);
+  await page.getByRole('button', { name: 'Create an account' }).click();
+  await page.getByLabel('Username').fill(name);
   await page.getByLabel('Password', { exact: true }).fill(PASSWORD);
   await page.getByLabel('Setup code or invitation').fill(code);
-  await page.getByRole('button', { name: 'Make the account' }).click();
+  await page.getByRole('button', { name: 'Create account' }).click();
   await page.getByRole('heading', { name: 'Files', exact: true }).waitFor();
 }
 
+/** All tabs of a browser share one login, so a second user needs a page of another browser. */
 export async function logIn(page, name) {
   await page.goto(given.urls[0]);
-  await page.getByLabel('Name').fill(name);
+  await page.getByLabel('Username').fill(name);
   await page.getByLabel('Password').fill(PASSWORD);
   await page.getByRole('button', { name: 'Log in' }).click();
   await page.getByRole('heading', { name: 'Files', exact: true }).waitFor();
@@ -109,7 +115,7 @@ export async function drop(page, paths) {
 export const row = (page, name) => page.locator('table.listing tbody tr').filter({ has: page.getByRole('link', { name, exact: true }) });
 
 export async function menu(page, name, item) {
-  await row(page, name).getByRole('button', { name: `What to do with ${name}` }).click();
+  await row(page, name).getByRole('button', { name: `Actions for ${name}` }).click();
   await page.getByRole('menuitem', { name: item }).click();
 }
 
@@ -117,7 +123,7 @@ export async function menu(page, name, item) {
 export async function api(page, path, { method = 'GET', json } = {}) {
   return page.evaluate(
     async ([path, method, json]) => {
-      const { token } = JSON.parse(sessionStorage.getItem('ringmaster.session'));
+      const token = (await import('/web/calls/call.js')).bearer.get();
       const body = json && JSON.stringify(json);
       const answer = await fetch(path, { method, body, headers: { Authorization: `Bearer ${token}` } });
       return answer.status === 204 ? null : answer.json();

@@ -1,21 +1,30 @@
 /** Access keys: what one gives to programs instead of a password. */
-import { moment, when } from '../base/format.js';
+import { moment, until, when } from '../base/format.js';
 import { useAnswer } from '../base/poll.js';
 import { say } from '../base/words.js';
 import { call, get, post } from '../calls/call.js';
-import { nodes } from '../calls/nodes.js';
+import { publicUrl } from '../calls/nodes.js';
 import { Dialog, ask } from '../parts/Dialog.js';
 import { Failure, Field, Form } from '../parts/Form.js';
 import { attempt } from '../parts/Notes.js';
 import { html } from '../base/preact.js';
 
+/** `/keys` lists an upload link as a key with write permission; `/links` tells them apart. */
+async function load(signal) {
+  const [{ keys }, { links }] = await Promise.all([get('/keys', {}, { signal }), get('/links', {}, { signal })]);
+  const uploads = new Set(links.filter(({ kind }) => kind === 'upload').map((link) => link.access_key));
+  return { keys: keys.map((key) => (uploads.has(key.access_key) ? { ...key, permission: 'upload' } : key)) };
+}
+
 export function Keys() {
-  const { value, error, again } = useAnswer((signal) => get('/keys', {}, { signal }), []);
+  const { value, error, again } = useAnswer(load, []);
   const make = async () => {
     const made = await ask(KeyDialog);
     if (!made) return;
     again();
-    await ask(MadeDialog, { made });
+    // The secret is shown only once, so a failure here must not hide it.
+    const endpoints = await get('/endpoints', {}, { patience: 0 }).catch(() => null);
+    await ask(MadeDialog, { made, endpoints });
   };
   const revoke = (key) => attempt(() => call('DELETE', `/keys/${key}`).then(again));
   return html`
@@ -40,9 +49,11 @@ export function Keys() {
 /** A key may outlive the folder that it is for. */
 const placeOf = ({ file_id: id, path }) => (id === null ? '/' : (path ?? say('keys.gone')));
 
-/** What its link asks for. */
-const termsOf = ({ password, downloads, downloaded }) =>
-  [password && say('link.locked'), downloads && say('link.left', { used: downloaded, most: downloads })].filter(Boolean);
+const expiryOf = (at) => (at ? say(until(at) > 0 ? 'keys.expires' : 'keys.expired', { time: moment(at) }) : say('keys.forever'));
+
+/** The restrictions of a key or link. */
+const termsOf = ({ password, downloads, downloaded, expires_at: ends }) =>
+  [password && say('link.locked'), downloads && say('link.left', { used: downloaded, most: downloads }), expiryOf(ends)].filter(Boolean);
 
 const KeyDialog = ({ close }) => {
   const work = ({ name, path, permission, days }) =>
@@ -53,7 +64,7 @@ const KeyDialog = ({ close }) => {
         <${Field} name="name" label=${say('keys.name')} hint=${say('keys.name.hint')} maxlength="64" required />
         <${Field} name="path" label=${say('keys.path')} hint=${say('keys.path.hint')} placeholder="/" />
         <div class="side-by-side">
-          <label class="field"><span>${say('keys.may')}</span><select name="permission"><option value="write">${say('share.write')}</option><option value="read">${say('share.read')}</option></select></label>
+          <label class="field"><span>${say('keys.may')}</span><select name="permission"><option value="write">${say('keys.may.write')}</option><option value="read">${say('keys.may.read')}</option></select></label>
           <${Field} name="days" type="number" min="1" max="36500" label=${say('keys.days')} hint=${say('keys.days.hint')} />
         </div>
       <//>
@@ -61,10 +72,17 @@ const KeyDialog = ({ close }) => {
   `;
 };
 
-const MadeDialog = ({ made, close }) => html`
+const valuesOf = (made, endpoints) => [
+  ['keys.access', made.access_key],
+  ['keys.secret', made.secret_key],
+  ...(endpoints?.s3_url ? [['keys.s3', endpoints.s3_url], ['keys.region', endpoints.s3_region]] : []),
+  ['keys.webdav', `${publicUrl()}/dav/`],
+];
+
+const MadeDialog = ({ made, endpoints, close }) => html`
   <${Dialog} title=${say('keys.made')} close=${close}>
     <p>${made.expires_at ? say('keys.made.until', { time: moment(made.expires_at) }) : say('keys.made.hint')}</p>
-    ${[['keys.access', made.access_key], ['keys.secret', made.secret_key], ['keys.webdav', `${nodes.get().at}/dav/`]].map(([label, text]) => html`
+    ${valuesOf(made, endpoints).map(([label, text]) => html`
       <${Field} key=${label} name=${label} label=${say(label)} class="secret" readonly value=${text} onFocus=${(event) => event.target.select()} />
     `)}
     <footer><button type="button" class="main" onClick=${() => close()}>${say('done')}</button></footer>

@@ -2,17 +2,22 @@
 import { useStore } from '../base/store.js';
 import { say } from '../base/words.js';
 import { issuer, refusal } from '../calls/issuer.js';
-import { farewell, logIn, signUp } from '../calls/session.js';
+import { farewell, logIn, signUp, stay } from '../calls/session.js';
 import { Failure, Field, Form } from '../parts/Form.js';
 import { arc } from '../parts/RingMark.js';
 import { html, useState } from '../base/preact.js';
 
 const NAME = { autocapitalize: 'none', spellcheck: 'false', required: true };
 
+const Stay = () => html`
+  <label class="switch"><input type="checkbox" checked=${useStore(stay)} onChange=${(event) => stay.set(event.target.checked)} /> <span>${say('stay')}</span></label>
+`;
+
 const Known = ({ name }) => html`
   <${Form} label=${say('signIn')} work=${({ username, password }) => logIn(username.trim(), password)}>
     <${Field} name="username" label=${say('username')} autocomplete="username" value=${name} autofocus ...${NAME} />
     <${Field} name="password" type="password" label=${say('password')} autocomplete="current-password" required />
+    <${Stay} />
   <//>
 `;
 
@@ -21,6 +26,7 @@ const New = () => html`
     <${Field} name="username" label=${say('username')} autocomplete="username" hint=${say('username.hint')} autofocus ...${NAME} />
     <${Field} name="password" type="password" label=${say('password')} autocomplete="new-password" minlength="8" hint=${say('password.hint')} required />
     <${Field} name="code" label=${say('code')} autocomplete="off" spellcheck="false" value=${invitation()} hint=${say('code.hint')} />
+    <${Stay} />
   <//>
 `;
 
@@ -29,6 +35,7 @@ const Coded = () => html`
     <${Field} name="username" label=${say('username')} autocomplete="username" autofocus ...${NAME} />
     <${Field} name="code" label=${say('code.once')} autocomplete="one-time-code" spellcheck="false" required />
     <${Field} name="password" type="password" label=${say('password.new')} autocomplete="new-password" minlength="8" required />
+    <${Stay} />
   <//>
 `;
 

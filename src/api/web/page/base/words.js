@@ -1,9 +1,20 @@
-/** All that the page says, in the language of its reader. Each language is one file with the same keys. */
+/** The page's texts in the user's language. Each file in `words/` has a counterpart with the same keys in every language. */
 import { kept } from './store.js';
+import browseDe from '../words/browse.de.js';
+import browseEn from '../words/browse.en.js';
 import german from '../words/de.js';
+import editDe from '../words/edit.de.js';
+import editEn from '../words/edit.en.js';
 import english from '../words/en.js';
+import linksDe from '../words/links.de.js';
+import linksEn from '../words/links.en.js';
 
-export const LANGUAGES = { en: english, de: german };
+export const LANGUAGES = {
+  en: { ...english, ...browseEn, ...editEn, ...linksEn },
+  de: { ...german, ...browseDe, ...editDe, ...linksDe },
+};
+
+export const hasWords = (key) => Object.hasOwn(LANGUAGES.en, key);
 
 /** What was chosen; nothing where the browser's own choice counts. */
 export const chosen = kept(localStorage, 'ringmaster.language', null);

@@ -5,6 +5,7 @@
 import { store } from '../base/store.js';
 import { say } from '../base/words.js';
 import { answers, leave, nodes } from './nodes.js';
+import { messageOf } from './problems.js';
 import { watchOver } from './vigil.js';
 
 /** Longer than a node takes for any answer without a file's bytes. */
@@ -15,14 +16,14 @@ const PAUSE_MS = 300;
 
 /** The login token, which `session.js` keeps. */
 export const bearer = store(null);
-/** Called when a token does not hold any more. */
-export const refused = store(0);
+/** `{token}` of the last call that was answered with 401. */
+export const refused = store(null);
 
-/** An error as the interface tells it: `detail` says what to do. */
+/** An API error. `message` is for the user, and `detail` is the server's own text. */
 export class Problem extends Error {
-  constructor({ status = 0, code = 'unreachable', detail, request_id: request }) {
-    super(detail);
-    Object.assign(this, { status, code, request });
+  constructor({ status = 0, code = 'unreachable', detail, request_id: request }, message = detail) {
+    super(message);
+    Object.assign(this, { status, code, detail, request });
   }
 }
 
@@ -44,14 +45,15 @@ export function query(values) {
   return given.length ? `?${new URLSearchParams(given)}` : '';
 }
 
-/** What went wrong, from an answer's text. */
-export function problemOf(status, text) {
+/** The error in a response's text. `request` is `{path, json}`, and selects a more specific message. */
+export function problemOf(status, text, request = {}) {
   try {
-    return new Problem(JSON.parse(text));
+    const problem = JSON.parse(text);
+    if (typeof problem.code === 'string') return new Problem(problem, messageOf(problem, request));
   } catch {
-    // A proxy between the page and the node.
-    return new Problem({ status, code: 'proxy', detail: say('problem.proxy', { status }) });
+    // Not JSON, so it comes from a proxy between the page and the node.
   }
+  return new Problem({ status, code: 'proxy', detail: say('problem.proxy', { status }) });
 }
 
 /** Whether another attempt, at another node, may come to more. */
@@ -83,7 +85,8 @@ const read = (content) => new TextDecoder().decode(content);
 export async function call(method, path, options = {}) {
   const { json, signal, whole, credentials, patience = PATIENCE_MS, limit = ANSWER_MS } = options;
   const headers = { ...options.headers };
-  if (bearer.get() && !options.stranger) headers.Authorization = `Bearer ${bearer.get()}`;
+  const token = options.stranger ? null : bearer.get();
+  if (token) headers.Authorization = `Bearer ${token}`;
   if (method === 'POST') headers['Idempotency-Key'] = options.key ?? freshKey();
   if (json !== undefined) headers['Content-Type'] = 'application/json';
   const body = json === undefined ? options.body : JSON.stringify(json);
@@ -98,8 +101,8 @@ export async function call(method, path, options = {}) {
         if (whole) return { answer, content };
         return content.byteLength ? JSON.parse(read(content)) : null;
       }
-      failed = problemOf(answer.status, read(content));
-      if (answer.status === 401 && !options.stranger) refused.set((count) => count + 1);
+      failed = problemOf(answer.status, read(content), { path, json });
+      if (answer.status === 401 && token) refused.set({ token });
       if (!isPassing(answer.status) && answer.status !== 429) throw failed;
     } catch (error) {
       if (signal?.aborted || error instanceof Problem) throw error;

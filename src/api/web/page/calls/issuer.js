@@ -8,7 +8,7 @@ const told = document.querySelector('meta[name="issuer"]');
 /** Its host, and where one begins; empty where there is none. */
 export const issuer = { host: told?.content ?? '', begin: told?.dataset.begin ?? '' };
 
-/** The reader wants to link the account: nobody else's page can have that done by sending the browser along. */
+/** The id of the user who asked to link an account. No other site, and no login in another tab, can cause a link. */
 const links = kept(sessionStorage, 'ringmaster.links', null);
 
 /** The cookie is for the node that the browser came back to, and a code is good for one attempt. */
@@ -18,7 +18,7 @@ export function goAndLink() {
   const { origin } = new URL(issuer.begin);
   // One comes back to that address, where this tab is not logged in: it is done from there.
   if (origin !== location.origin) return location.assign(`${origin}/#/you`);
-  links.set(true);
+  links.set(session.get().user_id);
   return location.assign(issuer.begin);
 }
 
@@ -34,7 +34,7 @@ export async function comeBack() {
     if (!session.get()) {
       const { token } = await post('/oidc/login', {}, { ...ONCE, stranger: true });
       await enter(token);
-    } else if (link) {
+    } else if (link === session.get().user_id) {
       await post('/oidc/link', {}, ONCE);
     }
   } catch (error) {

@@ -4,6 +4,7 @@ import { route } from '../base/route.js';
 import { useStore } from '../base/store.js';
 import { say } from '../base/words.js';
 import { session } from '../calls/session.js';
+import { Words } from '../parts/Form.js';
 import { Audit } from '../people/Audit.js';
 import { Policy } from '../people/Policy.js';
 import { Users } from '../people/Users.js';
@@ -44,15 +45,15 @@ function State({ admin }) {
   return html`
     <header class="verdict ${level}">
       <h1 aria-live="polite">${headline}</h1>
-      <p>${advice}</p>
+      <p>${advice && html`<${Words} text=${advice} />`}</p>
     </header>
     ${known.ring && html`
       <div class="cluster">
         <${RingView} ...${known} chosen=${chosen} choose=${choose} />
         <div class="beside">
           <${SafeMode} state=${known.safeMode} admin=${admin} />
-          <${Repairs} replication=${known.replication} servers=${known.ring.servers} admin=${admin} />
-          <${Nodes} cluster=${known.cluster} admin=${admin} />
+          <${Repairs} replication=${known.replication} ring=${known.ring} admin=${admin} />
+          <${Nodes} cluster=${known.cluster} ring=${known.ring} admin=${admin} />
           <${Events} />
         </div>
         <${Servers} ring=${known.ring} admin=${admin} chosen=${chosen} choose=${choose} />

@@ -4,9 +4,10 @@ import { say } from '../base/words.js';
 import { post } from '../calls/call.js';
 import { attempt, tell } from '../parts/Notes.js';
 import { html } from '../base/preact.js';
+import { placeOfNode } from './hosts.js';
 import { look } from './watch.js';
 
-export function Nodes({ cluster, admin }) {
+export function Nodes({ cluster, ring, admin }) {
   const { nodes, term, leader_id: leader } = cluster;
   const handOver = (id) =>
     attempt(async () => {
@@ -20,11 +21,11 @@ export function Nodes({ cluster, admin }) {
       <ul class="rows">
         ${nodes.map((node) => {
           const id = node.node_id;
-          const kind = id === leader ? 'leads' : node.reachable ? 'follows' : 'gone';
+          const kind = id === leader ? 'leads' : !node.reachable ? 'gone' : node.role === 'learner' ? 'learns' : 'follows';
           return html`
             <li key=${id} class=${kind}>
               <strong>${id}</strong>
-              <span class="what">${say(`nodes.${kind}`)}${kind === 'gone' && node.last_seen ? ` (${when(node.last_seen)})` : ''} ${node.trouble && html`<small>${node.trouble}</small>`}</span>
+              <span class="what">${say(`nodes.${kind}`)}${kind === 'gone' && node.last_seen ? ` (${when(node.last_seen)})` : ''} <small>${placeOfNode(ring, node.url)}</small>${node.trouble && html`<small>${node.trouble}</small>`}</span>
               ${node.reachable && html`<span class="how ${node.room}">${facts(node)}</span>`}
               ${admin && kind === 'follows' && node.role === 'follower' && html`<button type="button" class="link" onClick=${() => handOver(id)}>${say('nodes.handOver')}</button>`}
             </li>

@@ -10,7 +10,7 @@ import { look } from './watch.js';
 
 const Number = ({ value, name }) => html`<div><dd>${value}</dd><dt>${name}</dt></div>`;
 
-export function Repairs({ replication, servers, admin }) {
+export function Repairs({ replication, ring, admin }) {
   if (!replication) return null;
   const { pending, in_flight: running, bytes_per_second: speed, seconds_left: seconds, to_move: moving, to_delete: deleted, at_risk: risk, sweeps } = replication;
   const busy = pending + moving > 0;
@@ -26,9 +26,9 @@ export function Repairs({ replication, servers, admin }) {
     <section class="group repairs">
       <header>
         <h2>${say('repairs')}</h2>
-        ${admin && servers.length > 2 && html`<button type="button" class="link" onClick=${level}>${say(balance ? 'repairs.stopLevel' : 'repairs.level')}</button>`}
+        ${admin && ring.servers.length > 2 && html`<button type="button" class="link" onClick=${level}>${say(balance ? 'repairs.stopLevel' : 'repairs.level')}</button>`}
       </header>
-      ${!busy && html`<p class="fine">${say('repairs.none')}</p>`}
+      ${!busy && html`<p class="fine">${say(ring.copies === 1 ? 'repairs.single' : 'repairs.none')}</p>`}
       <dl class="numbers">
         ${busy && html`<${Number} value=${number(pending)} name=${say('repairs.pending')} />`}
         ${moving > 0 && html`<${Number} value=${number(moving)} name=${say('repairs.moving')} />`}

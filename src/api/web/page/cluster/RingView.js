@@ -6,12 +6,15 @@ import { bytes, number } from '../base/format.js';
 import { say } from '../base/words.js';
 import { arc } from '../parts/RingMark.js';
 import { html } from '../base/preact.js';
+import { diskOf, machineOf } from './hosts.js';
 
 const TURN = 2 * Math.PI;
 const RADIUS = 132;
 const NODES = 34;
 /** With more servers than that there is room for their numbers alone. */
 const MOST_WORDS = 12;
+/** Characters of a machine name that fit beside the ring. */
+const LONGEST_NAME = 15;
 
 const at = (angle, radius) => [radius * Math.sin(angle), -radius * Math.cos(angle)];
 const point = (angle, radius) => at(angle, radius).map((value) => value.toFixed(1)).join(' ');
@@ -37,13 +40,13 @@ export function RingView({ cluster, ring, flows, old, chosen, choose }) {
   const angles = new Map(servers.map((server, index) => [server.server_id, index * step + step / 2]));
   return html`
     <figure class=${old ? 'ring old' : 'ring'}>
-      <svg viewBox="-230 -200 460 400" role="img" aria-label=${say('ring.drawn', { count: servers.length })}>
+      <svg viewBox="-260 -200 520 404" role="img" aria-label=${say('ring.drawn', { count: servers.length })}>
         ${flows.map(({ from, to }) => angles.has(from) && angles.has(to) && html`<${Flow} key=${`${from}-${to}`} from=${angles.get(from)} to=${angles.get(to)} />`)}
         ${servers.map((server, index) => html`
-          <${Server} key=${server.server_id} ...${{ server, choose, isChosen: chosen === server.server_id, isWordy: servers.length <= MOST_WORDS }}
+          <${Server} key=${server.server_id} ...${{ ring, server, choose, isChosen: chosen === server.server_id, isWordy: servers.length <= MOST_WORDS }}
             from=${index * step + gap / 2} to=${(index + 1) * step - gap / 2} />
         `)}
-        ${servers.length > 1 && servers.map((server, index) => server.successor !== null && html`<${Arrow} key=${server.server_id} angle=${(index + 1) * step} />`)}
+        ${servers.length > 1 && ring.copies > 1 && servers.map((server, index) => server.successor !== null && html`<${Arrow} key=${server.server_id} angle=${(index + 1) * step} />`)}
         <${Directory} cluster=${cluster} />
       </svg>
       <figcaption>${say('ring.caption')}</figcaption>
@@ -51,20 +54,28 @@ export function RingView({ cluster, ring, flows, old, chosen, choose }) {
   `;
 }
 
-function Server({ server, from, to, isChosen, isWordy, choose }) {
-  const { server_id: id, capacity, bytes: used, zone } = server;
+function Server({ ring, server, from, to, isChosen, isWordy, choose }) {
+  const { server_id: id, bytes: size } = server;
   const middle = (from + to) / 2;
   const [x, y] = at(middle, RADIUS + 34);
   const side = Math.abs(x) < 30 ? 'middle' : x > 0 ? 'start' : 'end';
-  const share = capacity > 0 ? Math.min(1, used / capacity) : 0;
+  const { free, stored, used } = diskOf(ring, server);
+  const machine = machineOf(ring, server);
+  // Labels above the ring grow upwards, so that their last line clears the arc.
+  const top = y < -RADIUS && isWordy ? y - 14 : y;
+  const status = server.state !== 'up' || server.leaving ? say(`state.${stateOf(server)}`) : free === null ? '' : say('nodes.free', { size: bytes(free) });
   const turn = () => choose(isChosen ? null : id);
   return html`
     <g class="server ${stateOf(server)} ${isChosen ? 'chosen' : ''} ${server.full || server.cannot_write ? 'full' : ''}" onClick=${turn}>
       <path class="track" d=${arc(from, to, RADIUS)} />
-      ${share > 0.002 && html`<path class="fill" d=${arc(from, from + (to - from) * share, RADIUS)} />`}
-      <text class="number" x=${x} y=${y} text-anchor=${side}>${id}</text>
-      ${isWordy && html`<text class="word" x=${x} y=${y + 15} text-anchor=${side}>${server.state === 'up' && !server.leaving ? bytes(used) : say(`state.${stateOf(server)}`)}</text>`}
-      <title>${say('ring.server', { id, zone, files: number(server.primaries + server.backups), used: bytes(used), total: bytes(capacity) })}</title>
+      ${used > 0.002 && html`<path class="other" d=${arc(from, from + (to - from) * used, RADIUS)} />`}
+      ${stored > 0.002 && html`<path class="fill" d=${arc(from, from + (to - from) * stored, RADIUS)} />`}
+      <text class="number" x=${x} y=${top} text-anchor=${side}>${id}</text>
+      ${isWordy && html`
+        <text class="word" x=${x} y=${top + 15} text-anchor=${side}>${machine.length > LONGEST_NAME ? `${machine.slice(0, LONGEST_NAME - 1)}…` : machine}</text>
+        <text class="word" x=${x} y=${top + 29} text-anchor=${side}>${status}</text>
+      `}
+      <title>${say('ring.server', { id, machine, files: number(server.primaries + server.backups), used: bytes(size) })}</title>
     </g>
   `;
 }

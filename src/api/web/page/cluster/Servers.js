@@ -1,5 +1,5 @@
 /** The file servers in numbers, and what an admin does with them. */
-import { bytes, number, when } from '../base/format.js';
+import { bytes, duration, number, when } from '../base/format.js';
 import { say } from '../base/words.js';
 import { post } from '../calls/call.js';
 import { Confirm, ask } from '../parts/Confirm.js';
@@ -8,6 +8,7 @@ import { Icon } from '../parts/Icon.js';
 import { openMenu } from '../parts/Menu.js';
 import { attempt, tell } from '../parts/Notes.js';
 import { html } from '../base/preact.js';
+import { addressOf, diskOf, machineOf } from './hosts.js';
 import { seats, stateOf } from './RingView.js';
 import { look } from './watch.js';
 
@@ -37,6 +38,7 @@ function actions(server) {
 }
 
 export function Servers({ ring, admin, chosen, choose }) {
+  const hasZones = ring.servers.some(({ zone }) => zone);
   return html`
     <section class="group servers">
       <header><h2>${say('servers')}</h2><small>${say('servers.copies', { count: ring.copies })}</small></header>
@@ -44,23 +46,24 @@ export function Servers({ ring, admin, chosen, choose }) {
       <div class="scrolls" tabindex="0" role="region" aria-label=${say('servers')}>
         <table>
           <thead><tr>
-            <th>${say('servers.server')}</th><th>${say('servers.state')}</th><th>${say('servers.zone')}</th>
-            <th class="count">${say('servers.files')}</th><th class="count">${say('servers.backups')}</th><th class="count">${say('servers.room')}</th>
+            <th>${say('servers.server')}</th><th>${say('servers.machine')}</th><th>${say('servers.state')}</th>${hasZones && html`<th>${say('servers.zone')}</th>`}
+            <th class="count">${say('servers.files')}</th><th class="count">${say('servers.backups')}</th><th class="count">${say('servers.stored')}</th><th class="count">${say('servers.room')}</th>
             <th>${say('servers.backedBy')}</th>${admin && html`<th><span class="unseen">${say('more')}</span></th>`}
           </tr></thead>
-          <tbody>${seats(ring).map((server) => html`<${Server} key=${server.server_id} ...${{ server, admin, choose, isChosen: chosen === server.server_id }} />`)}</tbody>
+          <tbody>${seats(ring).map((server) => html`<${Server} key=${server.server_id} ...${{ ring, server, hasZones, admin, choose, isChosen: chosen === server.server_id }} />`)}</tbody>
         </table>
       </div>
     </section>
   `;
 }
 
-function Server({ server, admin, isChosen, choose }) {
+function Server({ ring, server, hasZones, admin, isChosen, choose }) {
   const { server_id: id, state, successor, checking, moving } = server;
   const word = stateOf(server);
+  const { free } = diskOf(ring, server);
   const more = [
     server.down_since && say('servers.since', { time: when(server.down_since) }),
-    server.awaited_ms && say('servers.awaited'),
+    server.awaited_ms && say(state === 'down' ? 'servers.awaited' : 'servers.maintained', { time: duration(server.awaited_ms / 1000) }),
     moving > 0 && say('servers.moving', { count: moving }),
     server.stale > 0 && say('servers.stale', { count: server.stale }),
     server.drained && say('servers.drained'),
@@ -72,12 +75,14 @@ function Server({ server, admin, isChosen, choose }) {
   return html`
     <tr class=${isChosen ? 'chosen' : ''} onClick=${() => choose(isChosen ? null : id)}>
       <th scope="row">${id}</th>
+      <td class="machine">${machineOf(ring, server)}${admin && html`<small>${addressOf(server.url)}</small>`}</td>
       <td><span class="state ${word}">${say(`state.${word}`)}</span>${more.length > 0 && html`<small>${more.join(' · ')}</small>`}</td>
-      <td>${server.zone}</td>
+      ${hasZones && html`<td>${server.zone}</td>`}
       <td class="count">${number(server.primaries)}</td>
       <td class="count">${number(server.backups)}</td>
-      <td class="count">${say('servers.used', { used: bytes(server.bytes), total: bytes(server.capacity) })}</td>
-      <td>${successor !== null && state !== 'down' ? say('servers.by', { id: successor }) : '–'}</td>
+      <td class="count">${bytes(server.bytes)}</td>
+      <td class="count">${free === null ? '–' : say('servers.used', { free: bytes(free), total: bytes(server.capacity) })}</td>
+      <td>${successor !== null && state !== 'down' && ring.copies > 1 ? say('servers.by', { id: successor }) : '–'}</td>
       ${admin && html`<td class="more"><button type="button" class="plain" aria-haspopup="menu" aria-label=${say('servers.more', { id })} onClick=${(event) => openMenu(event, actions(server))}><${Icon} name="more" /></button></td>`}
     </tr>
   `;

@@ -22,6 +22,7 @@ export function ask(Part, values = {}) {
 export const Dialogs = () =>
   useStore(opened).map((entry, at) => html`<${entry.Part} key=${at} ...${entry.values} close=${entry.close} />`);
 
+/** The body is a `section`, so that headers and footers in it are not landmarks of the page. */
 export function Dialog({ title, close, kind = '', children }) {
   const frame = useRef(null);
   useLayoutEffect(() => {
@@ -38,13 +39,13 @@ export function Dialog({ title, close, kind = '', children }) {
   };
   return html`
     <dialog ref=${frame} class="dialog ${kind}" aria-label=${title} onCancel=${cancel} onMouseDown=${beside}>
-      <div class="dialog-body">
+      <section class="dialog-body">
         <header>
           <h2>${title}</h2>
           <button type="button" class="plain" aria-label=${say('close')} onClick=${() => close()}><${Icon} name="close" /></button>
         </header>
         ${children}
-      </div>
+      </section>
     </dialog>
   `;
 }

@@ -35,8 +35,8 @@ function Note({ note }) {
     attempt(note.undo);
   };
   return html`
-    <li class=${note.bad ? 'note bad' : 'note'} role=${note.bad ? 'alert' : null}>
-      <span>${note.text}</span>
+    <li class=${note.bad ? 'note bad' : 'note'}>
+      <span role=${note.bad ? 'alert' : null}>${note.text}</span>
       ${note.undo && html`<button type="button" class="link" onClick=${back}>${say('undo')}</button>`}
       <button type="button" class="plain" aria-label=${say('close')} onClick=${() => drop(note.id)}><${Icon} name="close" size="16" /></button>
     </li>

@@ -23,7 +23,7 @@ async function load(all, signal) {
 const AddDialog = ({ close }) => html`
   <${Dialog} title=${say('groups.add')} close=${close}>
     <${Form} label=${say('add')} cancel=${close} done=${() => close(true)} work=${({ name }) => post('/admin/groups', { name: name.trim() })}>
-      <${Field} name="name" label=${say('username')} hint=${say('username.hint')} required autocomplete="off" autocapitalize="none" spellcheck="false" />
+      <${Field} name="name" label=${say('name')} hint=${say('username.hint')} required autocomplete="off" autocapitalize="none" spellcheck="false" />
     <//>
   <//>
 `;

@@ -3,6 +3,7 @@ import { moment } from '../base/format.js';
 import { useAnswer } from '../base/poll.js';
 import { say } from '../base/words.js';
 import { get, post } from '../calls/call.js';
+import { publicUrl } from '../calls/nodes.js';
 import { ask } from '../parts/Dialog.js';
 import { attempt } from '../parts/Notes.js';
 import { html } from '../base/preact.js';
@@ -14,7 +15,7 @@ export function Invites() {
     attempt(async () => {
       const { invite, expires_at: ends } = await post('/admin/invites', {});
       again();
-      const text = `${location.origin}/#/?invite=${invite}`;
+      const text = `${publicUrl()}/#/?invite=${invite}`;
       await ask(Secret, { title: say('invites.made'), text, hint: say('invites.hint', { time: moment(ends) }) });
     });
   const revoke = (id) => attempt(() => post('/admin/invites/revoke', { invite_id: id }).then(again));
