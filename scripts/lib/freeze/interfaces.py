@@ -25,6 +25,7 @@ VALUE_TYPES = {
     "ip:port": "Address",
     "url": "Url",
     "list of urls": "Urls",
+    "list of strings": "Texts",
     "duration": "Duration",
     "size": "Size",
     "list of `{id, url, peer}`": "Members",
