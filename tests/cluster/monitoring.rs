@@ -78,7 +78,7 @@ async fn alerts_and_the_dashboard_go_by_what_is_told() {
         }
     }
     let read = |path: &str| fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).expect("it is there");
-    let (alerts, advice) = (read("cluster/monitoring/alerts.yaml"), read("docs/operate/operations.md"));
+    let (alerts, advice) = (read("cluster/monitoring/alerts.yaml"), read("docs/operate/monitoring.md"));
     for text in [&alerts, &read("cluster/monitoring/dashboard.json")] {
         let words = text.split(|letter: char| letter != '_' && !letter.is_ascii_alphanumeric());
         for name in words.filter(|word| word.starts_with("ringmaster_")) {
@@ -86,7 +86,7 @@ async fn alerts_and_the_dashboard_go_by_what_is_told() {
         }
     }
     for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
-        assert!(advice.contains(&format!("| `{alert}` |")), "docs/operate/operations.md does not say what to do about {alert}");
+        assert!(advice.contains(&format!("| `{alert}` |")), "docs/operate/monitoring.md does not say what to do about {alert}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Where requests come from, behind the proxies that `docs/operate/operations.md` shows: one who guesses passwords through them
+//! Where requests come from, behind the proxies that `docs/operate/proxies.md` shows: one who guesses passwords through them
 //! uses up the budget of his own address and of no other.
 
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Proxies in front of the nodes, with the very blocks that `docs/operate/operations.md` shows.
+//! Proxies in front of the nodes, with the very blocks that `docs/operate/proxies.md` shows.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use ringmaster_harness::{Cluster, Port, noise, sha256, until};
 
-const OPERATIONS: &str = include_str!("../../docs/operate/operations.md");
+const PAGE: &str = include_str!("../../docs/operate/proxies.md");
 /// nginx takes no more than 1 MiB with its default settings.
 const SMALL: [usize; 3] = [0, 70_000, 1_000_000];
 const LARGE: [usize; 4] = [0, 70_000, 1_500_000, 9_000_000];
@@ -82,7 +82,7 @@ fn installed([plain, whole]: [&'static str; 2]) -> &'static str {
 
 /// The block of that language in the documentation.
 pub(crate) fn documented(language: &str) -> &'static str {
-    let (_, block) = OPERATIONS.split_once(&format!("```{language}\n")).expect("docs/operate/operations.md has the block");
+    let (_, block) = PAGE.split_once(&format!("```{language}\n")).expect("docs/operate/proxies.md has the block");
     block.split_once("\n```").expect("the block ends").0
 }
 
@@ -112,7 +112,7 @@ pub(crate) async fn start(cluster: &Cluster, block: &str, command: impl Fn(&Path
 
 /// Connections for S3 are passed on to all nodes, as documented.
 pub(crate) async fn start_for_s3(cluster: &Cluster) -> Proxy {
-    let (_, block) = OPERATIONS.split_once("```haproxy\nlisten s3\n").expect("docs/operate/operations.md has the block");
+    let (_, block) = PAGE.split_once("```haproxy\nlisten s3\n").expect("docs/operate/proxies.md has the block");
     let block = block.split_once("\n```").expect("the block ends").0;
     let times = "defaults\n    timeout connect 2s\n    timeout client 1m\n    timeout server 1m\n";
     let proxy = begin(cluster, &format!("{times}listen s3\n{block}"), haproxy);
@@ -125,10 +125,10 @@ fn begin(cluster: &Cluster, block: &str, command: impl Fn(&Path, &str) -> Comman
     let (dir, port) = (cluster.dir.path().join("proxy"), Port::take());
     fs::create_dir(&dir).expect("made");
     let number = port.address().rsplit(':').next().expect("a port").to_owned();
-    let mut block = block.replace("8080", &number).replace("3060", &number);
+    let mut block = block.replace("8081", "8080").replace("8080", &number);
     for at in 0..3 {
         let node = at % cluster.nodes.len();
-        for (url, documented) in [(cluster.url(node).to_owned(), 7400), (cluster.s3_url(node), 3061)] {
+        for (url, documented) in [(cluster.url(node).to_owned(), 7400), (cluster.s3_url(node), 7401)] {
             block = block.replace(&format!("10.0.0.{}:{documented}", at + 1), url.trim_start_matches("http://"));
         }
     }

@@ -99,7 +99,7 @@ async fn a_file_server_is_ready_only_once_it_is_admitted() {
         cluster.servers[0].start();
         until("it listens", async || get(&cluster, &readyz).await.0 != 0).await;
         let (status, reason) = get(&cluster, &readyz).await;
-        assert!(status == 503 && reason.contains("not admitted"), "{status} {reason}");
+        assert!(status == 503 && reason.contains("not registered"), "{status} {reason}");
         cluster.nodes[0].start();
         until("it is ready", async || get(&cluster, &readyz).await.0 == 200).await;
         cluster.kill_all();
@@ -142,5 +142,5 @@ fn alerts_fire_without_any_metric() {
     let alerts = include_str!("../../../cluster/monitoring/alerts.yaml");
     assert!(alerts.contains("or absent(ringmaster_raft_is_leader)"));
     assert!(alerts.contains("expr: up{job=\"ringmaster\"} == 0"));
-    assert!(include_str!("../../../docs/operate/operations.md").contains("job_name: ringmaster\n"));
+    assert!(include_str!("../../../docs/operate/monitoring.md").contains("job_name: ringmaster\n"));
 }

@@ -11,12 +11,12 @@ use super::{finish, kill_nodes, run, setup, shell, three_nodes, wait_readable, w
 use ringmaster_harness::{Cluster, PASSWORD, Port, Process, RESERVE, files_below, until};
 
 const BEFORE: &str = "Before a disaster";
-const MAJORITY: &str = "A majority of the directory nodes";
-const INDEX: &str = "The whole index";
-const ADMIT: &str = "Admit a file server that the index does not know";
+const MAJORITY: &str = "Recover a lost quorum";
+const INDEX: &str = "Restore the index";
+const ADMIT: &str = "Readmit a file server";
 const ADD: &str = "Add directory nodes";
 const LEAVE: &str = "Leave safe mode";
-const EVERYTHING: &str = "Everything";
+const EVERYTHING: &str = "Restore everything";
 
 /// The page's shell blocks, each with its heading.
 fn blocks() -> Vec<(String, String)> {
@@ -128,7 +128,7 @@ async fn the_whole_index_is_lost() {
 
     let report = run(&cluster, &block(INDEX, 0)).succeeded();
     assert!(report.contains("files without a copy: 1\n  admin:/gone "), "{report}");
-    assert!(report.contains("copies that no file names: 1, with 8 bytes"), "{report}");
+    assert!(report.contains("unreferenced copies: 1 (8 bytes)"), "{report}");
     cluster.nodes[0].start();
     wait_readable(&cluster, 0, "/file").await;
     let again = run(&cluster, "ringmaster restore backups/index --index-only --config directory-1.toml").succeeded();
@@ -168,7 +168,7 @@ async fn everything_is_lost() {
     fs::rename(old.dir.path().join("backups"), new.dir.path().join("backups")).expect("the backups are moved");
     new.start_all();
     new.wait_ready().await;
-    until("the file server is admitted", async || new.servers[0].log_text().contains("admitted to the cluster")).await;
+    until("the file server is admitted", async || new.servers[0].log_text().contains("registered with the cluster")).await;
     let listed = run(&new, &block(EVERYTHING, 0)).succeeded();
     assert!(listed.contains(": taken 20"), "{listed}");
     new.admin = new.log_in("admin").await;
@@ -182,8 +182,8 @@ async fn everything_is_lost() {
         let mut starting = shell(&new, &command);
         starting.env("RINGMASTER__STORAGE__RESERVE", RESERVE).stdout(Stdio::piped());
         let mut serve = Serve(starting.spawn().expect("it starts"));
-        let mut welcome = String::new();
-        BufReader::new(serve.0.stdout.as_mut().expect("it is piped")).read_line(&mut welcome).expect("a line");
+        let mut lines = BufReader::new(serve.0.stdout.as_mut().expect("it is piped")).lines().map_while(Result::ok);
+        let welcome = lines.find(|line| line.starts_with("Web page")).expect("the start message has the URL");
         assert!(welcome.contains(&ports[0].url()), "{welcome}");
         until("the restored file is read with the old password", async || {
             let login = json!({"username": "admin", "password": PASSWORD});
