@@ -1,4 +1,4 @@
-# Prometheus alerting rules: add `rule_files: [alerts.yaml]`. docs/operate/operations.md lists the action for each alert.
+# Prometheus alerting rules: add `rule_files: [alerts.yaml]`. docs/operate/monitoring.md lists the action for each alert.
 groups:
   - name: ringmaster
     rules:
