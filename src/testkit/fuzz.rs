@@ -2,7 +2,7 @@
 //! were bent.
 //!
 //! Each reader is tried for a fraction of a second, or for `RINGMASTER_TEST_BENT_SECS`. What it fails on is made as small as
-//! it can be, and shown. `docs/develop/testing.md` lists the readers.
+//! it can be, and shown. `docs/develop/testing.md` has the command for a long run.
 
 use std::fmt;
 use std::time::{Duration, Instant};

@@ -2,3 +2,4 @@
 
 mod api_reference;
 mod pages;
+mod wording;

@@ -5,26 +5,31 @@ use std::path::Path;
 use ringmaster::config::{DirectoryConfig, FileServerConfig, reference};
 use ringmaster::domain::plant::Plant;
 
-fn page(name: &str) -> String {
+/// The text of a file, by its path relative to the repository.
+pub(crate) fn page(name: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The README, the changelog and every page below `docs/`, as paths relative to the repository.
-fn pages() -> Vec<String> {
+/// The files below `folder` whose names end in `suffix`, as paths relative to the repository.
+pub(crate) fn files(folder: &str, suffix: &str) -> Vec<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut pages = vec!["README.md".to_owned(), "CHANGELOG.md".to_owned()];
-    let mut folders = vec!["docs".to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(root.join(&folder)).expect("the folder exists") {
-            let name = format!("{folder}/{}", entry.expect("the folder is readable").file_name().to_string_lossy());
-            if root.join(&name).is_dir() {
-                folders.push(name);
-            } else if name.ends_with(".md") {
-                pages.push(name);
-            }
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(root.join(folder)).expect("the folder exists") {
+        let name = format!("{folder}/{}", entry.expect("the folder is readable").file_name().to_string_lossy());
+        if root.join(&name).is_dir() {
+            found.extend(files(&name, suffix));
+        } else if name.ends_with(suffix) {
+            found.push(name);
         }
     }
+    found
+}
+
+/// The README, the changelog and every page below `docs/`.
+pub(crate) fn pages() -> Vec<String> {
+    let mut pages = files("docs", ".md");
+    pages.extend(["README.md".to_owned(), "CHANGELOG.md".to_owned()]);
     pages
 }
 
@@ -120,16 +125,32 @@ fn every_dependency_says_why_it_is_there() {
 }
 
 #[test]
-fn the_page_says_of_every_planted_bug_which_test_catches_it() {
+fn every_injected_bug_is_injected_and_names_its_test() {
     let rows = page("docs/develop/testing.md");
+    let sources = ["tests", "src"].into_iter().flat_map(|folder| files(folder, ".rs"));
+    let tests: String = sources
+        .filter(|name| name.contains("tests/") && !name.starts_with("tests/compat/"))
+        .map(|name| page(&name))
+        .collect();
     for bug in Plant::all() {
-        let start = format!("| `{bug}` |");
-        let row = rows.lines().find(|line| line.starts_with(&start));
-        let row = row.unwrap_or_else(|| panic!("docs/develop/testing.md has no row for the bug {bug}"));
-        // Where it is planted, and the test that has to fail then: that these are there is looked at below.
-        let tests = row.split('`').filter(|quoted| quoted.contains("tests/") && quoted.contains("::")).count();
-        assert!(tests >= 2, "the row for {bug} names no test by its function: {row}");
+        let mut cells = rows.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
+        let row = cells.find(|(bugs, _)| bugs.contains(&format!("`{bug}`")));
+        let (_, test) = row.unwrap_or_else(|| panic!("docs/develop/testing.md has no row for the bug {bug}"));
+        // `what_the_pages_name_is_there` checks that the function exists.
+        let is_function = |quoted: &str| quoted.contains("tests/") && quoted.contains(".rs::");
+        assert!(test.split('`').any(is_function), "the row for {bug} names no test function: {test}");
+        let is_injected = tests.contains(&format!("::{bug:?},")) || tests.contains(&format!("PLANT\", \"{bug}\""));
+        assert!(is_injected, "no test injects the bug {bug}");
     }
+}
+
+#[test]
+fn the_manual_stays_short() {
+    const MAX_BYTES: usize = 200_000;
+    let mut sizes: Vec<_> = pages().into_iter().map(|name| (page(&name).len(), name)).collect();
+    sizes.sort();
+    let total: usize = sizes.iter().map(|(bytes, _)| bytes).sum();
+    assert!(total <= MAX_BYTES, "the pages have {total} bytes, more than {MAX_BYTES}: {sizes:?}");
 }
 
 #[test]
