@@ -8,7 +8,7 @@ const FILES = 200;
 const PIXEL = Buffer.from('iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==', 'base64');
 const TEXT = 'Hello, Größe, Привет, 你好\n';
 
-tell(async (page, browser) => {
+tell(async (page, _, otherBrowser) => {
   const folder = `${given.folder}/to upload`;
   mkdirSync(`${folder}/Trip/deep/empty`, { recursive: true });
   for (let at = 0; at < FILES; at += 1) writeFileSync(`${folder}/Trip/${at % 2 ? 'deep/' : ''}note ${at}.txt`, `${TEXT}${at}`);
@@ -16,7 +16,7 @@ tell(async (page, browser) => {
   writeFileSync(`${folder}/Größe & 100% #1.txt`, TEXT);
 
   await page.goto(given.urls[0]);
-  await page.getByLabel('Name').fill('nobody');
+  await page.getByLabel('Username').fill('nobody');
   await page.getByLabel('Password').fill('wrong password');
 
   step('what there is to call, for whoever has no account');
@@ -29,7 +29,7 @@ tell(async (page, browser) => {
 
   step(`${FILES} files in folders, dropped on the page`);
   await drop(page, [`${folder}/Trip`, `${folder}/pixel.png`, `${folder}/Größe & 100% #1.txt`]);
-  await page.getByText(`${FILES + 2} files are uploaded`).waitFor();
+  await page.getByText(`${FILES + 2} files uploaded`).waitFor();
   await row(page, 'Trip').waitFor();
   const { files } = await api(page, '/all?limit=1000');
   check(files.length === FILES + 2, `${files.length} files came`);
@@ -40,7 +40,7 @@ tell(async (page, browser) => {
   await page.getByRole('heading', { name: 'Trip' }).waitFor();
   await page.getByRole('link', { name: 'deep' }).click();
   await page.getByRole('link', { name: 'empty' }).waitFor();
-  await page.getByRole('navigation', { name: 'Where you are' }).getByRole('link', { name: 'Files' }).click();
+  await page.getByRole('navigation', { name: 'Breadcrumbs' }).getByRole('link', { name: 'Files' }).click();
 
   step('looking at files');
   await page.getByRole('link', { name: 'pixel.png' }).click();
@@ -62,7 +62,7 @@ tell(async (page, browser) => {
   for (const name of ['Trip', 'pixel.png']) await row(page, name).getByRole('checkbox').click();
   const [some] = await Promise.all([page.waitForEvent('download'), page.getByRole('toolbar').getByRole('button', { name: 'Download' }).click()]);
   check(some.suggestedFilename() === 'Files.zip', some.suggestedFilename());
-  await page.getByRole('button', { name: 'Select none' }).click();
+  await page.getByRole('button', { name: 'Clear selection' }).click();
 
   step('a new folder, a new name, moving by keyboard and by hand');
   await page.getByRole('button', { name: 'New folder' }).click();
@@ -75,7 +75,7 @@ tell(async (page, browser) => {
   await page.keyboard.press('Enter');
   await row(page, 'dot.png').waitFor();
   await row(page, 'dot.png').dragTo(row(page, 'Letters'));
-  await page.getByText('dot.png is in Letters now.').waitFor();
+  await page.getByText('Moved dot.png to Letters.').waitFor();
   await row(page, 'dot.png').waitFor({ state: 'detached' });
   await menu(page, 'Größe & 100% #1.txt', 'Copy');
   await page.getByRole('dialog').getByRole('button', { name: 'Letters' }).click();
@@ -87,12 +87,12 @@ tell(async (page, browser) => {
   step('a name that is taken: a new version, and the old one again');
   writeFileSync(`${folder}/Größe & 100% #1.txt`, 'second');
   await drop(page, [`${folder}/Größe & 100% #1.txt`]);
-  await page.getByRole('button', { name: 'Replace it' }).click();
-  await page.getByText('1 file is uploaded').waitFor();
+  await page.getByRole('button', { name: 'Replace', exact: true }).click();
+  await page.getByText('1 file uploaded').waitFor();
   await menu(page, 'Größe & 100% #1.txt', 'Details');
   const details = page.getByRole('complementary', { name: 'Details' });
   await details.getByRole('button', { name: 'Restore' }).click();
-  await page.getByText(/The file is as it was/).waitFor();
+  await page.getByText(/Restored the version from/).waitFor();
   await until('it has three versions', async () => (await details.locator('.versions li').count()) === 3);
   await details.getByRole('button', { name: 'Compare' }).first().click();
   await page.getByRole('dialog').locator('del').getByText('second').waitFor();
@@ -101,21 +101,21 @@ tell(async (page, browser) => {
   await page.getByRole('dialog').getByRole('button', { name: 'Close' }).click();
   const letter = '/read?path=' + encodeURIComponent('/Letters/Größe & 100% #1.txt');
   const bytes = await page.evaluate(async (path) => {
-    const { token } = JSON.parse(sessionStorage.getItem('ringmaster.session'));
+    const { token } = (await import('/web/calls/session.js')).session.get();
     return (await fetch(path, { headers: { Authorization: `Bearer ${token}` } })).text();
   }, letter);
   check(bytes === TEXT, `after the restore it says ${bytes}`);
 
   step('a second user, who may look');
-  const other = await browser.newPage();
+  const other = await otherBrowser();
   await signUp(other, 'bob', '');
   await details.getByRole('button', { name: 'Share' }).click();
   const sharing = page.getByRole('dialog');
-  await sharing.getByLabel('With').fill('bob');
+  await sharing.getByLabel('User or group').fill('bob');
   await sharing.getByRole('button', { name: 'Share' }).click();
-  await sharing.getByRole('combobox', { name: 'What bob may do' }).waitFor();
-  await sharing.getByRole('button', { name: 'Make a link' }).click();
-  const link = await sharing.getByRole('textbox', { name: 'A link for whoever has it' }).inputValue();
+  await sharing.getByRole('combobox', { name: 'Permission for bob' }).waitFor();
+  await sharing.getByRole('button', { name: 'Create link' }).click();
+  const link = await sharing.getByRole('textbox', { name: 'Public link' }).inputValue();
   check((await (await fetch(link)).text()) === TEXT, `the link ${link} does not open the file`);
   await page.screenshot({ path: `${given.pictures}/share.png` });
   await sharing.getByRole('button', { name: 'Close' }).click();
@@ -125,28 +125,28 @@ tell(async (page, browser) => {
 
   step('a group, and a folder that is shared with it');
   await page.goto(`${given.urls[0]}/#/cluster/users`);
-  await page.getByRole('button', { name: 'Add a group' }).click();
+  await page.getByRole('button', { name: 'Add group' }).click();
   await page.getByRole('dialog').getByLabel('Name').fill('family');
   await page.getByRole('dialog').getByRole('button', { name: 'Add' }).click();
   await page.getByRole('button', { name: /members?, family/ }).click();
   const members = page.getByRole('dialog');
   await members.getByLabel('New member').fill('bob');
   await members.getByRole('button', { name: 'Add' }).click();
-  await members.getByRole('combobox', { name: 'What bob is' }).selectOption('manager');
+  await members.getByRole('combobox', { name: 'Role of bob' }).selectOption('manager');
   await members.getByRole('button', { name: 'Close' }).click();
-  await page.getByText('One member').waitFor();
+  await page.getByText('1 member').waitFor();
   await page.goto(`${given.urls[0]}/#/files`);
   await menu(page, 'Trip', 'Share');
-  await sharing.getByLabel('With').fill('family');
+  await sharing.getByLabel('User or group').fill('family');
   await sharing.getByRole('button', { name: 'Share' }).click();
-  await sharing.getByRole('combobox', { name: 'What family may do' }).waitFor();
+  await sharing.getByRole('combobox', { name: 'Permission for family' }).waitFor();
   await sharing.getByRole('button', { name: 'Close' }).click();
   await other.goto(`${given.urls[0]}/#/shared`);
   await other.reload();
   await other.getByRole('link', { name: 'Trip' }).waitFor();
   await other.goto(`${given.urls[0]}/#/you`);
   await other.getByRole('button', { name: /members?, family/ }).click();
-  await other.getByRole('combobox', { name: 'What bob is' }).selectOption('none');
+  await other.getByRole('combobox', { name: 'Role of bob' }).selectOption('none');
   await other.getByRole('button', { name: /members?, family/ }).waitFor({ state: 'detached' });
   await page.goto(`${given.urls[0]}/#/cluster/users`);
   await page.getByRole('button', { name: 'Remove family' }).click();
@@ -164,7 +164,7 @@ tell(async (page, browser) => {
   await menu(page, 'Trip', 'Delete');
   await page.getByRole('link', { name: 'Trash' }).click();
   await page.getByRole('button', { name: 'Restore' }).click();
-  await page.getByText('Trip is back in Files.').waitFor();
+  await page.getByText('Restored Trip to Files.').waitFor();
   await page.getByText('The trash is empty.').waitFor();
 
   step('finding by typing, and sorting');
@@ -176,11 +176,11 @@ tell(async (page, browser) => {
 
   step('a key for a program, until it is revoked');
   await page.goto(`${given.urls[0]}/#/you`);
-  await page.getByRole('button', { name: 'Make a key' }).click();
-  await page.getByLabel('What it is for').fill('backup');
-  await page.getByLabel('Folder').fill('/Letters');
-  await page.getByRole('button', { name: 'Create' }).click();
-  const [key, secret, dav] = await Promise.all(['Access key, or username', 'Secret key, or password', 'Address of your files for a file manager'].map((label) => page.getByLabel(label).inputValue()));
+  await page.getByRole('button', { name: 'Create key' }).click();
+  await page.getByRole('dialog').getByLabel('Name').fill('backup');
+  await page.getByRole('dialog').getByLabel('Folder').fill('/Letters');
+  await page.getByRole('dialog').getByRole('button', { name: 'Create' }).click();
+  const [key, secret, dav] = await Promise.all(['Access key (WebDAV username)', 'Secret key (WebDAV password)', 'WebDAV URL'].map((label) => page.getByLabel(label).inputValue()));
   await page.getByRole('button', { name: 'Done' }).click();
   const opens = async (path) => (await fetch(`${dav}${path}`, { method: 'PROPFIND', headers: { Depth: '0', Authorization: `Basic ${btoa(`${key}:${secret}`)}` } })).status;
   check((await opens('Letters/')) === 207, 'the key does not open its folder');
@@ -188,21 +188,21 @@ tell(async (page, browser) => {
   await page.getByRole('button', { name: 'Revoke backup' }).click();
   await page.getByRole('button', { name: 'Revoke backup' }).waitFor({ state: 'detached' });
   await page.getByRole('button', { name: /^Revoke link: Größe/ }).click();
-  await page.getByText('None. Programs get a key each').waitFor();
+  await page.getByText('No access keys.').waitFor();
   check((await fetch(link)).status === 404, 'the link opens the file after it was ended');
   check((await opens('Letters/')) === 401, 'the key opens its folder after it was revoked');
 
   step('a call, looked up and tried');
-  await page.getByRole('link', { name: 'What programs can call' }).click();
-  await page.getByLabel('Find a call').fill('/usage');
+  await page.getByRole('link', { name: 'API reference' }).click();
+  await page.getByLabel('Search endpoints').fill('/usage');
   await page.getByText('/usage', { exact: true }).click();
-  await page.getByRole('button', { name: 'Send it' }).click();
+  await page.getByRole('button', { name: 'Send request' }).click();
   await page.getByRole('status').getByText('200').waitFor();
   await page.getByText('"max_bytes"').last().waitFor();
 
   step('a login that has ended says so');
   await page.goto(`${given.urls[0]}/#/files`);
   await api(page, '/sessions/end', { method: 'POST', json: { all: true } });
-  await page.getByText(/Your login has ended/).waitFor({ timeout: PATIENCE });
+  await page.getByText(/Your session has ended/).waitFor({ timeout: PATIENCE });
   await logIn(page, 'ann');
 }, { expected: [/status of 401/, /status of 409/, /status of 404/] });

@@ -1,17 +1,17 @@
 /** Somebody without an account follows a link that asks for something, and a share of a stranger waits until it is accepted. */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { ask, check, drop, given, menu, row, signUp, step, tell } from './page.mjs';
+import { api, ask, check, drop, given, menu, row, signUp, step, tell, until } from './page.mjs';
 
 const TEXT = 'for some\n';
 /** It looks as if it ended in `pdf`. */
 const NAME = 'invoice\u202efdp.txt';
 const SEEN = 'invoice\\u{202e}fdp.txt';
 
-tell(async (page, browser) => {
+tell(async (page, _, otherBrowser) => {
   await page.goto(given.urls[0]);
   await signUp(page);
   await ask('admin', 'ann');
-  const other = await browser.newPage();
+  const other = await otherBrowser();
   await signUp(other, 'bob', '');
 
   step('a name that hides something is written out');
@@ -25,20 +25,20 @@ tell(async (page, browser) => {
   step('a link with a password, and one download');
   await menu(page, SEEN, 'Share');
   const sharing = page.getByRole('dialog');
-  await sharing.getByText('Ask for more than the link').click();
+  await sharing.getByText('Password and download limit').click();
   await sharing.getByLabel('Password').fill('let me in');
-  await sharing.getByLabel('Downloads').fill('1');
+  await sharing.getByLabel('Download limit').fill('1');
   await page.screenshot({ path: `${given.pictures}/link-terms.png` });
-  await sharing.getByRole('button', { name: 'Make a link' }).click();
-  const link = await sharing.getByRole('textbox', { name: 'A link for whoever has it' }).inputValue();
+  await sharing.getByRole('button', { name: 'Create link' }).click();
+  const link = await sharing.getByRole('textbox', { name: 'Public link' }).inputValue();
 
   step('a guest follows it');
-  const guest = await browser.newPage();
+  const guest = await otherBrowser();
   await guest.goto(link);
   await guest.screenshot({ path: `${given.pictures}/link-password.png` });
   await guest.getByLabel('Password').fill('wrong');
   await guest.getByRole('button', { name: 'Open' }).click();
-  await guest.getByText('not the link’s password').or(guest.getByText("not the link's password")).waitFor();
+  await guest.getByText('The password is incorrect').waitFor();
   await guest.getByRole('link', { name: 'Try again' }).click();
   await guest.getByLabel('Password').fill('let me in');
   const [download] = await Promise.all([guest.waitForEvent('download'), guest.getByRole('button', { name: 'Open' }).click()]);
@@ -49,15 +49,12 @@ tell(async (page, browser) => {
   step('bob wants to be asked first');
   await other.bringToFront();
   await other.goto(`${given.urls[0]}/#/you`);
-  await other.getByRole('checkbox', { name: /Ask me before/ }).check();
-  await other.waitForFunction(async () => {
-    const { token } = JSON.parse(sessionStorage.getItem('ringmaster.session'));
-    return (await (await fetch('/account', { headers: { Authorization: `Bearer ${token}` } })).json()).asks_first;
-  });
+  await other.getByRole('checkbox', { name: /Ask before accepting/ }).check();
+  await until('the setting is saved', async () => (await api(other, '/account')).asks_first);
   await page.bringToFront();
-  await sharing.getByLabel('With').fill('bob');
+  await sharing.getByLabel('User or group').fill('bob');
   await sharing.getByRole('button', { name: 'Share' }).click();
-  await sharing.getByText('not accepted yet').waitFor();
+  await sharing.getByText('pending', { exact: true }).waitFor();
   await other.bringToFront();
   await other.goto(`${given.urls[0]}/#/shared`);
   await other.getByRole('button', { name: `Accept ${SEEN}` }).waitFor();

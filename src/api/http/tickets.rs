@@ -9,7 +9,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::request::{Json, file_ref};
 use super::routing::holder;
-use super::view;
+use super::{view, zip};
 use crate::connection;
 use crate::error::{HttpError, HttpResult};
 use crate::http::state::ApiState;
@@ -24,6 +24,9 @@ use ringmaster_protocol::versions::{ReadTicket, TicketFor};
 
 /// What a name may have in `filename*` as it is (RFC 8187), and what every list of characters agrees on.
 pub(super) const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// A longer list of names is shortened. Percent-encoding can triple its length, and proxies accept URLs of about 8 KiB.
+const MAX_PLAIN_NAMES_BYTES: usize = 1024;
 
 /// A url that reads one version of a file, the present one where none is named, or a directory as an archive.
 pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpResult<Body<ReadTicket>> {
@@ -48,7 +51,9 @@ pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpRe
         "/read"
     } else {
         if let Some(names) = &asked.names {
-            say("names", names);
+            let is_long = names.len() > MAX_PLAIN_NAMES_BYTES;
+            let short = if is_long { zip::shorten(&caller, &stat, names).await? } else { None };
+            say("names", short.as_ref().unwrap_or(names));
         }
         "/zip"
     };

@@ -5,6 +5,7 @@
 //! bytes come from its next copy where one fails; the download breaks off where the node dies, or a file cannot be read.
 
 mod names;
+mod selection;
 mod writer;
 
 use std::collections::HashSet;
@@ -36,6 +37,8 @@ use writer::Writer;
 const MOST: usize = 50_000;
 /// Entries of one read.
 const PAGE: usize = 1000;
+/// The most entries of a directory that are listed to encode or decode a selection. All of them are held in memory.
+const MAX_LISTED: usize = 200_000;
 /// Bytes that are sent together, where there are as many.
 const TOGETHER: usize = 64 * 1024;
 
@@ -43,7 +46,7 @@ pub(crate) async fn zip(Reader(caller): Reader, Query(asked): Query<ZipName>) ->
     let name = FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner };
     let directory = caller.stat(file_ref(&name)?).await?;
     if directory.content.is_some() {
-        return Err(ApiError::invalid("this is a file: read it with GET /read").into());
+        return Err(ApiError::invalid("the path is a file, not a directory: download it with GET /read").into());
     }
     Ok(archive(caller, &directory, asked.names.as_deref(), asked.download).await?)
 }
@@ -61,7 +64,7 @@ pub(super) async fn archive(
     let archive = Archive { caller, left: entries.into_iter(), open: None, writer: Some(Writer::default()) };
     let bytes = stream::try_unfold(archive, |mut archive| async move {
         let bytes = archive.next().await.inspect_err(|error| {
-            tracing::warn!(error = error.detail, cause = ?error.cause, "an archive broke off on its way to its reader");
+            tracing::warn!(error = error.detail, cause = ?error.cause, "a zip download was interrupted");
         });
         let bytes = bytes.map_err(|error| io::Error::other(error.detail))?;
         Ok::<_, io::Error>(bytes.map(|bytes| (bytes, archive)))
@@ -79,12 +82,61 @@ pub(super) fn name_of(stat: &Stat) -> &str {
     stat.path.split_last().map_or("", |(_, name)| name)
 }
 
+/// A short equivalent of `names` for a URL. `None` if the directory has more than [`MAX_LISTED`] entries.
+pub(super) async fn shorten(caller: &Caller, directory: &Stat, names: &str) -> ApiResult<Option<String>> {
+    let Some(entries) = entries_by_id(caller, directory).await? else { return Ok(None) };
+    let mut wanted: HashSet<&str> = names.split('/').collect();
+    let selected: Vec<bool> = entries.iter().map(|entry| wanted.remove(entry.name.as_str())).collect();
+    if !wanted.is_empty() {
+        let detail = "a selected item is not in the directory: reload the listing and select again";
+        return Err(ApiError::new(Code::NotFound, detail));
+    }
+    Ok(Some(selection::encode(&ids_of(&entries), &selected)))
+}
+
+/// The entries that a result of [`shorten`] stands for, sorted by name.
+async fn expand(caller: &Caller, directory: &Stat, text: &str) -> ApiResult<Vec<Entry>> {
+    let stale = || ApiError::invalid("the selection does not match the directory any more: start the download again");
+    let entries = entries_by_id(caller, directory).await?.ok_or_else(stale)?;
+    let selected = selection::decode(text, &ids_of(&entries)).ok_or_else(stale)?;
+    let mut entries: Vec<Entry> =
+        entries.into_iter().zip(selected).filter_map(|(entry, is_selected)| is_selected.then_some(entry)).collect();
+    entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    Ok(entries)
+}
+
+/// `None` if the directory has more than [`MAX_LISTED`] entries.
+async fn entries_by_id(caller: &Caller, directory: &Stat) -> ApiResult<Option<Vec<Entry>>> {
+    let (mut entries, mut cursor) = (Vec::new(), Some(None));
+    while let Some(from) = cursor {
+        let page = caller.list(FileRef::Id(directory.file_id), Paging { cursor: from, limit: PAGE }).await?;
+        entries.extend(page.stats.iter().map(Entry::of));
+        if entries.len() > MAX_LISTED {
+            return Ok(None);
+        }
+        cursor = page.next.map(Some);
+    }
+    entries.sort_unstable_by_key(|entry| entry.file_id.0);
+    Ok(Some(entries))
+}
+
+fn ids_of(entries: &[Entry]) -> Vec<FileId> {
+    entries.iter().map(|entry| entry.file_id).collect()
+}
+
 struct Entry {
     file_id: FileId,
     /// In the archive. That of a directory ends with `/`.
     name: String,
     is_directory: bool,
     modified_at: WallTime,
+}
+
+impl Entry {
+    fn of(stat: &Stat) -> Self {
+        let (name, is_directory) = (name_of(stat).to_owned(), stat.content.is_none());
+        Self { file_id: stat.file_id, name, is_directory, modified_at: stat.modified_at }
+    }
 }
 
 /// Finds the entries of an archive.
@@ -100,7 +152,11 @@ struct Walk {
 impl Walk {
     async fn over(caller: &Caller, directory: &Stat, names: Option<&str>) -> ApiResult<Vec<Entry>> {
         let mut walk = Self::default();
-        if let Some(names) = names {
+        if let Some(text) = names.filter(|names| names.starts_with(selection::PREFIX)) {
+            for entry in expand(caller, directory, text).await? {
+                walk.add(entry)?;
+            }
+        } else if let Some(names) = names {
             let (above, mut seen) = (directory.path.to_string(), HashSet::new());
             for name in names.split('/') {
                 if !seen.insert(name) {
@@ -108,12 +164,12 @@ impl Walk {
                 }
                 let path = format!("{}/{name}", above.trim_end_matches('/'));
                 let at = path_ref(&path, Some(&directory.owner))?;
-                walk.add(&caller.stat(FileRef::Path(at)).await?)?;
+                walk.add(Entry::of(&caller.stat(FileRef::Path(at)).await?))?;
             }
         } else if directory.path.is_root() {
             walk.left.push((directory.file_id, String::new()));
         } else {
-            walk.add(directory)?;
+            walk.add(Entry::of(directory))?;
         }
         walk.name_added("");
         while let Some((directory, name)) = walk.left.pop() {
@@ -125,7 +181,7 @@ impl Walk {
                 };
                 cursor = page.next.map(Some);
                 for stat in &page.stats {
-                    walk.add(stat)?;
+                    walk.add(Entry::of(stat))?;
                 }
             }
             walk.name_added(&name);
@@ -133,14 +189,13 @@ impl Walk {
         Ok(walk.found)
     }
 
-    fn add(&mut self, stat: &Stat) -> ApiResult<()> {
+    fn add(&mut self, entry: Entry) -> ApiResult<()> {
         if self.found.len() == MOST {
-            let detail =
-                "an archive has 50,000 files and directories at most: ask for less at once, or use `ringmaster get -r`";
+            let detail = "a zip archive is limited to 50,000 files and directories: select fewer, or use \
+                          `ringmaster get -r`";
             return Err(ApiError::invalid(detail));
         }
-        let (name, is_directory) = (name_of(stat).to_owned(), stat.content.is_none());
-        self.found.push(Entry { file_id: stat.file_id, name, is_directory, modified_at: stat.modified_at });
+        self.found.push(entry);
         Ok(())
     }
 

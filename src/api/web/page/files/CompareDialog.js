@@ -12,11 +12,13 @@ import { TEXT_BYTES, beginning } from './text.js';
 const LONGEST_MS = 2_000;
 /** Of what is equal, so many lines are shown around a change. */
 const AROUND = 3;
+/** The page renders this many lines in about a second. */
+const MAX_LINES = 5_000;
 
 const lines = Object.assign(new Diff(), { tokenize: (text) => text.split(/(?<=\n)/) });
 
 /** `[{mark, text}]`: lines that came (`+`), went (`-`) or stayed, and gaps (`…`) where many stayed. Null where all is new. */
-function compared(old, now) {
+export function compared(old, now) {
   const parts = lines.diff(old, now, { timeout: LONGEST_MS });
   return (
     parts?.flatMap(({ added, removed, value }, at) => {
@@ -28,25 +30,30 @@ function compared(old, now) {
   );
 }
 
+/** Shows a result of `compared`. */
+export function Changes({ found }) {
+  if (found === null) return html`<p class="nothing">${say('compare.other')}</p>`;
+  if (found.every(({ mark }) => mark === ' ' || mark === '…')) return html`<p class="nothing">${say('compare.same')}</p>`;
+  return html`
+    <pre class="changes" tabindex="0">${found.slice(0, MAX_LINES).map(({ mark, text }) => {
+      const Kind = { '+': 'ins', '-': 'del' }[mark] ?? 'span';
+      return html`<${Kind} data-mark=${mark}>${text}<//>`;
+    })}</pre>
+    ${found.length > MAX_LINES && html`<p class="nothing">${say('compare.cut', { count: MAX_LINES })}</p>`}
+  `;
+}
+
 export function CompareDialog({ file, version, close }) {
   const { value, error } = useAnswer(async (signal) => {
     const old = { ...file, version: version.version, size: version.size };
     const texts = await Promise.all([old, file].map((one) => beginning(one, signal)));
     return { found: compared(...texts) };
   });
-  const same = value?.found?.every(({ mark }) => mark === ' ' || mark === '…');
   return html`
     <${Dialog} title=${say('compare.title', { name: nameOf(file.path), time: moment(version.made_at) })} kind="wide" close=${close}>
       <${Failure} error=${error} />
       ${!value && !error && html`<p class="nothing" aria-busy="true">…</p>`}
-      ${value?.found === null && html`<p class="nothing">${say('compare.other')}</p>`}
-      ${same && html`<p class="nothing">${say('compare.same')}</p>`}
-      ${value?.found && !same && html`
-        <pre class="changes" tabindex="0">${value.found.map(({ mark, text }) => {
-          const Kind = { '+': 'ins', '-': 'del' }[mark] ?? 'span';
-          return html`<${Kind} data-mark=${mark}>${text}<//>`;
-        })}</pre>
-      `}
+      ${value && html`<${Changes} found=${value.found} />`}
       ${Math.max(file.size, version.size) > TEXT_BYTES && html`<p class="nothing">${say('compare.beginning')}</p>`}
     <//>
   `;

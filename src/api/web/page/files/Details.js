@@ -40,7 +40,8 @@ function About({ entry }) {
     <dl class="facts">
       ${isFile && html`<${Fact} name=${say('size')}>${bytes(known.size)}<//>`}
       ${isFile && html`<${Fact} name=${say('details.kind')}>${known.content_type}<//>`}
-      <${Fact} name=${say('changed')}>${moment(known.modified_at)}<//>
+      <${Fact} name=${say('changed')}>${moment(known.mtime ?? known.modified_at)}<//>
+      ${known.mtime && html`<${Fact} name=${say('details.uploaded')}>${moment(known.modified_at)}<//>`}
       <${Fact} name=${say('details.created')}>${moment(known.created_at)}<//>
       <${Fact} name=${say('details.owner')}>${known.owner}<//>
       ${value?.replicas?.length > 0 && html`<${Fact} name=${say('details.copies')}>${copies(value.replicas)}<//>`}

@@ -7,13 +7,14 @@ import { ticket } from '../calls/tickets.js';
 import { Failure } from '../parts/Form.js';
 import { Icon, drawingOf } from '../parts/Icon.js';
 import { html, useEffect, useMemo, useRef, useState } from '../base/preact.js';
-import { TEXT_BYTES, beginning, isText, read } from './text.js';
+import { Markdown } from '../markdown/Markdown.js';
+import { TEXT_BYTES, beginning, isMarkdown, isText, read, typeOf } from './text.js';
 
 /** A longer PDF is for the reader's own program: the page has to hold what it shows. */
 const PDF_BYTES = 100 * 1024 * 1024;
 
 function kindOf(file) {
-  const type = (file.content_type ?? '').split(';')[0];
+  const type = typeOf(file);
   if (/^image\//.test(type)) return Picture;
   if (/^video\//.test(type)) return Film;
   if (/^audio\//.test(type)) return Film;
@@ -22,9 +23,10 @@ function kindOf(file) {
   return None;
 }
 
-export function Preview({ file }) {
+/** `source` shows Markdown unformatted. */
+export function Preview({ file, source }) {
   const Kind = kindOf(file);
-  return html`<${Kind} file=${file} />`;
+  return html`<${Kind} file=${file} source=${source} />`;
 }
 
 const None = ({ file }) => html`
@@ -69,13 +71,13 @@ function Film({ file }) {
   return html`<${Kind} ref=${player} src=${url} controls onTimeUpdate=${note} onError=${failed} aria-label=${nameOf(file.path)} />`;
 }
 
-function Text({ file }) {
+function Text({ file, source }) {
   const { value, error } = useAnswer((signal) => beginning(file, signal), [file.file_id, file.version]);
   if (error) return html`<${Failure} error=${error} />`;
   if (value === null) return null;
   return html`
     <div class="page-of-text" tabindex="0">
-      <pre>${value}</pre>
+      ${isMarkdown(file) && !source ? html`<${Markdown} file=${file} text=${value} />` : html`<pre>${value}</pre>`}
       ${file.size > TEXT_BYTES && html`<p class="nothing">${say('viewer.more')}</p>`}
     </div>
   `;

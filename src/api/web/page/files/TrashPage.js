@@ -2,6 +2,7 @@
 import { above, bytes, nameOf, moment, when } from '../base/format.js';
 import { useAnswer } from '../base/poll.js';
 import { linkTo } from '../base/route.js';
+import { useTask } from '../base/task.js';
 import { say } from '../base/words.js';
 import { get, post } from '../calls/call.js';
 import { Confirm, ask } from '../parts/Confirm.js';
@@ -9,7 +10,8 @@ import { Failure } from '../parts/Form.js';
 import { Icon } from '../parts/Icon.js';
 import { attempt, tell } from '../parts/Notes.js';
 import { another } from '../uploads/names.js';
-import { html } from '../base/preact.js';
+import { html, useState } from '../base/preact.js';
+import { each } from './actions.js';
 
 async function load(signal) {
   const entries = [];
@@ -43,6 +45,21 @@ async function erase(file) {
 
 export function TrashPage() {
   const { value: entries, error, again } = useAnswer(load, []);
+  const [chosen, setChosen] = useState(new Set());
+  const selected = entries?.filter((entry) => chosen.has(entry.file_id)) ?? [];
+  const toggle = ({ file_id: id }) => setChosen((known) => new Set(known.has(id) ? [...known].filter((other) => other !== id) : [...known, id]));
+  const toggleAll = () => setChosen(new Set(selected.length === entries.length ? [] : entries.map((entry) => entry.file_id)));
+  const [restoreSelected, { busy }] = useTask(async () => {
+    // Folders first: restoring a file creates its missing parent, which would take the name of the deleted folder.
+    const depth = (entry) => entry.path.split('/').length;
+    const done = await each([...selected].sort((a, b) => depth(a) - depth(b)), restore, 1);
+    if (done.length > 0) tell(say('trash.restoredMany', { count: done.length }));
+    again();
+  });
+  const eraseSelected = async () => {
+    const question = say('trash.eraseMany.ask', { count: selected.length });
+    if (await ask(Confirm, { title: say('trash.erase'), question, label: say('trash.erase'), work: () => each(selected, erase) })) again();
+  };
   const back = (entry) =>
     attempt(async () => {
       const { path } = await restore(entry);
@@ -62,9 +79,19 @@ export function TrashPage() {
       </div>
       <${Failure} error=${error} />
       ${entries?.length === 0 && html`<div class="empty"><p>${say('trash.nothing')}</p></div>`}
+      ${entries?.length > 0 && html`
+        <div class="trash-selection">
+          <label><input type="checkbox" checked=${selected.length === entries.length} onChange=${toggleAll} /> ${say('files.selectAll')}</label>
+          ${selected.length > 0 && html`
+            <button type="button" class="link" disabled=${busy} onClick=${restoreSelected}>${say('trash.restoreMany', { count: selected.length })}</button>
+            <button type="button" class="link" disabled=${busy} onClick=${eraseSelected}>${say('trash.eraseMany', { count: selected.length })}</button>
+          `}
+        </div>
+      `}
       <ul class="rows trash">
         ${entries?.map((entry) => html`
           <li key=${entry.file_id}>
+            <input type="checkbox" checked=${chosen.has(entry.file_id)} aria-label=${say('files.select', { name: nameOf(entry.path) })} onChange=${() => toggle(entry)} />
             <${Icon} name=${entry.kind === 'directory' ? 'folder' : 'file'} />
             <span class="what"><strong>${nameOf(entry.path)}</strong> <small>${say('trash.from')} <a href=${linkTo(above(entry.path))}>${nameOf(above(entry.path)) || say('files')}</a></small></span>
             <span class="size">${bytes(entry.size)}</span>

@@ -5,7 +5,7 @@ import { get, post } from '../calls/call.js';
 import { download } from '../calls/tickets.js';
 import { ask } from '../parts/Dialog.js';
 import { complain, tell } from '../parts/Notes.js';
-import { another } from '../uploads/names.js';
+import { another, checkedName } from '../uploads/names.js';
 import { MoveDialog } from './MoveDialog.js';
 import { NewFolderDialog } from './NewFolderDialog.js';
 import { ShareDialog } from './ShareDialog.js';
@@ -14,7 +14,7 @@ import { changed } from './listing.js';
 const AT_ONCE = 4;
 
 /** Does the same with each, a few at a time; answers those with which it went well, and complains about the first that failed. */
-async function each(entries, work) {
+export async function each(entries, work, atOnce = AT_ONCE) {
   const [rest, done] = [[...entries], []];
   let failed = null;
   const lane = async () => {
@@ -25,7 +25,7 @@ async function each(entries, work) {
       );
     }
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, lane));
+  await Promise.all(Array.from({ length: atOnce }, lane));
   changed();
   if (failed) complain(failed);
   return done;
@@ -34,6 +34,7 @@ async function each(entries, work) {
 const what = (entries) => ({ count: entries.length, name: nameOf(entries[0]?.path ?? '') });
 
 export async function remove(entries) {
+  const retention = await get('/retention', { file_id: entries[0].file_id }, { patience: 0 }).catch(() => null);
   const done = await each(entries, ({ file_id }) => post('/delete', { file_id, recursive: true }));
   if (done.length === 0) return;
   const back = async () => {
@@ -45,13 +46,16 @@ export async function remove(entries) {
       }),
     );
   };
-  // The trash is its owner's.
-  tell(say('files.deleted', what(done)), done[0].permission === 'owner' ? back : null);
+  if (retention?.effective.trash_ms === 0) tell(say('files.deleted.noTrash', what(done)));
+  else if (done[0].permission === 'owner') tell(say('files.deleted', what(done)), back);
+  else tell(say('files.deleted.shared', { ...what(done), owner: done[0].owner }));
 }
 
-export async function rename(entry, name) {
-  const to = below(above(entry.path), name.trim());
-  if (to === entry.path || !name.trim()) return;
+export async function rename(entry, typed) {
+  if (typed === nameOf(entry.path) || !typed.trim()) return;
+  const name = checkedName(typed);
+  const to = below(above(entry.path), name);
+  if (to === entry.path) return;
   await post('/move', { from: entry.path, to, owner: entry.owner });
   changed();
   tell(say('files.renamed', { name }), async () => {
@@ -112,5 +116,6 @@ export async function newFolder(directory, owner) {
 export async function fetchAll(entries) {
   if (entries.length === 1) return download(entries[0]);
   const [{ path, owner }] = entries;
+  if (entries.some((entry) => above(entry.path) !== above(path))) throw new Error(say('download.oneFolder'));
   return download(await get('/stat', { path: above(path), owner }), { names: entries.map((entry) => nameOf(entry.path)) });
 }

@@ -8,7 +8,19 @@ import { session } from '../calls/session.js';
 
 const FIRST = 16 * 1024 * 1024;
 
-const known = kept(localStorage, 'ringmaster.uploads', {});
+/** Read from storage at each use, because other tabs write it too. */
+const known = () => kept(localStorage, 'ringmaster.uploads', {});
+
+const lockName = (upload) => `ringmaster.upload.${upload}`;
+/** For each upload that this tab has claimed, the function that releases its lock. */
+const claims = new Map();
+
+/** Marks an upload as this tab's until it ends or the tab closes. Browsers offer locks only over HTTPS and on localhost. */
+export function claim(upload) {
+  if (claims.has(upload)) return;
+  const ended = new Promise((release) => claims.set(upload, release));
+  navigator.locks?.request(lockName(upload), { mode: 'shared' }, () => ended);
+}
 
 /** Those that wait for their files: `{upload, path, owner, name, size, offset}`. */
 export const waiting = store([]);
@@ -29,22 +41,26 @@ async function markOf(file) {
 export async function remember({ upload, file, path, owner, replaces }) {
   const mark = await markOf(file);
   const row = { user: session.get()?.user_id, path, owner, replaces, name: file.name, size: file.size, time: file.lastModified, mark };
-  known.set((all) => ({ ...all, [upload]: row }));
+  known().set((all) => ({ ...all, [upload]: row }));
 }
 
 export function forget(upload) {
-  known.set(({ [upload]: _, ...others }) => others);
+  claims.get(upload)?.();
+  claims.delete(upload);
+  known().set(({ [upload]: _, ...others }) => others);
   waiting.set((rows) => rows.filter((row) => row.upload !== upload));
 }
 
 /** Asks how far those have come that nobody sends any more. */
 export async function lookForBegun() {
-  const own = Object.entries(known.get()).filter(([, row]) => row.user === session.get()?.user_id);
+  const own = Object.entries(known().get()).filter(([, row]) => row.user === session.get()?.user_id);
   if (own.length === 0) return;
   const { uploads } = await get('/uploads', { limit: 1000 });
+  const held = (await navigator.locks?.query())?.held ?? [];
+  const isClaimed = (upload) => held.some(({ name }) => name === lockName(upload));
   const found = new Map(uploads.map((upload) => [upload.upload_id, upload]));
   for (const [upload] of own.filter(([id]) => !found.has(id))) forget(upload);
-  waiting.set(own.filter(([id]) => found.has(id)).map(([upload, row]) => ({ upload, ...row, offset: found.get(upload).offset })));
+  waiting.set(own.filter(([id]) => found.has(id) && !isClaimed(id)).map(([upload, row]) => ({ upload, ...row, offset: found.get(upload).offset })));
 }
 
 /** What was begun with this file, where it is the same one. */

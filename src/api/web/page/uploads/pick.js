@@ -1,5 +1,11 @@
 /** Files from wherever a person takes them: `{file, path}` with the path below where they go to. */
 
+/** The end of the year 9999, the latest time that the cluster stores. */
+const MAX_MTIME_MS = 253_402_300_799_999;
+
+/** A file's modification time in seconds since 1970, as text. Null if the cluster cannot store it. */
+export const mtimeOf = ({ lastModified: ms }) => (ms >= 0 && ms <= MAX_MTIME_MS ? (ms / 1000).toFixed(3) : null);
+
 /** What was dropped, folders with all that is in them. Empty folders come as `{path}`. */
 export async function dropped(transfer) {
   // All have to be asked at once: afterwards the browser forgets them.

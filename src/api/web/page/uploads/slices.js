@@ -4,7 +4,8 @@
  */
 import { freshKey, isPassing, pause, problemOf, query, unreachable } from '../calls/call.js';
 import { leave, nodes } from '../calls/nodes.js';
-import { forget, remember } from './begun.js';
+import { claim, forget, remember } from './begun.js';
+import { mtimeOf } from './pick.js';
 import { send } from './send.js';
 
 export const SLICE = 16 * 1024 * 1024;
@@ -32,7 +33,9 @@ const failed = ({ status, text }) => problemOf(status, text);
 
 async function begin(item, signal) {
   const type = btoa(item.file.type || 'application/octet-stream');
-  const headers = { ...TUS, 'Upload-Length': item.file.size, 'Upload-Metadata': `filetype ${type}`, 'Idempotency-Key': freshKey() };
+  const mtime = mtimeOf(item.file);
+  const metadata = `filetype ${type}${mtime ? `,mtime ${btoa(mtime)}` : ''}`;
+  const headers = { ...TUS, 'Upload-Length': item.file.size, 'Upload-Metadata': metadata, 'Idempotency-Key': freshKey() };
   const target = { path: item.path, owner: item.owner, update: item.replaces || null };
   const answer = await insist('POST', `/uploads${query(target)}`, { headers, signal });
   if (answer.status !== 201) throw failed(answer);
@@ -57,6 +60,7 @@ export async function sendSlices(item, { told, signal }) {
     await remember(item);
     at = { offset: 0, isFile: false };
   }
+  claim(item.upload);
   let moved = Date.now();
   while (!at.isFile) {
     told(at.offset);
