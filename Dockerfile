@@ -22,6 +22,8 @@ RUN scripts/rocksdb
 
 COPY docs/openapi.json docs/
 COPY src src
+# The commit that `ringmaster --version` prints.
+ARG RINGMASTER_COMMIT
 RUN --mount=type=cache,target=/ringmaster/target \
     cargo build --release --locked && strip -o /usr/local/bin/ringmaster target/release/ringmaster
 

@@ -4,13 +4,13 @@
 # $TOOLS/bin has links to the programs. Start reading at `install_tool`.
 # shellcheck shell=bash
 
-# The Python and JavaScript tools are pinned in scripts/lint/requirements.txt and scripts/lint/package-lock.json.
+# The other tools are pinned in the files that `python_requirements` names and in scripts/lint/package-lock.json.
 declare -A TOOL_VERSIONS=(['cargo-nextest']=0.9.132 ['cargo-deny']=0.19.0 ['cargo-deb']=3.8.0 ['shellcheck']=0.11.0)
 
 # tool_source TOOL: prints where the tool comes from. conda-forge has binaries, which saves minutes of compiling.
 tool_source() {
     case $1 in
-    python-linters) echo PyPI ;;
+    python-linters | zig) echo PyPI ;;
     javascript-linters) echo npm ;;
     cargo-deb) echo crates.io ;;
     cargo-*) if command -v micromamba >/dev/null; then echo conda-forge; else echo crates.io; fi ;;
@@ -24,14 +24,19 @@ tool_programs() {
     case $1 in
     python-linters) echo ruff mypy ;;
     javascript-linters) echo biome tsc ;;
+    zig) echo python-zig cargo-zigbuild ;;
     *) echo "$1" ;;
     esac
+}
+
+python_requirements() {
+    if [ "$1" = zig ]; then echo "$ROOT/scripts/lib/zig-requirements.txt"; else echo "$ROOT/scripts/lint/requirements.txt"; fi
 }
 
 tool_folder() {
     local version
     case $(tool_source "$1") in
-    PyPI) version=$(sha256sum <"$ROOT/scripts/lint/requirements.txt" | cut -c 1-12) ;;
+    PyPI) version=$(sha256sum <"$(python_requirements "$1")" | cut -c 1-12) ;;
     npm) version=$(sha256sum <"$ROOT/scripts/lint/package-lock.json" | cut -c 1-12) ;;
     apt) version=unpacked ;;
     *) version=${TOOL_VERSIONS[$1]} ;;
@@ -94,7 +99,7 @@ install_tool() {
         ;;
     PyPI)
         python3 -m venv "$folder" &&
-            "$folder/bin/pip" install --quiet --disable-pip-version-check --no-compile -r "$ROOT/scripts/lint/requirements.txt"
+            "$folder/bin/pip" install --quiet --disable-pip-version-check --no-compile -r "$(python_requirements "$tool")"
         ;;
     npm)
         mkdir "$folder" && cp "$ROOT"/scripts/lint/package{,-lock}.json "$folder" &&
