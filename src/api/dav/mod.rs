@@ -26,7 +26,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
-use axum::middleware;
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, options};
 
@@ -44,12 +44,16 @@ const ALLOWED: &str = "OPTIONS, GET, HEAD, PUT, DELETE, MKCOL, COPY, MOVE, PROPF
 pub(super) fn router(node: App) -> Router {
     let paths =
         ["/dav", "/dav/", "/dav/{*path}", "/shared/", "/shared/{owner}", "/shared/{owner}/", "/shared/{owner}/{*path}"];
-    let finished = middleware::from_fn_with_state((node.clone(), "webdav"), finish);
+    let finished = middleware::from_fn_with_state(node.clone(), finished);
     let trees = paths.into_iter().fold(Router::new(), |router, path| router.route(path, any(answer)));
     let trees =
         trees.layer(finished.clone()).layer(middleware::from_fn_with_state((node.clone(), ALLOWED), cors::allow));
     // Explorer asks at the root whether there is WebDAV.
     Router::new().route("/", options(what_there_is)).layer(finished).merge(trees).with_state(node)
+}
+
+async fn finished(State(node): State<App>, request: Request, next: Next) -> Response {
+    finish(&node, "webdav", request, |request| next.run(request)).await
 }
 
 async fn what_there_is() -> Response {

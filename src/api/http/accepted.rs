@@ -4,7 +4,7 @@
 //! it has a meaning in this API, or an obvious one elsewhere, and the call does not implement it: `POST /delete` with
 //! `version` must not delete the whole file, and `POST /trash/empty?file_id=7` must not empty the whole trash.
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, header};
 use axum::middleware::Next;
@@ -72,6 +72,7 @@ impl Accepted {
             "/ticket" => ("", Lenient("file_id path owner version"), false),
             // The form of a link's page is posted to the URL of that page.
             "/link/{link}" => ("path", NotJson, false),
+            "/link/{link}/{name}" => ("", NotJson, false),
             "/logout" | "/oidc/unlink" | "/keys/{access_key}" | "/admin/secret" | "/admin/check" => {
                 ("", NotJson, false)
             }
@@ -90,14 +91,15 @@ impl Accepted {
 
     fn check_headers(self, method: &Method, headers: &HeaderMap) -> ApiResult<()> {
         let refuse = |name: &str, advice: &str| {
-            if headers.contains_key(name) {
-                return Err(ApiError::invalid(format!("this call does not support the header {name}: {advice}")));
+            // A request has few headers, so comparing them is cheaper than parsing and hashing the name.
+            if headers.keys().any(|sent| sent.as_str().eq_ignore_ascii_case(name)) {
+                return Err(ApiError::invalid(format!("this endpoint does not support the header {name}: {advice}")));
             }
             Ok(())
         };
         if !self.conditions {
             for name in ["If-Match", "If-None-Match", "If-Unmodified-Since"] {
-                refuse(name, "leave it out to make the change unconditionally")?;
+                refuse(name, "omit it to make the change unconditionally")?;
             }
         }
         if !self.content_range {
@@ -107,7 +109,7 @@ impl Accepted {
         refuse("If", "send If-Match or Lock-Token")?;
         refuse("Upload-Concat", "send the file as one upload, or use /uploads/parts")?;
         if headers.get(METHOD_OVERRIDE).is_some_and(|named| named != method.as_str()) {
-            refuse("X-HTTP-Method-Override", "use that method itself")?;
+            refuse("X-HTTP-Method-Override", "use the method directly")?;
         }
         let trailers = headers.get_all(header::TRAILER).iter().filter_map(|line| line.to_str().ok());
         let names_digest = |line: String| ["digest", "md5", "checksum"].iter().any(|word| line.contains(word));
@@ -165,22 +167,22 @@ fn resembles(list: &str, name: &str) -> bool {
 
 fn unsupported(kind: &str, name: &str) -> ApiError {
     ApiError::invalid(format!(
-        "this call does not support the {kind} `{name:.64}`, and nothing was changed: /docs shows what it takes"
+        "this endpoint does not support the {kind} `{name:.64}`, and nothing was changed: see /docs for its parameters"
     ))
 }
 
-/// The layer around each call that can change data. It leaves JSON bodies to their extractor.
-pub(super) async fn guard(State(accepted): State<Accepted>, request: Request, next: Next) -> Response {
-    if request.method().is_safe() {
-        return next.run(request).await;
+/// Checks a request that can change data before `next` handles it. JSON bodies are checked by their extractor.
+pub(super) async fn guard(accepted: Option<Accepted>, mut request: Request, next: Next) -> Response {
+    if let Some(accepted) = accepted.filter(|_| !request.method().is_safe()) {
+        let (mut parts, body) = request.into_parts();
+        if let Err(error) = accepted.check_head(&parts) {
+            linger(body, &parts.headers);
+            return HttpError(error).into_response();
+        }
+        parts.extensions.insert(accepted);
+        request = Request::from_parts(parts, body);
     }
-    let (mut parts, body) = request.into_parts();
-    if let Err(error) = accepted.check_head(&parts) {
-        linger(body, &parts.headers);
-        return HttpError(error).into_response();
-    }
-    parts.extensions.insert(accepted);
-    next.run(Request::from_parts(parts, body)).await
+    next.run(request).await
 }
 
 #[cfg(test)]

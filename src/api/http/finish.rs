@@ -2,9 +2,8 @@
 
 use std::time::Instant;
 
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{MatchedPath, Request};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use super::auth::sent;
@@ -46,15 +45,16 @@ const METHODS: [&str; 14] = [
 const STRANGERS_CALLS: [&str; 9] =
     ["/signup", "/login", "/oidc/begin", "/oidc/callback", "/oidc/login", "/healthz", "/readyz", "/", "/join"];
 
-/// Gives the request its id, and writes the problem document of what failed. The one place where
-/// a failed request is logged.
-pub(crate) async fn finish(
-    State((node, door)): State<(super::App, &'static str)>,
+/// Assigns the request's id and deadline, counts it under `api`, and turns an error into a problem document. This is the only
+/// place where a failed request is logged.
+pub(crate) async fn finish<F: Future<Output = Response>>(
+    node: &super::App,
+    api: &'static str,
     mut request: Request,
-    next: Next,
+    next: impl FnOnce(Request) -> F,
 ) -> Response {
     let begun = Instant::now();
-    let asked = Asked { door, call: call(&request) };
+    let asked = Asked { door: api, call: call(&request) };
     let id = request_id(&request).unwrap_or_else(|| hex::encode(node.clock.random::<8>()));
     let method = request.method().clone();
     let moves_bytes = moves_bytes(&request);
@@ -67,11 +67,11 @@ pub(crate) async fn finish(
     let span = tracing::info_span!(
         "request", request_id = %id, node_id = %node.node_id, method = %method, route = %route, from, https
     );
-    let asker = Asker::of(&node, &request);
+    let asker = Asker::of(node, &request);
     let expectation = Expectation::watch(&mut request);
     let mut response = {
         use tracing::Instrument as _;
-        let answer = in_request(&id, next.run(request).instrument(span.clone()));
+        let answer = in_request(&id, next(request).instrument(span.clone()));
         if moves_bytes {
             answer.await
         } else {

@@ -17,6 +17,7 @@ pub(crate) mod invites;
 pub(crate) mod keys;
 #[cfg(feature = "next-schema")]
 mod labels;
+pub(crate) mod layers;
 pub(crate) mod linger;
 pub(crate) mod links;
 pub(crate) mod locks;
@@ -33,6 +34,7 @@ mod sessions;
 pub(crate) mod sharing;
 mod shed;
 pub(crate) mod state;
+mod thumbnails;
 pub(crate) mod tickets;
 pub(crate) mod uploads;
 pub(crate) mod usage;
@@ -43,7 +45,6 @@ pub(crate) mod write;
 pub(crate) mod zip;
 
 use axum::Router;
-use axum::middleware;
 use axum::routing::{delete, get, head};
 
 use super::web;
@@ -69,7 +70,15 @@ fn routes() -> Vec<Route> {
         Route::post("/sessions/end", sessions::end),
         Route::get_and_post("/keys", keys::list, keys::make),
         Route::with("/keys/{access_key}", "DELETE", delete(keys::revoke)),
-        Route::get_and_post("/link/{link}", links::open, links::visit).of(Class::Reads),
+        Route::get("/links", keys::links),
+        Route::post("/links/upload", keys::make_upload_link),
+        Route::with(
+            "/link/{link}",
+            "GET, HEAD, POST",
+            get(links::open).post(links::visit).put(links::upload::put_without_name),
+        )
+        .of(Class::Reads),
+        Route::put("/link/{link}/{name}", links::upload::put),
         Route::get("/groups", groups::own),
         Route::get_and_post("/groups/members", groups::members, groups::set_member),
         Route::post("/groups/members/remove", groups::remove_member),
@@ -79,16 +88,19 @@ fn routes() -> Vec<Route> {
         Route::put_or_post("/write", write::write),
         Route::put_or_post("/update", write::update),
         Route::get("/read", read::read),
+        Route::with("/thumbnail", "GET, HEAD", thumbnails::handler()).of(Class::Reads),
         Route::get("/zip", zip::zip),
         Route::post("/ticket", tickets::make).of(Class::Reads),
         Route::get_and_post("/share", sharing::shares, sharing::share),
         Route::post("/unshare", sharing::unshare),
         Route::get("/shared", sharing::shared).of(Class::Listings),
+        Route::get("/shares/given", sharing::given).of(Class::Listings),
         Route::post("/shares/leave", sharing::leave),
         Route::get("/shares/waiting", sharing::waiting),
         Route::post("/shares/answer", sharing::answer),
         Route::get("/all", entries::all).of(Class::Listings),
         Route::get("/list", entries::list).of(Class::Listings),
+        Route::get("/search", entries::search).of(Class::Listings),
         Route::get("/stat", entries::stat),
         Route::get_and_post("/properties", properties::list, properties::set),
         Route::post("/mkdir", entries::mkdir),
@@ -131,6 +143,7 @@ fn routes() -> Vec<Route> {
         Route::post("/locks/break", locks::break_lock),
         Route::get("/locks", locks::locks).of(Class::Listings),
         Route::get("/cluster", cluster::cluster).of(Class::Cluster),
+        Route::get("/endpoints", cluster::endpoints).of(Class::Cluster),
         Route::get("/ring", cluster::ring).of(Class::Cluster),
         Route::get("/replication", cluster::replication).of(Class::Cluster),
         Route::get("/health", cluster::health).of(Class::Cluster),
@@ -175,9 +188,7 @@ pub fn calls() -> Vec<(&'static str, &'static str)> {
     routes().iter().map(Route::call).collect()
 }
 
-/// What answers users, by pages that other nodes of the cluster served too.
+/// The router of the users' port.
 pub(crate) fn router(node: App) -> Router {
-    router_of("http", routes().into_iter().map(Route::guarded).collect(), node.clone())
-        .layer(middleware::from_fn(uploads::name_version))
-        .layer(middleware::from_fn_with_state(node, web::admit))
+    router_of(layers::Callers::Users, routes().into_iter().map(Route::guarded).collect(), node)
 }

@@ -4,12 +4,12 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
 use axum::http::{HeaderValue, Method, StatusCode, header};
-use axum::middleware;
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, any, get, post, put};
 
 use super::accepted::{Accepted, METHOD_OVERRIDE, guard};
-use super::{finish, shed};
+use super::layers::{Callers, Layers, around};
 use crate::error::HttpError;
 use crate::http::state::ApiState;
 use ringmaster_directory::error::ApiError;
@@ -27,6 +27,7 @@ pub(crate) struct Route {
     class: Class,
     /// Whether `X-HTTP-Method-Override` replaces the method, as tus requires.
     method_override: bool,
+    accepted: Option<Accepted>,
 }
 
 impl Route {
@@ -48,7 +49,7 @@ impl Route {
 
     /// Methods of its own, as `allow` has them.
     pub(crate) const fn with(path: &'static str, allow: &'static str, answer: MethodRouter<ApiState>) -> Self {
-        Self { path, allow, answer, class: Class::Uploads, method_override: false }
+        Self { path, allow, answer, class: Class::Uploads, method_override: false, accepted: None }
     }
 
     pub(crate) fn get_and_post<T: 'static, U: 'static>(
@@ -74,27 +75,29 @@ impl Route {
 
     /// Refuses the parameters and headers that the call would ignore, if it can change data.
     pub(super) fn guarded(self) -> Self {
-        if self.allow == "GET, HEAD" {
-            return self;
+        let accepted = Some(Accepted::by(self.path));
+        if !self.method_override {
+            return Self { accepted, ..self };
         }
-        let answer = self.answer.layer(middleware::from_fn_with_state(Accepted::by(self.path), guard));
-        Self { answer, ..self }
+        // The guard has to see the overriding method.
+        let guard = middleware::from_fn(move |request: Request, next: Next| guard(accepted, request, next));
+        Self { answer: self.answer.layer(guard), ..self }
     }
 }
 
-/// Answers those calls, each with its layers. `door` is its name in the counts.
-pub(crate) fn router_of(door: &'static str, routes: Vec<Route>, node: App) -> Router {
-    let add = |router: Router<ApiState>, Route { path, allow, answer, class, method_override }| {
+/// Serves the routes, each inside its layers.
+pub(crate) fn router_of(callers: Callers, routes: Vec<Route>, node: App) -> Router {
+    let layers = |class, accepted| {
+        middleware::from_fn_with_state(Layers { node: node.clone(), callers, class, accepted }, around)
+    };
+    let add = |router: Router<ApiState>, Route { path, allow, answer, class, method_override, accepted }| {
         let answer = answer.fallback(move |method: Method| other_method(method, allow));
         let answer = if method_override { overridable(answer) } else { answer };
-        router.route(path, answer.layer(middleware::from_fn_with_state((node.clone(), class), shed::shed)))
+        router.route(path, answer.layer(layers(Some(class), accepted)))
     };
-    routes
-        .into_iter()
-        .fold(Router::new(), add)
-        .fallback(no_such_call)
-        .layer(middleware::from_fn_with_state((node.clone(), door), finish::finish))
-        .with_state(ApiState(node))
+    // A router's layer does not apply to the routes that are added after it.
+    let unknown = Router::new().fallback(no_such_call).layer(layers(None, None));
+    routes.into_iter().fold(unknown, add).with_state(ApiState(node))
 }
 
 /// Dispatches by `X-HTTP-Method-Override`. A layer cannot do this, because it runs after the method has been matched.

@@ -1,7 +1,6 @@
-//! The layer that refuses what is too much (`directory/service/shedding.rs`).
+//! Rejects requests while the node is overloaded (see `directory/service/shedding.rs`).
 
-use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 
 use super::App;
@@ -10,15 +9,24 @@ use super::linger::linger;
 use crate::error::HttpError;
 use ringmaster_directory::service::shedding::Class;
 
-/// The layer around each call.
-pub(super) async fn shed(State((node, class)): State<(App, Class)>, request: Request, next: Next) -> Response {
+/// Runs `next` while the request holds a slot of its class.
+pub(super) async fn shed<F: Future<Output = Response>>(
+    node: &App,
+    class: Option<Class>,
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
     let (mut parts, body) = request.into_parts();
-    match node.shedding.begin(class, user(&node, &parts)).await {
-        Ok(in_hand) => {
-            if let Some(in_hand) = &in_hand {
-                parts.extensions.insert(in_hand.claim());
+    let slot = match class {
+        Some(class) => node.shedding.begin(class, user(node, &parts)).await,
+        None => Ok(None),
+    };
+    match slot {
+        Ok(slot) => {
+            if let Some(slot) = &slot {
+                parts.extensions.insert(slot.claim());
             }
-            next.run(Request::from_parts(parts, body)).await
+            next(Request::from_parts(parts, body)).await
         }
         Err(refused) => {
             linger(body, &parts.headers);

@@ -8,7 +8,6 @@ use axum::body::Body;
 use axum::extract::{MatchedPath, Path, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 
@@ -51,11 +50,14 @@ use verified::Verified;
 const UNCOMMITTED: &str = "ringmaster-uncommitted";
 const UNDERSTOOD: &str = "creation,creation-with-upload,creation-defer-length,expiration,termination";
 
-/// The layer that names the protocol version in every response of a tus route, errors included.
-pub(super) async fn name_version(request: Request, next: Next) -> Response {
+/// Names the protocol version in every response of a tus route, errors included.
+pub(super) async fn name_version<F: Future<Output = Response>>(
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let is_tus = matches!(route, Some("/uploads" | "/uploads/{upload_id}"));
-    let mut response = next.run(request).await;
+    let mut response = next(request).await;
     if is_tus {
         response.headers_mut().insert(RESUMABLE, HeaderValue::from_static(VERSION));
         if response.status() == StatusCode::PRECONDITION_FAILED {
@@ -251,8 +253,9 @@ async fn find(caller: &Caller, id: &str, headers: &HeaderMap) -> ApiResult<Uploa
 /// The offset of a `PATCH`, and the size of the whole if the request declares it.
 fn read_patch(upload: &Upload, headers: &HeaderMap) -> ApiResult<(u64, Option<u64>)> {
     check_codings(headers)?;
-    let offset = number(headers, OFFSET)?
-        .ok_or_else(|| ApiError::invalid("Upload-Offset is missing: get the offset with HEAD, and resume from there"))?;
+    let offset = number(headers, OFFSET)?.ok_or_else(|| {
+        ApiError::invalid("Upload-Offset is missing: get the offset with HEAD, and resume from there")
+    })?;
     let range = request::text(headers, header::CONTENT_RANGE.as_str())?;
     if range.is_some_and(|range| !range.starts_with(&format!("bytes {offset}-"))) {
         return Err(ApiError::invalid("Content-Range does not start at Upload-Offset: leave it out"));

@@ -17,6 +17,7 @@ use super::http::nodes;
 use super::http::request::{Json, StrangersJson};
 use super::http::route::{Route, router_of};
 use crate::error::HttpResult;
+use crate::http::layers::Callers;
 use callers::{LockService, Operator};
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::membership::{self, FileServer};
@@ -59,7 +60,8 @@ pub fn calls() -> Vec<(&'static str, &'static str)> {
 }
 
 pub(crate) fn router(node: App) -> Router {
-    router_of("members", routes(), node.clone()).layer(middleware::map_response_with_state(node, name_generation))
+    router_of(Callers::Members, routes(), node.clone())
+        .layer(middleware::map_response_with_state(node, name_generation))
 }
 
 /// File servers ignore responses from another generation than their own, and adopt a newer one.
@@ -72,7 +74,9 @@ async fn name_generation(State(node): State<App>, mut response: Response) -> Res
 
 async fn join(State(node): State<App>, request: Request) -> HttpResult<Body<JoinAnswer>> {
     let Ok(_place) = node.joining.try_acquire() else {
-        return Err(ApiError::new(Code::Overloaded, "too many machines are joining at once: try again in a moment").into());
+        return Err(
+            ApiError::new(Code::Overloaded, "too many machines are joining at once: try again in a moment").into()
+        );
     };
     let body = axum::body::to_bytes(request.into_body(), MAX_JOIN_BYTES);
     let body = tokio::time::timeout(JOIN_DEADLINE, body).await;

@@ -2,16 +2,16 @@
 //!
 //! The files of users are no such pages: `/read` has them sandboxed, and their origin is none.
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use ringmaster_directory::node::App;
 
 /// What a page may send, beside what every page may.
 const SENT: &str = "authorization, content-type, idempotency-key, if-match, lock-token, range, repr-digest, \
-                    ringmaster-routing, tus-resumable, upload-length, upload-metadata, upload-offset, x-request-id";
+                    ringmaster-routing, tus-resumable, upload-length, upload-metadata, upload-offset, x-oc-mtime, \
+                    x-request-id";
 /// What it may read of an answer, likewise.
 const TOLD: &str = "accept-ranges, content-range, etag, location, repr-digest, retry-after, ringmaster-file-id, \
                     ringmaster-uncommitted, tus-resumable, upload-expires, upload-length, upload-offset, \
@@ -20,15 +20,18 @@ const METHODS: &str = "GET, HEAD, POST, PUT, PATCH, DELETE";
 /// Seconds for which a browser need not ask again. Members come and go seldom.
 const REMEMBERED: &str = "600";
 
-/// The layer around the calls of users: lets the pages of other members read the answers. Without credentials, as a browser
-/// calls cookies: the login token is sent by the page itself.
-pub(crate) async fn admit(State(node): State<App>, request: Request, next: Next) -> Response {
-    let Some(origin) = request.headers().get(header::ORIGIN).filter(|origin| is_member(&node, origin)).cloned() else {
-        return next.run(request).await;
-    };
-    let asks_first =
-        request.method() == Method::OPTIONS && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
-    let mut response = if asks_first { may_call() } else { next.run(request).await };
+/// Adds CORS headers for pages that other members served. Cookies are not allowed: the page sends the login token itself.
+pub(crate) async fn admit<F: Future<Output = Response>>(
+    node: &App,
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
+    let origin = request.headers().get(header::ORIGIN).filter(|origin| is_member(node, origin)).cloned();
+    let is_preflight = origin.is_some()
+        && request.method() == Method::OPTIONS
+        && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
+    let mut response = if is_preflight { may_call() } else { next(request).await };
+    let Some(origin) = origin else { return response };
     let headers = response.headers_mut();
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(TOLD));

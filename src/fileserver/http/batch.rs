@@ -185,5 +185,8 @@ fn read_part(store: &Arc<Store>, part: Part) -> Result<(Sha256, Bytes), Failure>
 }
 
 fn no_batch() -> Failure {
-    Failure::new(Code::InvalidRequest, "The request body is not a valid batch: see src/protocol/batch.rs for the format.")
+    Failure::new(
+        Code::InvalidRequest,
+        "The request body is not a valid batch: see src/protocol/batch.rs for the format.",
+    )
 }

@@ -96,10 +96,14 @@ fn source(context: &Context, request: &CopyRequest) -> Result<ServerAddress, Fai
     let view = context.view.borrow();
     let source_id = request.source_server_id;
     if view.bound.is_some_and(|(_, own)| own == source_id) {
-        return Err(Failure::new(Code::InvalidRequest, "The source and the target are the same file server: choose another source."));
+        return Err(Failure::new(
+            Code::InvalidRequest,
+            "The source and the target are the same file server: choose another source.",
+        ));
     }
     let entry = view.servers.get(&source_id).ok_or_else(|| {
-        let detail = format!("File server {source_id} is not known to this server yet: try again after the next heartbeat.");
+        let detail =
+            format!("File server {source_id} is not known to this server yet: try again after the next heartbeat.");
         Failure::new(Code::NoReplicaAvailable, detail)
     })?;
     Ok(ServerAddress { server_id: entry.server_id, epoch: entry.epoch, uuid: entry.uuid, url: entry.url.clone() })

@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::Json;
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{MatchedPath, Request};
 use axum::http::{HeaderValue, Method, StatusCode, header};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use tracing::Instrument as _;
 
@@ -91,7 +90,11 @@ impl From<IntakeError> for Failure {
 }
 
 /// Names each request, and turns failures into problem documents.
-pub(super) async fn finish(State(context): State<Arc<Context>>, request: Request, next: Next) -> Response {
+pub(super) async fn finish<F: Future<Output = Response>>(
+    context: &Context,
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
     let request_id = request
         .headers()
         .get(REQUEST_ID)
@@ -104,7 +107,7 @@ pub(super) async fn finish(State(context): State<Arc<Context>>, request: Request
     let path = request.uri().path().to_owned();
     let (begun, matched) = (Instant::now(), request.extensions().get::<MatchedPath>().cloned());
     let span = tracing::info_span!("call", request_id, %method, path);
-    let mut response = in_request(&request_id, next.run(request).instrument(span)).await;
+    let mut response = in_request(&request_id, next(request).instrument(span)).await;
     let pattern = matched.as_ref().map_or("unknown", MatchedPath::as_str);
     let known = [Method::GET, Method::HEAD, Method::PUT, Method::POST, Method::DELETE].contains(&method);
     let verb = if known { method.as_str() } else { "OTHER" };

@@ -1,8 +1,6 @@
 //! Refuses requests from directory nodes of another generation, and names this server's generation to probes.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::HeaderValue;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -13,7 +11,7 @@ use ringmaster_protocol::generation::DIRECTORY_NODES;
 use ringmaster_protocol::problem::Code;
 use ringmaster_trust::{Identity, Proven};
 
-pub(super) async fn fence(State(context): State<Arc<Context>>, request: Request, next: Next) -> Response {
+pub(super) async fn fence(context: &Context, request: Request, next: Next) -> Response {
     let is_probe = request.uri().path() == "/healthz";
     let is_node = request.extensions().get::<Proven>().is_some_and(|proven| {
         matches!(proven.identity, Identity::Directory(_)) && context.joining.credentials.believes(proven)

@@ -17,8 +17,9 @@ use std::time::Duration;
 use axum::Json;
 use axum::Router;
 use axum::body::{Body, BodyDataStream};
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::{Method as AskedMethod, StatusCode};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use bytes::{Bytes, BytesMut};
@@ -94,13 +95,20 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/healthz", get(healthz))
         .fallback(unknown)
         .method_not_allowed_fallback(other_method)
-        .layer(axum::middleware::from_fn_with_state(Arc::clone(&context), generation::fence))
-        .layer(axum::middleware::from_fn_with_state(Arc::clone(&context), error::finish))
+        .layer(axum::middleware::from_fn_with_state(Arc::clone(&context), around))
         .with_state(context)
 }
 
+/// Both steps share one layer, because each axum layer allocates for every request.
+async fn around(State(context): State<Arc<Context>>, request: Request, next: Next) -> Response {
+    error::finish(&context, request, |request| generation::fence(&context, request, next)).await
+}
+
 async fn unknown() -> Failure {
-    Failure::new(Code::NotFound, "No such route: file servers serve only directory nodes, so send the request to a directory node.")
+    Failure::new(
+        Code::NotFound,
+        "No such route: file servers serve only directory nodes, so send the request to a directory node.",
+    )
 }
 
 /// The framework adds the methods that the call does take, as `Allow`.
@@ -140,7 +148,8 @@ async fn read_json<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
     let bytes = tokio::time::timeout(JSON_DEADLINE, read_whole(&mut body, MAX_JSON_BYTES, JSON_DEADLINE))
         .await
         .map_err(|_| invalid(format!("The request body timed out: send it within {} s.", JSON_DEADLINE.as_secs())))??;
-    serde_json::from_slice(&bytes).map_err(|error| invalid(format!("The request body is not the expected JSON: {error}.")))
+    serde_json::from_slice(&bytes)
+        .map_err(|error| invalid(format!("The request body is not the expected JSON: {error}.")))
 }
 
 /// A body of at most so many bytes, whose sender pauses for no longer than `pause`.
@@ -149,11 +158,15 @@ async fn read_whole(body: &mut BodyDataStream, most: usize, pause: Duration) -> 
     let mut whole = BytesMut::new();
     loop {
         let piece = tokio::time::timeout(pause, body.next()).await;
-        let piece = piece.map_err(|_| invalid(format!("No data arrived for {} s: send the request again.", pause.as_secs())))?;
+        let piece = piece
+            .map_err(|_| invalid(format!("No data arrived for {} s: send the request again.", pause.as_secs())))?;
         let Some(piece) = piece else { return Ok(whole.freeze()) };
         let piece = piece.map_err(|error| invalid(format!("The request body was interrupted: {error}.")))?;
         if whole.len() + piece.len() > most {
-            return Err(Failure::new(Code::TooLarge, format!("The request body is too large: send at most {most} bytes.")));
+            return Err(Failure::new(
+                Code::TooLarge,
+                format!("The request body is too large: send at most {most} bytes."),
+            ));
         }
         whole.extend_from_slice(&piece);
     }
