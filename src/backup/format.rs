@@ -235,9 +235,13 @@ pub(super) fn read_head(frame: &Frame) -> Result<Head, String> {
     if frame.kind != HEAD {
         return Err("it has no header".to_owned());
     }
-    let head: Head = serde_json::from_slice(&frame.payload).map_err(|error| format!("its header is invalid: {error}"))?;
+    let head: Head =
+        serde_json::from_slice(&frame.payload).map_err(|error| format!("its header is invalid: {error}"))?;
     if head.format != FORMAT {
-        return Err(format!("its format is {}, but this release reads format {FORMAT}: use a newer release", head.format));
+        return Err(format!(
+            "its format is {}, but this release reads format {FORMAT}: use a newer release",
+            head.format
+        ));
     }
     if head.schema_version > Schema::NEWEST.0 {
         // Fields that are not known here would be lost without a word.

@@ -177,7 +177,9 @@ impl Wire {
         match tokio::time::timeout(limit, builder.send()).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(error)) => Err(self.broken(&url, error)),
-            Err(_) => Err(Failure::Unknown { cause: format!("{} did not respond in time", origin(&url)), silent: true }),
+            Err(_) => {
+                Err(Failure::Unknown { cause: format!("{} did not respond in time", origin(&url)), silent: true })
+            }
         }
     }
 

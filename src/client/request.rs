@@ -139,8 +139,9 @@ impl Request {
     /// # Errors
     /// When the value holds what no header can carry.
     pub(super) fn set(&mut self, name: HeaderName, value: &str) -> Result<(), ClientError> {
-        let value = HeaderValue::from_str(value)
-            .map_err(|_| ClientError::usage(format!("the value of {name} has characters that are not allowed in a header")))?;
+        let value = HeaderValue::from_str(value).map_err(|_| {
+            ClientError::usage(format!("the value of {name} has characters that are not allowed in a header"))
+        })?;
         self.headers.insert(name, value);
         Ok(())
     }

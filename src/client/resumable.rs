@@ -181,9 +181,7 @@ impl Directory {
         match (number(FILE_ID), number(OFFSET)) {
             (Some(file_id), _) => Ok(Come::File(file_id)),
             (None, Some(offset)) => Ok(Come::To(offset)),
-            (None, None) => {
-                Err(Failure::Final(ClientError::untrusted("the response has no upload offset")))
-            }
+            (None, None) => Err(Failure::Final(ClientError::untrusted("the response has no upload offset"))),
         }
     }
 

@@ -189,7 +189,8 @@ impl<'a> Attempts<'a> {
                     && let Some(key) = &self.key
                     && error.is_of_one_attempt()
                 {
-                    let message = format!("an earlier attempt may have made the change; the last attempt failed: {error}");
+                    let message =
+                        format!("an earlier attempt may have made the change; the last attempt failed: {error}");
                     return Err(ClientError::outcome_unknown(key.clone(), message));
                 }
                 error.after_unknown = self.unknown;

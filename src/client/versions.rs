@@ -82,7 +82,11 @@ impl Directory {
     /// Refused with `not_found` where there is none of that name.
     pub async fn user(&self, username: &str) -> Result<UserInfo, ClientError> {
         let users: Users = self.call_json(&Request::get("/admin/users").query("username", username)).await?;
-        users.users.into_iter().next().ok_or_else(|| ClientError::untrusted("the node's response lists no user: try another node"))
+        users
+            .users
+            .into_iter()
+            .next()
+            .ok_or_else(|| ClientError::untrusted("the node's response lists no user: try another node"))
     }
 
     /// Sets both bounds of a user.

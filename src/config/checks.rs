@@ -92,7 +92,8 @@ impl Problems {
         self.at_least("connections.pause", connections.pause, seconds(1));
         self.require(connections.slowest > 0, || {
             "`connections.slowest` is 0, which disables the minimum transfer rate: use 1 or more; the default is \
-             \"1KiB\"".into()
+             \"1KiB\""
+                .into()
         });
     }
 
@@ -182,7 +183,8 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
         problems.require(value > 0, || format!("`{key}` is 0, which allows no failed login: use 1 or more"));
     }
     problems.require(config.logins.address_signups > 0, || {
-        "`logins.address_signups` is 0: use 1 or more; to disable signups, set the policy's signup_mode to closed".into()
+        "`logins.address_signups` is 0: use 1 or more; to disable signups, set the policy's signup_mode to closed"
+            .into()
     });
     let shedding = &config.shedding;
     for (key, value) in [
@@ -193,7 +195,8 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
         ("shedding.listings", shedding.listings),
         ("shedding.logins", shedding.logins),
     ] {
-        problems.require(value > 0, || format!("`{key}` is 0, which rejects every request of this class: use 1 or more"));
+        problems
+            .require(value > 0, || format!("`{key}` is 0, which rejects every request of this class: use 1 or more"));
     }
     problems.at_least("logins.longest_wait", config.logins.longest_wait, ms(1000));
     problems.log(&config.log);
@@ -212,7 +215,8 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
          votes; increase `raft.election_max`"
             .into()
     });
-    problems.require(raft.snapshot_after > 0, || "`raft.snapshot_after` is 0: use 1 or more; the default is 50000".into());
+    problems
+        .require(raft.snapshot_after > 0, || "`raft.snapshot_after` is 0: use 1 or more; the default is 50000".into());
     problems.require(raft.snapshot_after_bytes >= SMALLEST_LOG, || {
         "`raft.snapshot_after_bytes` is less than 1MiB: snapshots would be too frequent; the default is \"256MiB\""
             .into()

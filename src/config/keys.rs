@@ -175,12 +175,8 @@ use Takes::{Address, Boolean, Choice, Duration, Integer, Members, Path, Size, Te
 
 const LOG_FORMAT: Key =
     key("log.format", Choice(&["text", "json"]), Value("text"), "format of the log on standard error");
-const LOG_LEVEL: Key = key(
-    "log.level",
-    Text,
-    Value("info"),
-    "level, or a filter such as `info,ringmaster::consensus=debug`",
-);
+const LOG_LEVEL: Key =
+    key("log.level", Text, Value("info"), "level, or a filter such as `info,ringmaster::consensus=debug`");
 const SECRET_FILE: Key = key(
     "cluster.secret_file",
     Path,
@@ -189,31 +185,15 @@ const SECRET_FILE: Key = key(
      other trusted keys",
 );
 
-const CONNECTIONS_HEAD: Key = key(
-    "connections.head",
-    Duration,
-    Value("10s"),
-    "timeout for request headers",
-);
-const CONNECTIONS_IDLE: Key =
-    key("connections.idle", Duration, Value("60s"), "idle connection timeout");
-const CONNECTIONS_SLOWEST: Key = key(
-    "connections.slowest",
-    Size,
-    Value("1KiB"),
-    "minimum body bytes/s, if unauthenticated",
-);
-const CONNECTIONS_STALL: Key = key(
-    "connections.stall",
-    Duration,
-    Value("30s"),
-    "response read timeout, if unauthenticated",
-);
+const CONNECTIONS_HEAD: Key = key("connections.head", Duration, Value("10s"), "timeout for request headers");
+const CONNECTIONS_IDLE: Key = key("connections.idle", Duration, Value("60s"), "idle connection timeout");
+const CONNECTIONS_SLOWEST: Key =
+    key("connections.slowest", Size, Value("1KiB"), "minimum body bytes/s, if unauthenticated");
+const CONNECTIONS_STALL: Key =
+    key("connections.stall", Duration, Value("30s"), "response read timeout, if unauthenticated");
 
-const TEST_PLANT: Key = Key {
-    hidden: true,
-    ..key("test.plant", Text, Value(""), "for tests: the bug to inject into this process")
-};
+const TEST_PLANT: Key =
+    Key { hidden: true, ..key("test.plant", Text, Value(""), "for tests: the bug to inject into this process") };
 
 const DIRECTORY: &[Key] = &[
     INSECURE,
@@ -222,19 +202,14 @@ const DIRECTORY: &[Key] = &[
     key("node.data_dir", Path, Required, "folder for the Raft log and the index"),
     key("node.listen", Address, Required, "client listen address"),
     key("node.advertise", Url, Absent("`http://` and `node.listen`"), "URL at which clients reach this node"),
+    key("node.peer_listen", Address, Required, "listen address for cluster members; always TLS"),
     key(
-        "node.peer_listen",
-        Address,
-        Required,
-        "listen address for cluster members; always TLS",
+        "node.peer_advertise",
+        Url,
+        Absent("`https://` and `node.peer_listen`"),
+        "URL at which members reach this node",
     ),
-    key("node.peer_advertise", Url, Absent("`https://` and `node.peer_listen`"), "URL at which members reach this node"),
-    key(
-        "cluster.name",
-        Text,
-        Value("ringmaster"),
-        "display name",
-    ),
+    key("cluster.name", Text, Value("ringmaster"), "display name"),
     SECRET_FILE,
     key("cluster.members", Members, Required, "initial members; the same on every node"),
     key("cluster.join", Boolean, Value("false"), "join a running cluster instead of forming one"),
@@ -247,25 +222,10 @@ const DIRECTORY: &[Key] = &[
     maintenance::REPLICATION_BANDWIDTH,
     maintenance::PLACEMENT_BY,
     maintenance::PLACEMENT_HIGH_WATER,
-    key(
-        "garbage.linger",
-        Duration,
-        Value("15m"),
-        "time a deleted copy stays on disk for running reads (initial)",
-    ),
-    key(
-        "garbage.grace",
-        Duration,
-        Value("1h"),
-        "age at which an unreferenced blob is an orphan (initial)",
-    ),
+    key("garbage.linger", Duration, Value("15m"), "time a deleted copy stays on disk for running reads (initial)"),
+    key("garbage.grace", Duration, Value("1h"), "age at which an unreferenced blob is an orphan (initial)"),
     maintenance::GARBAGE_QUARANTINE,
-    key(
-        "garbage.inventory",
-        Duration,
-        Value("30m"),
-        "interval between file server inventories",
-    ),
+    key("garbage.inventory", Duration, Value("30m"), "interval between file server inventories"),
     maintenance::DETECTION_HEARTBEAT,
     maintenance::DETECTION_DEAD_AFTER,
     maintenance::DETECTION_LONE_AFTER,
@@ -288,12 +248,7 @@ const DIRECTORY: &[Key] = &[
     CONNECTIONS_SLOWEST,
     CONNECTIONS_STALL,
     key("connections.pause", Duration, Value("10m"), "longest pause in a user's file transfer"),
-    key(
-        "connections.unfinished",
-        Size,
-        Value("64MiB"),
-        "memory for incomplete requests, excluding file data",
-    ),
+    key("connections.unfinished", Size, Value("64MiB"), "memory for incomplete requests, excluding file data"),
     key(
         "logins.account_failures",
         Integer,
@@ -301,24 +256,9 @@ const DIRECTORY: &[Key] = &[
         "failed logins per account before exponential backoff; an address with a login in the last 30 days counts \
          separately",
     ),
-    key(
-        "logins.address_failures",
-        Integer,
-        Value("50"),
-        "the same per address (IPv6: /64)",
-    ),
-    key(
-        "logins.longest_wait",
-        Duration,
-        Value("15m"),
-        "longest backoff; failures expire after it",
-    ),
-    key(
-        "logins.address_signups",
-        Integer,
-        Value("20"),
-        "open signups per address (IPv6: /64), node and hour",
-    ),
+    key("logins.address_failures", Integer, Value("50"), "the same per address (IPv6: /64)"),
+    key("logins.longest_wait", Duration, Value("15m"), "longest backoff; failures expire after it"),
+    key("logins.address_signups", Integer, Value("20"), "open signups per address (IPv6: /64), node and hour"),
     shedding::READS,
     shedding::WRITES,
     shedding::UPLOADS,
@@ -326,18 +266,8 @@ const DIRECTORY: &[Key] = &[
     shedding::LISTINGS,
     shedding::LOGINS,
     key("limits.max_file_bytes", Size, Value("5TiB"), "maximum file size"),
-    key(
-        "storage.cache",
-        Size,
-        Value("160MiB"),
-        "block cache for the index and the log; raise it for a large index",
-    ),
-    key(
-        "storage.file_cache",
-        Size,
-        Value("32MiB"),
-        "cache for files of up to 64 KiB; 0 disables it",
-    ),
+    key("storage.cache", Size, Value("160MiB"), "block cache for the index and the log; raise it for a large index"),
+    key("storage.file_cache", Size, Value("32MiB"), "cache for files of up to 64 KiB; 0 disables it"),
     key(
         "storage.reserve",
         Size,
@@ -378,23 +308,10 @@ const DIRECTORY: &[Key] = &[
     ),
     key("raft.election_max", Duration, Value("500ms"), "maximum election timeout"),
     key("raft.snapshot_after", Integer, Value("50000"), "log entries between snapshots"),
-    key(
-        "raft.snapshot_after_bytes",
-        Size,
-        Value("256MiB"),
-        "log bytes between snapshots, if reached first",
-    ),
-    key(
-        "raft.keep_log",
-        Size,
-        Value("1GiB"),
-        "log retained after a snapshot for lagging nodes, disk space permitting",
-    ),
+    key("raft.snapshot_after_bytes", Size, Value("256MiB"), "log bytes between snapshots, if reached first"),
+    key("raft.keep_log", Size, Value("1GiB"), "log retained after a snapshot for lagging nodes, disk space permitting"),
     key("raft.keep_log_for", Duration, Value("15m"), "maximum time that log is retained"),
-    Key {
-        hidden: true,
-        ..key("raft.snapshot_piece", Size, Value("1MiB"), "for tests: snapshot bytes per request")
-    },
+    Key { hidden: true, ..key("raft.snapshot_piece", Size, Value("1MiB"), "for tests: snapshot bytes per request") },
     Key { hidden: true, ..key("raft.sync_delay", Duration, Value("0s"), "for tests: delay added to every log sync") },
     TEST_PLANT,
 ];
@@ -402,27 +319,12 @@ const DIRECTORY: &[Key] = &[
 const FILE_SERVER: &[Key] = &[
     key("server.data_dir", Path, Required, "folder for file data"),
     key("server.listen", Address, Required, "listen address for cluster members"),
-    key(
-        "server.advertise",
-        Url,
-        Absent("`https://` and `server.listen`"),
-        "URL at which members reach this server",
-    ),
+    key("server.advertise", Url, Absent("`https://` and `server.listen`"), "URL at which members reach this server"),
     key("server.zone", Text, Value(""), "rack or data centre, used for placement"),
     maintenance::SERVER_MACHINE,
     key("server.capacity", Size, Absent("the disk size"), "maximum bytes stored"),
-    key(
-        "store.pack_below",
-        Size,
-        Value("128KiB"),
-        "blobs up to this size share pack files; 0 disables packing",
-    ),
-    key(
-        "cluster.directory",
-        Urls,
-        Required,
-        "each directory node's `node.peer_advertise`",
-    ),
+    key("store.pack_below", Size, Value("128KiB"), "blobs up to this size share pack files; 0 disables packing"),
+    key("cluster.directory", Urls, Required, "each directory node's `node.peer_advertise`"),
     key(
         "cluster.join_token_file",
         Path,

@@ -57,8 +57,7 @@ impl ApiError {
     pub(crate) fn cannot_read(cause: impl ToString) -> Self {
         let cause = cause.to_string();
         tracing::error!(cause, "this node cannot read its state: check its disk, or replace the node");
-        let detail =
-            "this node cannot read its disk, and nothing was changed: try again on another node";
+        let detail = "this node cannot read its disk, and nothing was changed: try again on another node";
         Self::new(Code::NoLeader, detail).because(cause)
     }
 

@@ -245,7 +245,10 @@ pub(crate) fn check_user(user: &User) -> Result<(), Stop> {
     rules::check_password_hash(&user.password_hash)?;
     user.identity.as_ref().map_or(Ok(()), rules::check_identity)?;
     let by_issuer = !user.admin_by_issuer || (user.admin && user.identity.is_some());
-    fit(by_issuer, "an account has the admin role from an identity provider, but is not an admin or has no linked identity")?;
+    fit(
+        by_issuer,
+        "an account has the admin role from an identity provider, but is not an admin or has no linked identity",
+    )?;
     fit((1..=MAX_ID).contains(&user.user_id.0), "an account has an invalid id")?;
     fit(is_file_id(user.root), "an account's root directory has an invalid id")
 }
@@ -303,7 +306,10 @@ pub(crate) fn check_root(user: &User, root: Option<&Entry>) -> Result<(), Stop> 
 
 /// What is told by the entry that an entry is in, where that has come.
 pub(crate) fn check_parent(entry: &Entry, parent: &Entry) -> Result<(), Stop> {
-    fit(parent.is_directory() && parent.owner == entry.owner, "the parent of an entry is a file, or is in another user's tree")
+    fit(
+        parent.is_directory() && parent.owner == entry.owner,
+        "the parent of an entry is a file, or is in another user's tree",
+    )
 }
 
 /// What can be told of a content from its row alone.

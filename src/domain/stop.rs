@@ -26,9 +26,7 @@ pub(crate) fn reject(kind: RejectionKind, detail: impl Into<String>) -> Stop {
 pub(crate) fn astray(what: impl std::fmt::Display) -> Stop {
     reject(
         RejectionKind::Astray,
-        format!(
-            "{what}: the index is inconsistent; ask an admin to run `ringmaster verify` on a stopped node"
-        ),
+        format!("{what}: the index is inconsistent; ask an admin to run `ringmaster verify` on a stopped node"),
     )
 }
 

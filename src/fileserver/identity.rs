@@ -168,9 +168,7 @@ impl Identity {
         if self.record.format >= FORMAT && !self.record.migrating {
             return Ok(());
         }
-        tracing::info!(
-            "migrating the data directory from an earlier release, which can no longer use it afterwards"
-        );
+        tracing::info!("migrating the data directory from an earlier release, which can no longer use it afterwards");
         self.save(Record { format: FORMAT.max(self.record.format), migrating: true, ..self.record.clone() })?;
         migrate(&self.dir).with_context(|| {
             format!(

@@ -252,7 +252,10 @@ impl Membership {
                     Err(AdmitError::Foreign(error)) => return Err(error),
                     _ if self.is_late(&attempt) => {}
                     Err(AdmitError::Disk(error)) => {
-                        self.put_off(&attempt.url, &format!("registered, but cannot record the registration: {error:#}"));
+                        self.put_off(
+                            &attempt.url,
+                            &format!("registered, but cannot record the registration: {error:#}"),
+                        );
                     }
                     Ok(()) => self.admitted(&attempt, *answer),
                 }

@@ -102,7 +102,11 @@ impl Metrics {
         registry.register("stored", "Copies stored", self.stored.clone());
         registry.register("stored_bytes", "Bytes of copies stored", self.stored_bytes.clone());
         registry.register("served_bytes", "Bytes of copies read", self.served_bytes.clone());
-        registry.register("user_calls", "Read and write requests for users, excluding repairs", self.user_calls.clone());
+        registry.register(
+            "user_calls",
+            "Read and write requests for users, excluding repairs",
+            self.user_calls.clone(),
+        );
         registry.register("user_bytes", "Bytes read and written for users, excluding repairs", self.user_bytes.clone());
         registry.register("deleted", "Copies deleted", self.deleted.clone());
         registry.register(
@@ -130,11 +134,7 @@ impl Metrics {
              index",
             self.inventory_listed.clone(),
         );
-        registry.register(
-            "damage_reported",
-            "Damaged copies reported to the directory",
-            self.damage_reported.clone(),
-        );
+        registry.register("damage_reported", "Damaged copies reported to the directory", self.damage_reported.clone());
         registry.register("scrubbed_blobs", "Copies checked by the scrubber", self.scrubbed_blobs.clone());
         registry.register("scrubbed_bytes", "Bytes that the scrubber verified as intact", self.scrubbed_bytes.clone());
         registry.register("scrub_damaged", "Damaged copies that the scrubber found", self.scrub_damaged.clone());
@@ -143,7 +143,11 @@ impl Metrics {
             "Unix time in seconds of the last complete scrub, 0 if there was none",
             self.scrub_last_completed.clone(),
         );
-        registry.register("damaged", "Times that a damaged copy was detected since the process started", self.damaged.clone());
+        registry.register(
+            "damaged",
+            "Times that a damaged copy was detected since the process started",
+            self.damaged.clone(),
+        );
         registry.register(
             "damaged_segments",
             "Pack segments that are missing, too short, or retained because parts of them cannot be read",
@@ -155,11 +159,23 @@ impl Metrics {
         registry.register("free_bytes", "Free space available for blobs in bytes", self.free.clone());
         registry.register("capacity_bytes", "Total capacity in bytes", self.capacity.clone());
         registry.register("epoch", "Current epoch, 0 before registration", self.epoch.clone());
-        registry.register("pack_sync_seconds", "Duration of pack segment syncs, each shared by a group of small copies", store.sync_seconds());
+        registry.register(
+            "pack_sync_seconds",
+            "Duration of pack segment syncs, each shared by a group of small copies",
+            store.sync_seconds(),
+        );
         for (name, help, level) in [
-            ("index_memory_bytes", "Bytes of copy index changes in memory that are not flushed yet", &self.index_memory),
+            (
+                "index_memory_bytes",
+                "Bytes of copy index changes in memory that are not flushed yet",
+                &self.index_memory,
+            ),
             ("index_compaction_bytes", "Bytes pending compaction in the copy index", &self.index_compactions),
-            ("index_stopped", "1 while writes to the copy index are stalled or the index is being rebuilt", &self.index_stopped),
+            (
+                "index_stopped",
+                "1 while writes to the copy index are stalled or the index is being rebuilt",
+                &self.index_stopped,
+            ),
         ] {
             registry.register(name, help, level.clone());
         }

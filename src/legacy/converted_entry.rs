@@ -36,7 +36,8 @@ pub fn is_one(entry: &[u8]) -> bool {
 /// # Errors
 /// When the entry is malformed or the store fails.
 pub fn apply(store: &mut dyn Store, entry: &[u8]) -> Result<(), Fault> {
-    let body = entry.strip_prefix(&[FRAME]).ok_or_else(|| Fault("the log entry is not in the converted format".to_owned()))?;
+    let body =
+        entry.strip_prefix(&[FRAME]).ok_or_else(|| Fault("the log entry is not in the converted format".to_owned()))?;
     Changes::from_bytes(body)?.rows.into_iter().try_for_each(|Change { table, key, value }| match value {
         Some(value) => store.put(table, &key, &value),
         None => store.delete(table, &key),

@@ -79,7 +79,10 @@ fn unused_token_name(folder: &Path, secret: &Path, stem: &str) -> anyhow::Result
     let suffixes = std::iter::once(String::new()).chain((2..=MAX_TOKENS).map(|number| format!("-{number}")));
     let mut names = suffixes.map(|suffix| secret.with_file_name(format!("{stem}{suffix}.join-token")));
     names.find(|name| fs::symlink_metadata(folder.join(name)).is_err()).with_context(|| {
-        format!("there are already {MAX_TOKENS} join tokens next to {}: remove the unused ones", folder.join(secret).display())
+        format!(
+            "there are already {MAX_TOKENS} join tokens next to {}: remove the unused ones",
+            folder.join(secret).display()
+        )
     })
 }
 

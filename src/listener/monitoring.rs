@@ -167,7 +167,8 @@ async fn metrics(State(watched): State<Arc<Watched>>, lease: Option<Extension<Le
         Ok(text) => ([(header::CONTENT_TYPE, METRICS_MEDIA_TYPE)], text).into_response(),
         Err(error) => {
             tracing::error!(error, "the metrics cannot be read");
-            (StatusCode::INTERNAL_SERVER_ERROR, "the metrics cannot be read: see the log for the reason\n").into_response()
+            (StatusCode::INTERNAL_SERVER_ERROR, "the metrics cannot be read: see the log for the reason\n")
+                .into_response()
         }
     }
 }

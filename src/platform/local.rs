@@ -83,7 +83,8 @@ pub fn read_secret(path: &Path) -> io::Result<String> {
     let mode = file.metadata()?.permissions().mode() & 0o777;
     if mode & 0o077 != 0 {
         let path = quote_path(path);
-        let text = format!("its mode is {mode:o}, so other users of this machine can access it: run `chmod 600 {path}`");
+        let text =
+            format!("its mode is {mode:o}, so other users of this machine can access it: run `chmod 600 {path}`");
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, text));
     }
     let mut bytes = Vec::new();

@@ -48,7 +48,9 @@ pub struct SignedToken(String);
 pub enum TokenError {
     #[error("this is not a join token: create one with `ringmaster join-token` and save the complete token in a file")]
     Malformed,
-    #[error("the join token is for another cluster: create one with the secret of this cluster (`ringmaster join-token`)")]
+    #[error(
+        "the join token is for another cluster: create one with the secret of this cluster (`ringmaster join-token`)"
+    )]
     Forged,
     #[error(
         "the join token has expired: create another one (`ringmaster join-token`); if a new token is also rejected, \

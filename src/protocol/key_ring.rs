@@ -61,9 +61,13 @@ impl KeyRing {
             let number = at + 1;
             match line.strip_prefix(STOLEN) {
                 Some(id) => stolen.push(SecretId::parse(id.trim()).with_context(|| {
-                    format!("line {number} is not a valid stolen key id, as written by `ringmaster key-rotate --stolen`")
+                    format!(
+                        "line {number} is not a valid stolen key id, as written by `ringmaster key-rotate --stolen`"
+                    )
                 })?),
-                None => keys.push(ClusterSecret::parse(line).with_context(|| format!("line {number} is not a valid key"))?),
+                None => {
+                    keys.push(ClusterSecret::parse(line).with_context(|| format!("line {number} is not a valid key"))?)
+                }
             }
         }
         Self::new(keys, stolen)

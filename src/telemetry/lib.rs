@@ -102,9 +102,7 @@ impl Metrics {
             i64::try_from(started.elapsed().as_secs()).unwrap_or(i64::MAX)
         });
         metrics.observe_gauge("process_resident_memory_bytes", "Resident memory", || status_bytes("VmRSS:"));
-        metrics.observe_gauge("process_resident_memory_max_bytes", "Peak resident memory", || {
-            status_bytes("VmHWM:")
-        });
+        metrics.observe_gauge("process_resident_memory_max_bytes", "Peak resident memory", || status_bytes("VmHWM:"));
         metrics
     }
 

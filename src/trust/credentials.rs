@@ -120,7 +120,8 @@ impl Credentials {
     /// When the key cannot be used.
     pub fn show(&self, certificate: CertificateDer<'static>, seed: &[u8; 32]) -> anyhow::Result<()> {
         let key = PrivateKeyDer::Pkcs8(private_key(seed));
-        let key = provider().key_provider.load_private_key(key).context("the certificate's private key cannot be used")?;
+        let key =
+            provider().key_provider.load_private_key(key).context("the certificate's private key cannot be used")?;
         let certified = Arc::new(CertifiedKey::new(vec![certificate], key));
         self.change(|now| now.own = Some(certified));
         Ok(())
@@ -146,7 +147,10 @@ impl Credentials {
             if kept.0 != generation {
                 match this.server(strangers) {
                     Ok(config) => *kept = (generation, config),
-                    Err(error) => tracing::error!(error = format!("{error:#}"), "cannot update the trusted CAs of the TLS listener"),
+                    Err(error) => tracing::error!(
+                        error = format!("{error:#}"),
+                        "cannot update the trusted CAs of the TLS listener"
+                    ),
                 }
             }
             Arc::clone(&kept.1)

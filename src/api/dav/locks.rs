@@ -143,8 +143,7 @@ async fn take(
 /// Without a body the lock is there, and is to hold for longer.
 async fn renew(caller: &Caller, place: &Place, seconds: u64, shown: &Shown) -> Answer {
     let Some(held) = &shown.lock else {
-        let detail =
-            "to refresh a lock, send its token in the If header; to create one, send a lockinfo body";
+        let detail = "to refresh a lock, send its token in the If header; to create one, send a lockinfo body";
         return Err(ApiError::invalid(detail).into());
     };
     caller.renew(held.proof, Some(seconds * 1000)).await?;

@@ -23,11 +23,15 @@ pub(super) async fn copy(
     in_hand: Option<InFlightRequest>,
 ) -> ApiResult<()> {
     if to.is_within(&from) || from.is_within(&to) {
-        let detail = "a directory cannot be copied into itself or over one of its parents: choose a destination outside it";
+        let detail =
+            "a directory cannot be copied into itself or over one of its parents: choose a destination outside it";
         return Err(ApiError::new(Code::Forbidden, detail));
     }
     let Some(parent) = to.parent()? else {
-        return Err(ApiError::new(Code::Forbidden, "the root directory cannot be replaced: choose a destination inside it"));
+        return Err(ApiError::new(
+            Code::Forbidden,
+            "the root directory cannot be replaced: choose a destination inside it",
+        ));
     };
     let random = hex::encode(caller.node().clock.random::<4>());
     // Short enough for any name that fits.

@@ -53,7 +53,10 @@ impl Place {
             }
             None => {
                 let rest = url.strip_prefix(OWN).filter(|rest| rest.is_empty() || rest.starts_with('/'));
-                (None, rest.ok_or_else(|| ApiError::invalid("this is not a WebDAV URL: the path must start with /dav/"))?)
+                (
+                    None,
+                    rest.ok_or_else(|| ApiError::invalid("this is not a WebDAV URL: the path must start with /dav/"))?,
+                )
             }
         };
         let path = decoded(rest)?;

@@ -63,9 +63,7 @@ async fn read_head(
 ) -> Result<(Storing, Described, Claims, Digests), Refusal> {
     check_codings(headers)?;
     if let Some(name) = PARTIAL.into_iter().find(|name| headers.contains_key(*name)) {
-        return Err(
-            ApiError::invalid(format!("partial writes are not supported ({name}): send the whole file")).into()
-        );
+        return Err(ApiError::invalid(format!("partial writes are not supported ({name}): send the whole file")).into());
     }
     let (claims, digests) = (Claims::of(headers)?, Digests::of(headers)?);
     check_parent(caller, place).await?;

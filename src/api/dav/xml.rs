@@ -155,7 +155,9 @@ fn parsed(text: &str) -> ApiResult<Document<'_>> {
         .map_err(|error| ApiError::invalid(format!("the body is not valid XML for this method: {error}")))?;
     let nowhere = |node: Node<'_, '_>| node.namespaces().any(|space| space.name().is_some() && space.uri().is_empty());
     if document.descendants().any(nowhere) {
-        return Err(ApiError::invalid("a prefix is bound to an empty namespace (xmlns:x=\"\"): give it a namespace, or remove the prefix"));
+        return Err(ApiError::invalid(
+            "a prefix is bound to an empty namespace (xmlns:x=\"\"): give it a namespace, or remove the prefix",
+        ));
     }
     Ok(document)
 }

@@ -98,7 +98,8 @@ async fn feed(
                 return;
             }
             Ok(None) => {
-                let _ = head.send(Err(ApiError::invalid("the form has no field named file: send the content in that field")));
+                let _ = head
+                    .send(Err(ApiError::invalid("the form has no field named file: send the content in that field")));
                 return;
             }
             Err(error) => {
@@ -153,7 +154,9 @@ fn bounded_head(
         if !in_file.load(Ordering::Relaxed) {
             around += bytes.len();
             if around > MOST_AROUND {
-                return Err("the form has too much data before or after the file: send the file as the only field".to_owned());
+                return Err(
+                    "the form has too much data before or after the file: send the file as the only field".to_owned()
+                );
             }
         }
         Ok(bytes)
@@ -176,7 +179,8 @@ fn late_end() -> impl Stream<Item = Result<Bytes, String>> + Send + 'static {
 }
 
 fn form_error(cause: String) -> ApiError {
-    ApiError::invalid("the multipart body is malformed or incomplete: send one complete field named file").because(cause)
+    ApiError::invalid("the multipart body is malformed or incomplete: send one complete field named file")
+        .because(cause)
 }
 
 /// Refuses bytes that are coded for the way: they would be stored as they come.
@@ -184,9 +188,7 @@ pub(crate) fn check_codings(headers: &HeaderMap) -> ApiResult<()> {
     let codings = headers.get_all(header::CONTENT_ENCODING).iter();
     let mut codings = codings.flat_map(|value| value.as_bytes().split(|byte| *byte == b',')).map(<[u8]>::trim_ascii);
     if codings.any(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case(b"identity")) {
-        return Err(ApiError::invalid(
-            "Content-Encoding is not supported: send the content unencoded",
-        ));
+        return Err(ApiError::invalid("Content-Encoding is not supported: send the content unencoded"));
     }
     // hyper removes one layer of chunks and no other coding: the bytes would be stored as they were coded.
     let codings = headers.get_all(header::TRANSFER_ENCODING).iter();

@@ -86,8 +86,10 @@ async fn read_head(parts: &Parts, caller: Caller, call: Call) -> ApiResult<(Call
     let lock = LockHeader::read(&parts.headers)?.proof(None);
     let target = match call {
         Call::Write => {
-            let text =
-                name.path.as_deref().ok_or_else(|| ApiError::invalid("no path is specified: send path=… in the query"))?;
+            let text = name
+                .path
+                .as_deref()
+                .ok_or_else(|| ApiError::invalid("no path is specified: send path=… in the query"))?;
             if name.file_id.is_some() {
                 return Err(ApiError::invalid("a new file is identified by its path: omit file_id, or use /update"));
             }

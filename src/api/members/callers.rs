@@ -70,10 +70,16 @@ fn machine(parts: &Parts) -> Result<String, ApiError> {
 
 fn refused(proven: Option<&Proven>, whose: &str) -> ApiError {
     match proven {
-        None => ApiError::new(Code::Unauthenticated, format!("no client certificate was presented; this endpoint is for {whose}")),
+        None => ApiError::new(
+            Code::Unauthenticated,
+            format!("no client certificate was presented; this endpoint is for {whose}"),
+        ),
         Some(proven) => {
             let who = proven.identity.describe();
-            ApiError::new(Code::Forbidden, format!("the client certificate identifies {who}; this endpoint is for {whose}"))
+            ApiError::new(
+                Code::Forbidden,
+                format!("the client certificate identifies {who}; this endpoint is for {whose}"),
+            )
         }
     }
 }

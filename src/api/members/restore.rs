@@ -30,7 +30,8 @@ pub(super) async fn rows(State(node): State<App>, _: Operator, Json(asked): Json
     let mut rows = Vec::with_capacity(asked.rows.len());
     for row in &asked.rows {
         let table = Table::named(&row.table).ok_or_else(|| ApiError::invalid("there is no such table"))?;
-        let bytes = |text: &str| BASE64_STANDARD.decode(text).map_err(|_| ApiError::invalid("a row is not valid base64"));
+        let bytes =
+            |text: &str| BASE64_STANDARD.decode(text).map_err(|_| ApiError::invalid("a row is not valid base64"));
         rows.push(RestoredRow { table, key: bytes(&row.key)?, value: bytes(&row.value)? });
     }
     membership::restore_rows(&node, digest(&asked.backup)?, ClusterTime(asked.taken_at), rows).await?;
@@ -72,13 +73,15 @@ pub(super) async fn content(State(node): State<App>, _: Operator, request: Reque
 fn read_content(parts: &Parts) -> ApiResult<RestoredContent> {
     let asked: Content = parse_query(&parts.uri)?;
     let (backup, content_id) = (digest(&asked.backup)?, content_id(&asked.content_id)?);
-    let row = BASE64_URL_SAFE_NO_PAD.decode(&asked.row).map_err(|_| ApiError::invalid("the row is not valid base64"))?;
+    let row =
+        BASE64_URL_SAFE_NO_PAD.decode(&asked.row).map_err(|_| ApiError::invalid("the row is not valid base64"))?;
     Ok(RestoredContent { backup, content_id, row, length: content_length(&parts.headers) })
 }
 
 fn content_id(text: &str) -> ApiResult<ContentId> {
-    ContentId::parse(text)
-        .ok_or_else(|| ApiError::invalid("a content id must be 32 lower-case hexadecimal digits: take it from the index"))
+    ContentId::parse(text).ok_or_else(|| {
+        ApiError::invalid("a content id must be 32 lower-case hexadecimal digits: take it from the index")
+    })
 }
 
 fn digest(text: &str) -> ApiResult<Sha256> {

@@ -204,15 +204,16 @@ impl Arriving {
     /// The last byte has come.
     fn judge(&self, (md5, checksum): (Hasher, ChecksumHasher)) -> S3Result<Sums> {
         if self.claims.length.is_some_and(|length| length != self.bytes) {
-            return Err(s3_error!(IncompleteBody, "the body has {} bytes, which differs from its declared length", self.bytes));
+            return Err(s3_error!(
+                IncompleteBody,
+                "the body has {} bytes, which differs from its declared length",
+                self.bytes
+            ));
         }
         self.check_trailers()?;
         let md5 = md5.finalize();
         if self.claims.md5.is_some_and(|said| said != md5) {
-            return Err(s3_error!(
-                BadDigest,
-                "the body does not match Content-MD5: send it again"
-            ));
+            return Err(s3_error!(BadDigest, "the body does not match Content-MD5: send it again"));
         }
         let checksum = match (&self.claims.checksum, self.claims.computed) {
             (Some(claim), _) => Some(self.compare(claim, checksum)?),
@@ -253,10 +254,7 @@ impl Arriving {
         };
         let said = said.ok_or_else(missing)?;
         if said != computed {
-            return Err(s3_error!(
-                BadDigest,
-                "the body does not match the checksum in {name}: send it again"
-            ));
+            return Err(s3_error!(BadDigest, "the body does not match the checksum in {name}: send it again"));
         }
         let value = STANDARD.decode(&computed).map_err(S3Error::internal_error)?;
         Ok(Checksum { algorithm, value, composite: false })

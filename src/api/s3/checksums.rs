@@ -43,7 +43,10 @@ fn check_listed(listed: &CompletedPart, stored: &Part) -> S3Result<()> {
         let Some(claim) = claim.as_ref().filter(|claim| !claim.is_empty()) else { continue };
         if stored != Some((algorithm, claim.clone())) {
             let number = listed.part_number.unwrap_or_default();
-            return Err(s3_error!(InvalidPart, "the checksum of part {number} in the list does not match the uploaded part"));
+            return Err(s3_error!(
+                InvalidPart,
+                "the checksum of part {number} in the list does not match the uploaded part"
+            ));
         }
     }
     Ok(())

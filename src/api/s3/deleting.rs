@@ -130,7 +130,10 @@ fn kept_changing() -> S3Error {
 pub(super) async fn delete_many(door: &S3Session, input: DeleteObjectsInput) -> S3Result<DeleteObjectsOutput> {
     let DeleteObjectsInput { bucket, delete: Delete { objects, quiet }, .. } = input;
     if objects.is_empty() || objects.len() > MOST_DELETED {
-        return Err(s3_error!(MalformedXML, "a request must delete 1 to {MOST_DELETED} objects: split larger deletions into several requests"));
+        return Err(s3_error!(
+            MalformedXML,
+            "a request must delete 1 to {MOST_DELETED} objects: split larger deletions into several requests"
+        ));
     }
     find(door, &bucket).await?;
     let bucket = bucket.as_str();

@@ -111,8 +111,7 @@ pub(super) async fn list_v2(door: &S3Session, mut input: ListObjectsV2Input) -> 
     let after = match input.continuation_token.as_ref().filter(|token| !token.is_empty()) {
         Some(token) => {
             let text = URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-            let wrong =
-                || s3_error!(InvalidArgument, "the continuation token is not valid: restart the listing");
+            let wrong = || s3_error!(InvalidArgument, "the continuation token is not valid: restart the listing");
             text.filter(|text| !text.is_empty()).ok_or_else(wrong)?
         }
         None => input.start_after.clone().unwrap_or_default(),

@@ -107,16 +107,10 @@ pub(super) fn refuse_promises(headers: &HeaderMap) -> S3Result<()> {
     if names().any(|name| {
         name.starts_with("x-amz-server-side-encryption") || name.contains("-server-side-encryption-customer-")
     }) {
-        return Err(s3_error!(
-            NotImplemented,
-            "server-side encryption is not supported: omit the encryption headers"
-        ));
+        return Err(s3_error!(NotImplemented, "server-side encryption is not supported: omit the encryption headers"));
     }
     if names().any(|name| name.starts_with("x-amz-object-lock-")) {
-        return Err(s3_error!(
-            NotImplemented,
-            "Object Lock is not supported: omit the object lock settings"
-        ));
+        return Err(s3_error!(NotImplemented, "Object Lock is not supported: omit the object lock settings"));
     }
     let acl = headers.get("x-amz-acl").map_or(&b"private"[..], |value| value.as_bytes());
     let is_private = matches!(acl, b"private" | b"bucket-owner-read" | b"bucket-owner-full-control" | b"");

@@ -54,10 +54,7 @@ pub(super) fn bucket(name: &str) -> S3Result<FilePath> {
 }
 
 pub(super) fn no_bucket() -> S3Error {
-    s3_error!(
-        NoSuchBucket,
-        "there is no such bucket: a bucket is a top-level directory in the scope of the access key"
-    )
+    s3_error!(NoSuchBucket, "there is no such bucket: a bucket is a top-level directory in the scope of the access key")
 }
 
 /// The place of an object that is to be made.

@@ -138,7 +138,8 @@ fn range(text: &str) -> S3Result<std::ops::Range<u64>> {
 /// What is to be completed, or has come already.
 fn limit(asked: Option<i32>) -> S3Result<usize> {
     let asked = asked.unwrap_or(PAGE).min(PAGE);
-    usize::try_from(asked).map_err(|_| s3_error!(InvalidArgument, "the page size must not be negative: a page has up to {PAGE} entries"))
+    usize::try_from(asked)
+        .map_err(|_| s3_error!(InvalidArgument, "the page size must not be negative: a page has up to {PAGE} entries"))
 }
 
 pub(super) async fn list(door: &S3Session, input: ListPartsInput) -> S3Result<ListPartsOutput> {
@@ -249,8 +250,9 @@ fn digest(part: &CompletedPart) -> S3Result<(u32, PartDigest)> {
     let number = number.ok_or_else(|| s3_error!(MalformedXML, "a part in the list has no number"))?;
     let text = part.e_tag.as_ref().map(|tag| tag.value().trim_matches('"')).filter(|text| text.len() == 32);
     let md5 = text.and_then(|text| u128::from_str_radix(text, 16).ok());
-    let md5 = md5
-        .ok_or_else(|| s3_error!(InvalidPart, "the ETag of part {number} in the list does not match the uploaded part"))?;
+    let md5 = md5.ok_or_else(|| {
+        s3_error!(InvalidPart, "the ETag of part {number} in the list does not match the uploaded part")
+    })?;
     Ok((number, PartDigest::Md5(Md5(md5))))
 }
 

@@ -90,10 +90,7 @@ impl Asked {
             Verdict::Proceed => {}
             Verdict::Same => return Err(not_modified(&tag, stat, content)),
             Verdict::Failed => {
-                return Err(s3_error!(
-                    PreconditionFailed,
-                    "the object does not meet the conditions of the request"
-                ));
+                return Err(s3_error!(PreconditionFailed, "the object does not meet the conditions of the request"));
             }
         }
         let whole = 0..content.size;

@@ -144,7 +144,10 @@ impl<'a> Signature<'a> {
         let one = |name: &str| {
             let mut values = query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.as_ref());
             values.next().filter(|_| values.next().is_none()).ok_or_else(|| {
-                s3_error!(AuthorizationQueryParametersError, "a presigned URL must have {name} exactly once: generate a new URL")
+                s3_error!(
+                    AuthorizationQueryParametersError,
+                    "a presigned URL must have {name} exactly once: generate a new URL"
+                )
             })
         };
         if !one("X-Amz-Expires")?.parse::<u64>().is_ok_and(|seconds| seconds <= MAX_EXPIRES_SECONDS) {

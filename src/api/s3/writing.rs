@@ -46,7 +46,10 @@ pub(super) async fn put(door: &S3Session, request: S3Request<PutObjectInput>) ->
     refuse_promises(&request.headers)?;
     let S3Request { input, headers, trailing_headers, .. } = request;
     if input.write_offset_bytes.is_some() {
-        return Err(s3_error!(NotImplemented, "appending to objects is not supported: upload the whole object, or use a multipart upload"));
+        return Err(s3_error!(
+            NotImplemented,
+            "appending to objects is not supported: upload the whole object, or use a multipart upload"
+        ));
     }
     let object = names::object(&input.bucket, &input.key)?;
     let new = NewObject {
@@ -164,7 +167,10 @@ impl Condition {
         };
         match (self, error.code) {
             (Self::Absent, Code::AlreadyExists) => {
-                s3_error!(PreconditionFailed, "an object with that key already exists, and the request forbids replacing it")
+                s3_error!(
+                    PreconditionFailed,
+                    "an object with that key already exists, and the request forbids replacing it"
+                )
             }
             (Self::Compared, Code::AlreadyExists | Code::VersionConflict) => {
                 s3_error!(

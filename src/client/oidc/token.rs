@@ -42,8 +42,10 @@ pub enum Fault {
          (`azp`) must be that one or be listed in `oidc.accepted_clients`"
     )]
     Audience,
-    #[error("the token has expired or is not valid yet: request a new one from the identity provider, and compare the \
-         clocks")]
+    #[error(
+        "the token has expired or is not valid yet: request a new one from the identity provider, and compare the \
+         clocks"
+    )]
     Time,
     #[error("the token belongs to another login attempt")]
     Nonce,

@@ -89,8 +89,10 @@ pub(super) fn oidc(config: &Oidc, problems: &mut Problems) {
     };
     let safe = url.is_some_and(|url| url.scheme() == "https" || (url.scheme() == "http" && own(url.host())));
     problems.require(safe, || {
-        format!("`oidc.issuer` is \"{issuer}\": use the identity provider's issuer URL, which must start with https:// \
-             unless it is on this machine")
+        format!(
+            "`oidc.issuer` is \"{issuer}\": use the identity provider's issuer URL, which must start with https:// \
+             unless it is on this machine"
+        )
     });
     problems.require(!config.client_id.is_empty(), || {
         "`oidc.issuer` is set and `oidc.client_id` is not: set it to this cluster's client id at the identity provider".into()

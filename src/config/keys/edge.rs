@@ -23,12 +23,7 @@ pub(super) const TLS_CERTIFICATE: Key = key(
     Absent("none: plain HTTP"),
     "PEM certificate chain for `node.listen`; reloaded on change and SIGHUP",
 );
-pub(super) const TLS_KEY: Key = key(
-    "tls.key",
-    Path,
-    Absent("none"),
-    "PEM private key, mode 600",
-);
+pub(super) const TLS_KEY: Key = key("tls.key", Path, Absent("none"), "PEM private key, mode 600");
 pub(super) const INSECURE: Key = key(
     "insecure",
     Boolean,
@@ -36,12 +31,7 @@ pub(super) const INSECURE: Key = key(
     "serve other machines without TLS; safe only behind a TLS proxy on a private network",
 );
 
-pub(super) const PUBLIC_URL: Key = key(
-    "http.public_url",
-    Url,
-    Absent("the URL in use"),
-    "base URL of public links",
-);
+pub(super) const PUBLIC_URL: Key = key("http.public_url", Url, Absent("the URL in use"), "base URL of public links");
 
 pub(super) const TRUSTED_PROXIES: Key = key(
     "trusted_proxies",

@@ -6,12 +6,8 @@ use super::{Key, key};
 
 pub(super) const REPLICATION_INTERVAL: Key =
     key("replication.interval", Duration, Value("30s"), "interval between checks for missing copies");
-pub(super) const REPLICATION_COPIES: Key = key(
-    "replication.copies",
-    Integer,
-    Value("2"),
-    "copies of each file, 1 to 5 (initial)",
-);
+pub(super) const REPLICATION_COPIES: Key =
+    key("replication.copies", Integer, Value("2"), "copies of each file, 1 to 5 (initial)");
 pub(super) const REPLICATION_MIN_COPIES: Key = key(
     "replication.min_copies",
     Integer,
@@ -24,12 +20,8 @@ pub(super) const REPLICATION_GROW: Key = key(
     Value("false"),
     "raise `copies` to 2 at two machines and `min_copies` at three, unless set by an admin (initial)",
 );
-pub(super) const GARBAGE_QUARANTINE: Key = key(
-    "garbage.quarantine",
-    Duration,
-    Value("7days"),
-    "time an orphan is kept after it is found (initial)",
-);
+pub(super) const GARBAGE_QUARANTINE: Key =
+    key("garbage.quarantine", Duration, Value("7days"), "time an orphan is kept after it is found (initial)");
 pub(super) const SERVER_MACHINE: Key = key(
     "server.machine",
     Text,
@@ -48,12 +40,8 @@ pub(super) const REPLICATION_SERVER_BANDWIDTH: Key = key(
     Absent("24MiB under client load, else unlimited"),
     "repair and rebalancing bytes/s per file server; 4 times that for last copies",
 );
-pub(super) const REPLICATION_BANDWIDTH: Key = key(
-    "replication.bandwidth",
-    Size,
-    Value("1GiB"),
-    "the same for the whole cluster",
-);
+pub(super) const REPLICATION_BANDWIDTH: Key =
+    key("replication.bandwidth", Size, Value("1GiB"), "the same for the whole cluster");
 pub(super) const PLACEMENT_BY: Key = key(
     "placement.by",
     Choice(&["files", "room"]),
@@ -66,12 +54,8 @@ pub(super) const PLACEMENT_HIGH_WATER: Key = key(
     Value("98"),
     "percent of capacity at which a file server is full, until 2 below; 10 to 98, the same on every node",
 );
-pub(super) const DETECTION_HEARTBEAT: Key = key(
-    "detection.heartbeat",
-    Duration,
-    Value("1s"),
-    "file server heartbeat interval",
-);
+pub(super) const DETECTION_HEARTBEAT: Key =
+    key("detection.heartbeat", Duration, Value("1s"), "file server heartbeat interval");
 pub(super) const DETECTION_DEAD_AFTER: Key = key(
     "detection.dead_after",
     Duration,

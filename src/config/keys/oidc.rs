@@ -10,40 +10,17 @@ pub(super) const ISSUER: Key = key(
     Absent("none: passwords only"),
     "exact issuer URL of the OpenID Connect identity provider",
 );
-pub(super) const CLIENT_ID: Key = key(
-    "oidc.client_id",
-    Text,
-    Value(""),
-    "client id; must be in the token's audience",
-);
-pub(super) const CLIENT_SECRET_FILE: Key = key(
-    "oidc.client_secret_file",
-    Path,
-    Absent("none: public client"),
-    "file with the client secret, mode 600",
-);
-pub(super) const PUBLIC_URL: Key = key(
-    "oidc.public_url",
-    Url,
-    Absent("`node.advertise`"),
-    "base of the redirect URL, before `/oidc/callback`",
-);
-pub(super) const USERNAME_CLAIM: Key = key(
-    "oidc.username_claim",
-    Text,
-    Value("preferred_username"),
-    "claim that names a new account",
-);
-pub(super) const ADMIN_CLAIM: Key = key(
-    "oidc.admin_claim",
-    Text,
-    Value(""),
-    "claim that grants the admin role, such as `realm_access.roles`",
-);
-pub(super) const ADMIN_VALUE: Key =
-    key("oidc.admin_value", Text, Value("true"), "value of that claim for an admin");
-pub(super) const GROUPS_CLAIM: Key =
-    key("oidc.groups_claim", Text, Value(""), "claim that lists the user's groups");
+pub(super) const CLIENT_ID: Key = key("oidc.client_id", Text, Value(""), "client id; must be in the token's audience");
+pub(super) const CLIENT_SECRET_FILE: Key =
+    key("oidc.client_secret_file", Path, Absent("none: public client"), "file with the client secret, mode 600");
+pub(super) const PUBLIC_URL: Key =
+    key("oidc.public_url", Url, Absent("`node.advertise`"), "base of the redirect URL, before `/oidc/callback`");
+pub(super) const USERNAME_CLAIM: Key =
+    key("oidc.username_claim", Text, Value("preferred_username"), "claim that names a new account");
+pub(super) const ADMIN_CLAIM: Key =
+    key("oidc.admin_claim", Text, Value(""), "claim that grants the admin role, such as `realm_access.roles`");
+pub(super) const ADMIN_VALUE: Key = key("oidc.admin_value", Text, Value("true"), "value of that claim for an admin");
+pub(super) const GROUPS_CLAIM: Key = key("oidc.groups_claim", Text, Value(""), "claim that lists the user's groups");
 pub(super) const GROUP_MAP: Key = key(
     "oidc.group_map",
     Texts,
@@ -62,27 +39,15 @@ pub(super) const SCOPES: Key = key(
     Absent("`openid`, `profile`, supported scopes named like a configured claim"),
     "scopes to request; must include `openid`",
 );
-pub(super) const USERINFO: Key = key(
-    "oidc.userinfo",
-    Boolean,
-    Value("true"),
-    "fetch missing claims from the UserInfo endpoint",
-);
+pub(super) const USERINFO: Key =
+    key("oidc.userinfo", Boolean, Value("true"), "fetch missing claims from the UserInfo endpoint");
 pub(super) const ACCEPTED_CLIENTS: Key = key(
     "oidc.accepted_clients",
     Texts,
     Absent("none"),
     "other clients (`azp`) whose tokens `/oidc/login` accepts; each can log in as any of its users",
 );
-pub(super) const CA_FILE: Key = key(
-    "oidc.ca_file",
-    Path,
-    Absent("system CAs only"),
-    "PEM file with additional trusted CAs",
-);
-pub(super) const PROXY: Key = key(
-    "oidc.proxy",
-    Text,
-    Absent("none"),
-    "HTTP proxy for the provider; `HTTPS_PROXY` is ignored",
-);
+pub(super) const CA_FILE: Key =
+    key("oidc.ca_file", Path, Absent("system CAs only"), "PEM file with additional trusted CAs");
+pub(super) const PROXY: Key =
+    key("oidc.proxy", Text, Absent("none"), "HTTP proxy for the provider; `HTTPS_PROXY` is ignored");

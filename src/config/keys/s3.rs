@@ -4,24 +4,11 @@ use super::DefaultValue::{Absent, Value};
 use super::Takes::{Address, Choice, Origins, Text};
 use super::{Key, key};
 
-pub(super) const LISTEN: Key = key(
-    "s3.listen",
-    Address,
-    Absent("none: S3 disabled"),
-    "S3 listen address; same TLS as `node.listen`",
-);
-pub(super) const DOMAIN: Key = key(
-    "s3.domain",
-    Text,
-    Value(""),
-    "base domain for virtual-hosted-style buckets",
-);
-pub(super) const CORS_ORIGINS: Key = key(
-    "s3.cors_origins",
-    Origins,
-    Value(""),
-    "CORS origins for S3 and WebDAV; `*` for all",
-);
+pub(super) const LISTEN: Key =
+    key("s3.listen", Address, Absent("none: S3 disabled"), "S3 listen address; same TLS as `node.listen`");
+pub(super) const DOMAIN: Key = key("s3.domain", Text, Value(""), "base domain for virtual-hosted-style buckets");
+pub(super) const CORS_ORIGINS: Key =
+    key("s3.cors_origins", Origins, Value(""), "CORS origins for S3 and WebDAV; `*` for all");
 pub(super) const RETENTION: Key = key(
     "s3.retention",
     Choice(&["none", "inherit"]),

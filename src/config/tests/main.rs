@@ -403,9 +403,12 @@ fn proxies_are_addresses_and_networks_and_not_everybody() {
     let config = directory.directory(&[("RINGMASTER__TRUSTED_PROXIES", "127.0.0.1, 10.9.8.7/16")], &[]);
     let told: Vec<String> = config.expect("it is right").trusted_proxies.iter().map(ToString::to_string).collect();
     assert_eq!(told, ["127.0.0.1/32", "10.9.0.0/16"]);
-    for (wrong, says) in
-        [("localhost", "neither"), ("0.0.0.0/0", "every address"), ("::/0", "every address"), ("10.0.0.0/33", "neither")]
-    {
+    for (wrong, says) in [
+        ("localhost", "neither"),
+        ("0.0.0.0/0", "every address"),
+        ("::/0", "every address"),
+        ("10.0.0.0/33", "neither"),
+    ] {
         let said = directory.directory(&[("RINGMASTER__TRUSTED_PROXIES", wrong)], &[]).expect_err(wrong);
         assert!(said.contains(says) && said.contains("`trusted_proxies"), "{said}");
     }

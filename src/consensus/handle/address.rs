@@ -45,11 +45,17 @@ impl Node {
         self.environment.tasks.spawn(async move {
             match node.have_changed(&change, &others).await {
                 Ok(()) => tracing::info!(
-                    old_url = known.url, old_peer = known.peer, url = own.url, peer = own.peer,
+                    old_url = known.url,
+                    old_peer = known.peer,
+                    url = own.url,
+                    peer = own.peer,
                     "registered the new addresses of this node with the cluster"
                 ),
                 Err(why) => tracing::warn!(
-                    known_url = known.url, known_peer = known.peer, url = own.url, peer = own.peer,
+                    known_url = known.url,
+                    known_peer = known.peer,
+                    url = own.url,
+                    peer = own.peer,
                     "the configured addresses of this node differ from those registered with the cluster, and the \
                      update failed: {why}. Retrying"
                 ),

@@ -279,10 +279,7 @@ impl LeaderView {
             return unknown(&format!("the last known leader, node {leader}, does not respond"));
         };
         if let Some(end) = seen.cut_off.map(|at| at + patience * 2).filter(|end| *end > now) {
-            return (
-                Leader::Lost(format!("the leader, node {leader}, cannot reach a quorum")),
-                Some(until.min(end)),
-            );
+            return (Leader::Lost(format!("the leader, node {leader}, cannot reach a quorum")), Some(until.min(end)));
         }
         let verdict = match &seen.address {
             Some(address) => Leader::There(Target { id: leader, address: address.clone() }),

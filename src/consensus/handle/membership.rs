@@ -283,7 +283,9 @@ impl Task<'_> {
         match &hello.cluster_id {
             Some(theirs) if *theirs == ours && hello.generation == self.node.identity.generation() => return Ok(()),
             Some(theirs) if *theirs == ours => {
-                return refused(format!("node {id} belongs to another generation of this cluster: move its data_dir aside"));
+                return refused(format!(
+                    "node {id} belongs to another generation of this cluster: move its data_dir aside"
+                ));
             }
             Some(theirs) => {
                 return refused(format!("node {id} belongs to the cluster {theirs}: move its data_dir aside"));

@@ -173,9 +173,7 @@ impl Node {
             }
         };
         let Some(answered) = taken else {
-            return ProposeOutcome::NotLeader(
-                "this node is no longer the leader, or is not ready to lead yet".into(),
-            );
+            return ProposeOutcome::NotLeader("this node is no longer the leader, or is not ready to lead yet".into());
         };
         match self.leaders.unless_lost(answered).await {
             Some(Ok(outcome)) => outcome,

@@ -113,7 +113,11 @@ impl Medium for OnDisk {
         let mut next = range.start;
         for row in self.0.iterator_cf_opt(self.entries(), options, IteratorMode::From(&from, Direction::Forward)) {
             let (key, value) = row.map_err(|error| format!("at or after entry {next}: {error}"))?;
-            let index = key.as_ref().try_into().map(u64::from_be_bytes).map_err(|_| "a key is not a valid log index".to_owned())?;
+            let index = key
+                .as_ref()
+                .try_into()
+                .map(u64::from_be_bytes)
+                .map_err(|_| "a key is not a valid log index".to_owned())?;
             if !look(index, &value)? {
                 break;
             }

@@ -100,10 +100,7 @@ pub(super) fn replay(
             // may share a damaged file with the state.
             let disagreed = error.downcast_ref::<Damaged>().is_some_and(|damaged| damaged.disagreed);
             let needs_snapshot = log.is_none() || purged.is_some();
-            ensure!(
-                !(disagreed && needs_snapshot),
-                "this state disagreed with the other nodes: choose another node"
-            );
+            ensure!(!(disagreed && needs_snapshot), "this state disagreed with the other nodes: choose another node");
             let state = rebuild(needs_snapshot.then_some(dir), staging, node, purged);
             let state = state.with_context(|| format!("the state is unusable ({error:#}) and cannot be rebuilt"))?;
             summary.warnings.push(format!("the state is rebuilt from the snapshot and the log: {error:#}"));

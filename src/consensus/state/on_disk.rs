@@ -150,7 +150,8 @@ pub(super) fn look(shared: &ringmaster_rocks::Shared, root: &Path) -> anyhow::Re
     let text = fs::read_to_string(&path).with_context(|| {
         format!("cannot read {}, which points to the state: is this the data_dir of a directory node?", path.display())
     })?;
-    let generation: u64 = text.trim().parse().with_context(|| format!("{} does not contain a number", path.display()))?;
+    let generation: u64 =
+        text.trim().parse().with_context(|| format!("{} does not contain a number", path.display()))?;
     let dir = root.join(generation.to_string());
     anyhow::ensure!(dir.join("CURRENT").is_file(), "{} is named in {CURRENT} but does not exist", dir.display());
     Ok(Box::new(Generation::to_be_read(shared, dir)?))

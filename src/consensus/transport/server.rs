@@ -123,7 +123,10 @@ impl Server {
                 let Caller { node: from, cluster, generation, .. } = *caller;
                 self.inbound.serve(Arrived { from, cluster, generation, call, body })
             }
-            None => Box::pin(err(format!("node {} does not support the call {kind}: it may run a different release", self.node))),
+            None => Box::pin(err(format!(
+                "node {} does not support the call {kind}: it may run a different release",
+                self.node
+            ))),
         }
     }
 

@@ -86,10 +86,8 @@ impl MaintenanceGauges {
                 "ringmaster_repairs_pending",
                 "Files in the repair queue, by number of valid copies; counted up to 10,000",
             ),
-            oldest_seconds: metrics.gauge(
-                "ringmaster_repair_oldest_age_seconds",
-                "Age of the oldest pending repair, 0 if there is none",
-            ),
+            oldest_seconds: metrics
+                .gauge("ringmaster_repair_oldest_age_seconds", "Age of the oldest pending repair, 0 if there is none"),
             to_move: metrics.gauge("ringmaster_copies_to_move", "Copies on file servers that are being drained"),
             garbage: metrics.gauge(
                 "ringmaster_garbage_rows",

@@ -29,7 +29,8 @@ impl Node {
                 tracing::debug!(cause = ?error, "cannot notify the leader that free space is needed");
             }
         });
-        let mut detail = "the file servers do not have enough free space for the file, and nothing was stored".to_owned();
+        let mut detail =
+            "the file servers do not have enough free space for the file, and nothing was stored".to_owned();
         let refusals = self.servers.refusals();
         let read = self.handle().read_local(move |store| {
             let servers = query::servers(store)?;
@@ -106,8 +107,12 @@ fn waiting(to_delete: &[ToDelete]) -> String {
     let bytes: u64 = to_delete.iter().filter_map(|listed| listed.bytes).sum();
     let mut text = format!("; {copies} copies of deleted data (about {} MiB) are still on the disks", bytes / MIB);
     match to_delete.iter().find_map(|listed| listed.held_until.as_deref()) {
-        Some(until) => text += &format!(" because a backup holds them until it finishes, or until {until} at the latest"),
-        None => text += &format!(" and will be removed from {last} on, once no running read needs them: try again then"),
+        Some(until) => {
+            text += &format!(" because a backup holds them until it finishes, or until {until} at the latest")
+        }
+        None => {
+            text += &format!(" and will be removed from {last} on, once no running read needs them: try again then")
+        }
     }
     text
 }

@@ -49,10 +49,12 @@ impl Progress {
                 "ringmaster_repair_bytes_total",
                 "Bytes copied between file servers by repairs that this node ran as leader",
             ),
-            copied: metrics.counter("ringmaster_repair_copies_total", "Copies created by repairs that this node ran as leader"),
+            copied: metrics
+                .counter("ringmaster_repair_copies_total", "Copies created by repairs that this node ran as leader"),
             verified: metrics
                 .counter("ringmaster_repair_verified_total", "Copies that were verified in place rather than copied"),
-            mended: metrics.counter("ringmaster_repair_files_total", "Records whose copies were changed by a repair or a move"),
+            mended: metrics
+                .counter("ringmaster_repair_files_total", "Records whose copies were changed by a repair or a move"),
             failed: metrics.counter("ringmaster_repair_failures_total", "Failed repair attempts"),
             erased: metrics.counter("ringmaster_garbage_deleted_total", "Copies deleted from file servers"),
             round_seconds: metrics.histogram("ringmaster_repair_round_seconds", "Duration of a repair round", buckets),

@@ -21,7 +21,8 @@ pub(crate) async fn tell(node: App) {
     match node.handle().read_local(look).await {
         Ok(true) => {
             let code = SetupCode::of(node.secrets.kept().ring.first());
-            let hint = "no account exists yet: sign up with this setup code to become the first admin, or restore a backup";
+            let hint =
+                "no account exists yet: sign up with this setup code to become the first admin, or restore a backup";
             tracing::warn!(setup_code = %code, "{hint}");
         }
         Ok(false) => {}

@@ -73,8 +73,8 @@ impl UsersCertificate {
     ) -> anyhow::Result<Self> {
         let traces = Kept::traces(&certificate, &key);
         let pair = Pair::read(&certificate, &key)?;
-        let exchanged = metrics
-            .counter("ringmaster_tls_certificate_reloads_total", "Reloads of the user-facing TLS certificate");
+        let exchanged =
+            metrics.counter("ringmaster_tls_certificate_reloads_total", "Reloads of the user-facing TLS certificate");
         let kept =
             Arc::new(Kept { certificate, key, clock, shown: RwLock::new(pair), refused: false.into(), exchanged });
         let days = Arc::clone(&kept);

@@ -33,12 +33,18 @@ impl Change<'_> {
             holders.push(holder);
             let id = receipt.server_id;
             if tables::placement(self.store, id, blob_id)?.is_some() {
-                return Err(reject(stale, format!("the blob on file server {id} is already referenced: use a new blob id")));
+                return Err(reject(
+                    stale,
+                    format!("the blob on file server {id} is already referenced: use a new blob id"),
+                ));
             }
         }
         let copies = replicas.len();
         if copies < self.wanted_copies() && (copies as u64) < tables::eligible(self.store)? {
-            return Err(reject(stale, "the blob has fewer copies than the policy requires: copy it to another file server"));
+            return Err(reject(
+                stale,
+                "the blob has fewer copies than the policy requires: copy it to another file server",
+            ));
         }
         for surplus in replicas.split_off(replicas.len().min(self.wanted_copies())) {
             self.list_garbage(surplus.server_id, blob_id, surplus.copy_id)?;
@@ -72,7 +78,10 @@ impl Change<'_> {
         let stale = RejectionKind::StaleReceipt;
         let id = receipt.server_id;
         let Some(server) = tables::server(self.store, id)?.filter(|server| server.serves(receipt.epoch)) else {
-            return Err(reject(stale, format!("file server {id} is down or its epoch has changed: copy the blob again")));
+            return Err(reject(
+                stale,
+                format!("file server {id} is down or its epoch has changed: copy the blob again"),
+            ));
         };
         // A receipt may be stamped a little ahead of the log, by a leader that fell before its time was applied.
         let age_ms = self.now.0.saturating_sub(receipt.received_at.0);
@@ -80,7 +89,10 @@ impl Change<'_> {
             return Err(reject(stale, format!("the receipt from file server {id} has expired: renew it")));
         }
         if tables::garbage(self.store, id, blob, receipt.copy_id)?.is_some() {
-            return Err(reject(stale, format!("the copy on file server {id} is marked for deletion: copy the blob again")));
+            return Err(reject(
+                stale,
+                format!("the copy on file server {id} is marked for deletion: copy the blob again"),
+            ));
         }
         Ok((Replica { server_id: id, epoch: receipt.epoch, copy_id: receipt.copy_id, damaged: false }, server))
     }

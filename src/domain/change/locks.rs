@@ -56,7 +56,9 @@ impl Change<'_> {
             && let Some((_, path, _)) =
                 rules::locks_below(self.store, entry)?.iter().find(|(_, _, lock)| conflicts(lock))
         {
-            let detail = format!("{path} in this directory is locked: lock the directory without its contents, or try again later");
+            let detail = format!(
+                "{path} in this directory is locked: lock the directory without its contents, or try again later"
+            );
             return Err(reject(RejectionKind::Locked, detail));
         }
         self.check_more_locks(user, depth.is_some())?;

@@ -16,7 +16,9 @@ impl Change<'_> {
     pub(crate) fn admit_backup(&mut self, backup: &Sha256) -> Result<Restore, Stop> {
         let refused = |detail: &str| Err(reject(RejectionKind::AlreadyExists, detail));
         match tables::restore(self.store)? {
-            Some(restore) if restore.done => refused("a backup has already been restored into this cluster: restore into a new cluster"),
+            Some(restore) if restore.done => {
+                refused("a backup has already been restored into this cluster: restore into a new cluster")
+            }
             Some(restore) if restore.backup != *backup => {
                 refused("another backup is being restored into this cluster: finish that restore, or use a new cluster")
             }

@@ -45,9 +45,9 @@ impl Change<'_> {
 
     /// The server, if it is still the one that the leader has watched.
     pub(crate) fn serving(&self, id: ServerId, epoch: Epoch) -> Result<Server, Stop> {
-        tables::server(self.store, id)?
-            .filter(|server| server.serves(epoch))
-            .ok_or_else(|| reject(RejectionKind::StaleState, format!("file server {id} is down or its epoch has changed")))
+        tables::server(self.store, id)?.filter(|server| server.serves(epoch)).ok_or_else(|| {
+            reject(RejectionKind::StaleState, format!("file server {id} is down or its epoch has changed"))
+        })
     }
 
     pub(crate) fn known_server(&self, id: ServerId) -> Result<Server, Stop> {

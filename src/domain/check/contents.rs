@@ -121,7 +121,9 @@ fn copies(
         format!("{at}: {:?}", extent.replicas)
     });
     let listed = extent.owed.map(|copies| tables::repair(store, copies, at)).transpose()?;
-    report.expect("owed_extents_are_listed", listed != Some(None), || format!("{at} has the pending repair {:?}", extent.owed));
+    report.expect("owed_extents_are_listed", listed != Some(None), || {
+        format!("{at} has the pending repair {:?}", extent.owed)
+    });
     for (position, replica) in extent.replicas.iter().enumerate() {
         let server = replica.server_id;
         let placement = tables::placement(store, server, extent.blob_id)?;

@@ -93,10 +93,13 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
         return Ok(());
     }
     let named = tables::child(store, entry.parent, &entry.name)?;
-    report.expect("entries_have_their_names", named == Some(id), || format!("entry {id}: its name refers to {named:?}"));
+    report
+        .expect("entries_have_their_names", named == Some(id), || format!("entry {id}: its name refers to {named:?}"));
     if entry.parent == DOOMED {
         let holds = entry.name == keys::doomed_name(id);
-        report.expect("doomed_names_are_ids", holds, || format!("entry {id} is marked for deletion and named {:?}", entry.name));
+        report.expect("doomed_names_are_ids", holds, || {
+            format!("entry {id} is marked for deletion and named {:?}", entry.name)
+        });
         return Ok(());
     }
     if entry.parent == BIN {
@@ -130,7 +133,9 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
     let covered = extent.is_none_or(|extent| {
         extent.components > own.components && extent.bytes as usize > own.bytes as usize + entry.name.len()
     });
-    report.expect("extents_cover_what_is_below", covered, || format!("entry {id} exceeds the depth or path length recorded for its parent"));
+    report.expect("extents_cover_what_is_below", covered, || {
+        format!("entry {id} exceeds the depth or path length recorded for its parent")
+    });
     ancestors(report, store, entry)
 }
 

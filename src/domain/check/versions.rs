@@ -30,7 +30,10 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
         let oldest = if kept == 0 { Version(0) } else { below };
         let counted = kept == file.kept && (file.oldest <= oldest) && (kept > 0) == (file.oldest != Version(0));
         report.expect("old_versions_are_counted", counted, || {
-            format!("file {} records {} versions from {}, but has {kept} from {oldest}", entry.file_id, file.kept, file.oldest)
+            format!(
+                "file {} records {} versions from {}, but has {kept} from {oldest}",
+                entry.file_id, file.kept, file.oldest
+            )
         });
         Ok(())
     })?;
@@ -59,12 +62,15 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
         let usage = Usage::from_bytes(value)?;
         let sum = sums.remove(&user).unwrap_or_default();
         let holds = Sum { bytes: usage.bytes, files: usage.files, uploads: usage.uploads } == sum;
-        report.expect("usage_adds_up", holds, || format!("user {user} has the recorded usage {usage:?}, but the actual usage {sum:?}"));
+        report.expect("usage_adds_up", holds, || {
+            format!("user {user} has the recorded usage {usage:?}, but the actual usage {sum:?}")
+        });
         Ok(())
     })?;
     // An empty file of no bytes is a file.
     let uncounted: Vec<_> = sums.keys().collect();
-    report.expect("usage_adds_up", uncounted.is_empty(), || format!("the usage of users {uncounted:?} is not recorded"));
+    report
+        .expect("usage_adds_up", uncounted.is_empty(), || format!("the usage of users {uncounted:?} is not recorded"));
     Ok(refs)
 }
 

@@ -30,7 +30,9 @@ impl Act for AddAccount {
         rules::admin(change.store, self.user)?;
         rules::check_code_ttl(self.ttl_ms)?;
         let outcome = change.open_account(&self.username, NO_PASSWORD)?;
-        let Outcome::User { user_id, .. } = outcome else { return Err(astray("creating an account returned no result")) };
+        let Outcome::User { user_id, .. } = outcome else {
+            return Err(astray("creating an account returned no result"));
+        };
         let user = rules::account(change.store, user_id)?;
         let code = Some(OneTimeCode { hash: self.code_hash, expires_at: change.now.plus_ms(self.ttl_ms) });
         tables::put_user(change.store, &User { code, ..user })?;

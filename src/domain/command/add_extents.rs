@@ -81,7 +81,11 @@ impl AddExtents {
     fn check(&self) -> Result<(), Stop> {
         let invalid = RejectionKind::InvalidRequest;
         require(self.extents.len() <= MAX_EXTENTS_ADDED, invalid, "one command adds at most 40 extents")?;
-        require((self.tail.len() as u64) < EXTENT_UNIT, invalid, "the remainder after the extents must be at most 63 bytes")?;
+        require(
+            (self.tail.len() as u64) < EXTENT_UNIT,
+            invalid,
+            "the remainder after the extents must be at most 63 bytes",
+        )?;
         rules::check_hash_state(&self.hash)?;
         self.extents.iter().try_for_each(rules::check_extent)?;
         let (last, others) = self.extents.split_last().map_or((0, &[][..]), |(last, others)| (last.size, others));
@@ -120,10 +124,18 @@ impl AddExtents {
         require(!empty || alone, invalid, "an extent is empty: only an empty file can have an empty extent")?;
         let came = bytes.saturating_add(self.tail.len() as u64);
         let whole = came >= upload.tail.len() as u64;
-        require(whole, invalid, "the request omits data that the upload has already received: resume from the upload's offset")?;
+        require(
+            whole,
+            invalid,
+            "the request omits data that the upload has already received: resume from the upload's offset",
+        )?;
         let size = run.size.saturating_add(came);
         let longer = upload.length.is_some_and(|length| size > length);
-        require(!longer, invalid, "the upload exceeds its declared length: start a new upload with the correct length")?;
+        require(
+            !longer,
+            invalid,
+            "the upload exceeds its declared length: start a new upload with the correct length",
+        )?;
         rules::check_size(size)?;
         let many = run.extents.saturating_add(self.extents.len() as u64) > MAX_EXTENTS;
         require(!many, invalid, "the upload has more than a million pieces: send larger ones")

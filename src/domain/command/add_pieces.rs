@@ -41,11 +41,7 @@ impl Act for AddPieces {
         let (user, id) = (self.user, self.upload_id);
         let bounded = self.pieces.len() <= MAX_PIECES_ADDED;
         require(bounded, invalid, "one command creates at most 250 pieces")?;
-        require(
-            self.pieces.is_sorted_by(|a, b| a.number < b.number),
-            invalid,
-            "pieces must be in ascending order",
-        )?;
+        require(self.pieces.is_sorted_by(|a, b| a.number < b.number), invalid, "pieces must be in ascending order")?;
         let (mut upload, parts, pieces) = change.known_parts(user, id)?;
         let Some(completing) = parts.completing.filter(|known| known.digest == self.digest) else {
             let detail = "this upload is not being completed with this list of parts: request its completion first";
@@ -109,7 +105,11 @@ impl Moving {
         tables::delete_part(change.store, self.id, number)?;
         // Two pieces cannot begin at one byte.
         let alone = self.completing.pieces == 1;
-        require(part.size > 0 || alone, RejectionKind::InvalidRequest, "a listed part is empty: remove it from the list")?;
+        require(
+            part.size > 0 || alone,
+            RejectionKind::InvalidRequest,
+            "a listed part is empty: remove it from the list",
+        )?;
         let at = ExtentAt { content_id: self.id, offset: self.pieces.size };
         let checksum = part.attributes.as_ref().and_then(|said| said.checksums.first().cloned());
         tables::put_piece(change.store, at, &Piece { content_id: part.content_id, size: part.size, checksum })?;

@@ -35,7 +35,11 @@ impl Act for AdmitKey {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let bounded = (1..=LONGEST_MS).contains(&self.ttl_ms);
-        require(bounded, RejectionKind::InvalidRequest, "a join token can be valid for at most one year: create another one")?;
+        require(
+            bounded,
+            RejectionKind::InvalidRequest,
+            "a join token can be valid for at most one year: create another one",
+        )?;
         let mut known = None;
         let rows = tables::member_keys(change.store)?;
         let many = rows.len();

@@ -37,7 +37,11 @@ impl Act for BeginSession {
             return Ok(before);
         }
         let same = user.password_hash == self.password_hash;
-        require(same, RejectionKind::Unauthenticated, "the password was changed during the login: log in with the new password")?;
+        require(
+            same,
+            RejectionKind::Unauthenticated,
+            "the password was changed during the login: log in with the new password",
+        )?;
         change.open_session(login)
     }
 }

@@ -111,7 +111,9 @@ pub(super) fn count_begun(change: &mut Change<'_>, user: UserId) -> Result<(), S
 /// Whether so many bytes of a user could become this now.
 pub(super) fn allow(change: &Change<'_>, user: UserId, purpose: &Purpose, bytes: u64) -> Result<(), Stop> {
     match purpose {
-        Purpose::Restore { .. } => Err(reject(RejectionKind::InvalidRequest, "this kind of upload cannot be used for a restore")),
+        Purpose::Restore { .. } => {
+            Err(reject(RejectionKind::InvalidRequest, "this kind of upload cannot be used for a restore"))
+        }
         Purpose::Write { at, replace, shown, .. } => {
             rules::check_shown(shown)?;
             match rules::place(change.store, user, at, replace.as_ref(), &change.shown_with(shown))? {

@@ -29,7 +29,11 @@ impl Act for Bootstrap {
             return Ok(Outcome::Done);
         }
         let named = !self.name.is_empty() && self.name.len() <= 255 && !self.name.chars().any(char::is_control);
-        require(named, RejectionKind::InvalidRequest, "a cluster name must be 1 to 255 bytes, without control characters")?;
+        require(
+            named,
+            RejectionKind::InvalidRequest,
+            "a cluster name must be 1 to 255 bytes, without control characters",
+        )?;
         rules::check_policy(&self.policy)?;
         tables::put_cluster(change.store, &ClusterInfo { cluster_id: self.cluster_id, name: self.name.clone() })?;
         tables::put_schema(change.store, Schema::FIRST)?;

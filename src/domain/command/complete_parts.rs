@@ -48,10 +48,17 @@ impl Act for CompleteParts {
             return Ok(Outcome::Progress { rows: known.through, more });
         }
         if parts.revision != self.revision {
-            return Err(reject(RejectionKind::StaleState, "a part was uploaded after the list was validated: validate it again"));
+            return Err(reject(
+                RejectionKind::StaleState,
+                "a part was uploaded after the list was validated: validate it again",
+            ));
         }
         let fits = (1..=parts.count.min(MAX_PARTS.into())).contains(&self.pieces) && self.size <= parts.bytes;
-        require(fits, RejectionKind::InvalidRequest, "the list contains parts that the upload does not have: list the uploaded parts")?;
+        require(
+            fits,
+            RejectionKind::InvalidRequest,
+            "the list contains parts that the upload does not have: list the uploaded parts",
+        )?;
         rules::check_size(self.size)?;
         // Nobody should be bound by a list in vain.
         allow(change, user, self.purpose.as_ref().unwrap_or(&upload.purpose), 0)?;

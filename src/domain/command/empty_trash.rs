@@ -27,9 +27,7 @@ impl Act for EmptyTrash {
         rules::account(change.store, self.user)?;
         if let Some(file) = self.file_id {
             let known = tables::binned_at(change.store, self.user, file)?;
-            let gone = || {
-                reject(RejectionKind::NotFound, "your trash has no item with this id: list the trash again")
-            };
+            let gone = || reject(RejectionKind::NotFound, "your trash has no item with this id: list the trash again");
             change.unbin(self.user, known.ok_or_else(gone)?, file)?;
             return Ok(Outcome::Progress { rows: 1, more: false });
         }

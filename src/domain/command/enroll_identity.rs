@@ -36,7 +36,9 @@ impl Act for EnrollIdentity {
              identity on the account page; otherwise ask an admin for an account with another name";
         require(free, RejectionKind::AlreadyExists, taken)?;
         let outcome = change.open_account(&self.username, NO_PASSWORD)?;
-        let Outcome::User { user_id, .. } = outcome else { return Err(astray("creating an account returned no result")) };
+        let Outcome::User { user_id, .. } = outcome else {
+            return Err(astray("creating an account returned no result"));
+        };
         let user = rules::account(change.store, user_id)?;
         tables::put_user(change.store, &User { identity: Some(self.identity.clone()), ..user })?;
         Ok(outcome)

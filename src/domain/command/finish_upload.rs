@@ -49,7 +49,11 @@ impl Act for FinishUpload {
         let purpose = self.purpose.as_ref().unwrap_or(&upload.purpose);
         let restores = matches!(purpose, Purpose::Restore { .. });
         let kept = same_kind(purpose, &upload.purpose);
-        require(kept, RejectionKind::InvalidRequest, "the purpose of an upload for a restore or for a part cannot be changed")?;
+        require(
+            kept,
+            RejectionKind::InvalidRequest,
+            "the purpose of an upload for a restore or for a part cannot be changed",
+        )?;
         if !restores && change.is_restoring()? {
             return Err(reject(RejectionKind::Restoring, restored::RESTORING));
         }

@@ -58,8 +58,7 @@ impl Act for Hold {
             None => {
                 // A restore knows nothing of trees that are half one's and half another's.
                 let whole = tables::removals(change.store)?.is_empty();
-                let detail =
-                    "an account is being removed: start the backup when `ringmaster users` no longer lists it";
+                let detail = "an account is being removed: start the backup when `ringmaster users` no longer lists it";
                 require(whole, RejectionKind::TooManyRequests, detail)?;
                 change.now
             }

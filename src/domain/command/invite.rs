@@ -37,7 +37,11 @@ impl Act for MakeInvite {
         let detail = "the policy's signup_mode is closed: add the account directly, or set signup_mode to invite";
         require(!closed, RejectionKind::Forbidden, detail)?;
         let bounded = (MIN_TTL_MS..=MAX_TTL_MS).contains(&self.ttl_ms);
-        require(bounded, RejectionKind::InvalidRequest, "an invitation must be valid for between one minute and 30 days")?;
+        require(
+            bounded,
+            RejectionKind::InvalidRequest,
+            "an invitation must be valid for between one minute and 30 days",
+        )?;
         let taken = tables::invite(change.store, &self.hash)?.is_some();
         require(!taken, RejectionKind::AlreadyExists, "this invitation already exists: create another one")?;
         let few = tables::invites(change.store, MAX_INVITES)?.len() < MAX_INVITES;

@@ -36,7 +36,11 @@ impl Act for Label {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let reached = rules::reach(change.store, self.user, &self.file)?;
-        require(reached.may_write(), RejectionKind::Forbidden, "you have read-only access: ask the owner for write access")?;
+        require(
+            reached.may_write(),
+            RejectionKind::Forbidden,
+            "you have read-only access: ask the owner for write access",
+        )?;
         put(change, reached.entry.file_id, &self.text)?;
         Ok(Outcome::Done)
     }

@@ -27,8 +27,7 @@ impl Act for LinkIdentity {
         match tables::identified(change.store, &self.identity)? {
             Some(own) if own == self.user => return Ok(Outcome::Done),
             Some(_) => {
-                let detail =
-                    "this identity is linked to another account: log in with single sign-on, and unlink that account \
+                let detail = "this identity is linked to another account: log in with single sign-on, and unlink that account \
                      first";
                 return Err(reject(RejectionKind::AlreadyExists, detail));
             }

@@ -32,7 +32,11 @@ impl Act for PinContent {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let (user, id) = (self.user, self.content_id);
         let lasting = (1000..=LONGEST_MS).contains(&self.ttl_ms);
-        require(lasting, RejectionKind::InvalidRequest, "the duration of a pin must be between one second and one hour")?;
+        require(
+            lasting,
+            RejectionKind::InvalidRequest,
+            "the duration of a pin must be between one second and one hour",
+        )?;
         let closed = tables::content(change.store, id)?.filter(|content| content.state != ContentState::Open);
         // The reaper takes the first extent or piece first.
         let whole = match closed.map(|content| content.layout) {

@@ -70,11 +70,7 @@ impl RegisterServer {
             }
             Some(server) => server,
             None => {
-                require(
-                    count < MAX_SERVERS,
-                    invalid,
-                    "the cluster already has the maximum of 1,000 file servers",
-                )?;
+                require(count < MAX_SERVERS, invalid, "the cluster already has the maximum of 1,000 file servers")?;
                 newcomer(change, self.uuid)?
             }
         };

@@ -37,8 +37,7 @@ impl Act for RemoveServer {
             ));
         }
         if !server.is_empty() {
-            let detail =
-                format!("the copies on file server {id} are being counted: try again in a moment");
+            let detail = format!("the copies on file server {id} are being counted: try again in a moment");
             return Err(reject(RejectionKind::NotEmpty, detail));
         }
         if let Some(key) = tables::member_key(change.store, server.uuid)? {

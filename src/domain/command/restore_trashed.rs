@@ -26,8 +26,7 @@ impl Act for RestoreTrashed {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let id = self.file_id;
-        let gone =
-            || reject(RejectionKind::NotFound, "your trash has no item with this id: list the trash again");
+        let gone = || reject(RejectionKind::NotFound, "your trash has no item with this id: list the trash again");
         let deleted_at = tables::binned_at(change.store, self.user, id)?.ok_or_else(gone)?;
         let mut entry = tables::known_entry(change.store, id)?;
         let lost = || astray(format!("entry {id} is in the trash but not listed there"));

@@ -38,7 +38,10 @@ impl Act for RestoreVersion {
             "this is the file's current version: choose an older one",
         )?;
         let old = tables::version(change.store, reached.entry.file_id, self.version)?.ok_or_else(|| {
-            reject(RejectionKind::NotFound, "this version does not exist or is no longer retained: check the file's version history")
+            reject(
+                RejectionKind::NotFound,
+                "this version does not exist or is no longer retained: check the file's version history",
+            )
         })?;
         change.name_content(old.file.content_id)?;
         let again = |version| FileVersion { version, made_by: self.user, ..old.file };

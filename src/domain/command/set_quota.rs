@@ -28,7 +28,11 @@ impl Act for SetQuota {
         let known = tables::user(change.store, self.user)?;
         known.ok_or_else(|| reject(RejectionKind::NotFound, "there is no such account: check the username"))?;
         let removed = tables::removal(change.store, self.user)?.is_some();
-        require(!removed, RejectionKind::NotFound, "this account is being removed: wait until the removal has finished")?;
+        require(
+            !removed,
+            RejectionKind::NotFound,
+            "this account is being removed: wait until the removal has finished",
+        )?;
         let usage = tables::usage(change.store, self.user)?;
         let usage = Usage { max_bytes: self.max_bytes, max_files: self.max_files, ..usage };
         tables::put_usage(change.store, self.user, &usage)?;

@@ -28,7 +28,8 @@ impl Act for Unshare {
         let (reached, grantee) = rules::shareable(change.store, self.user, &self.file, &self.with)?;
         let file_id = reached.entry.file_id;
         if tables::any_grant(change.store, grantee.id, file_id)?.is_none() {
-            let detail = "this file or directory is not shared directly with that user: specify the one that was shared";
+            let detail =
+                "this file or directory is not shared directly with that user: specify the one that was shared";
             return Err(reject(RejectionKind::NotFound, detail));
         }
         tables::delete_grant(change.store, grantee.id, file_id)?;

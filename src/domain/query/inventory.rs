@@ -185,7 +185,9 @@ fn reporting_server(store: &dyn ReadStore, reporter: Reporter) -> Result<Server,
     tables::server(store, server_id)?.filter(|server| server.serves(epoch)).ok_or_else(|| {
         reject(
             RejectionKind::VersionConflict,
-            format!("file server {server_id} is not registered as up in epoch {epoch}: register again before reporting"),
+            format!(
+                "file server {server_id} is not registered as up in epoch {epoch}: register again before reporting"
+            ),
         )
     })
 }

@@ -151,7 +151,10 @@ fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Ve
     if !is_current {
         let (reached, _) = history(store, user, file)?;
         let old = tables::version(store, reached.entry.file_id, version)?.ok_or_else(|| {
-            reject(RejectionKind::NotFound, "this version does not exist or is no longer retained: check the file's version history")
+            reject(
+                RejectionKind::NotFound,
+                "this version does not exist or is no longer retained: check the file's version history",
+            )
         })?;
         stat.content = Some(names.content(&old.file)?);
         stat.modified_at = old.made_at;

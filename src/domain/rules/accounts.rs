@@ -101,5 +101,7 @@ pub(crate) fn identified(store: &dyn ReadStore, identity: &Identity) -> Result<U
 /// An invitation that holds.
 pub(crate) fn standing_invite(store: &dyn ReadStore, hash: &Sha256, now: ClusterTime) -> Result<Invite, Stop> {
     let invite = tables::invite(store, hash)?.filter(|invite| invite.expires_at > now);
-    invite.ok_or_else(|| reject(RejectionKind::Forbidden, "this invitation was already used, or has expired: ask for a new one"))
+    invite.ok_or_else(|| {
+        reject(RejectionKind::Forbidden, "this invitation was already used, or has expired: ask for a new one")
+    })
 }

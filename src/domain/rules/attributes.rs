@@ -34,10 +34,18 @@ pub(crate) fn check_attributes(attributes: Option<&Attributes>) -> Result<(), St
     let Some(attributes) = attributes else { return Ok(()) };
     let invalid = RejectionKind::InvalidRequest;
     let Attributes { mtime, md5, parts, headers, checksums, tags } = attributes;
-    require(mtime.is_none_or(|at| at <= MAX_TIME), invalid, "the file's modification time is after the year 9999: correct it")?;
+    require(
+        mtime.is_none_or(|at| at <= MAX_TIME),
+        invalid,
+        "the file's modification time is after the year 9999: correct it",
+    )?;
     let counted = *parts <= MAX_PARTS && (*parts == 0 || md5.is_some());
     require(counted, invalid, "a file can have at most 10000 parts, and a part count requires an MD5 of the parts")?;
-    require(headers.len() <= MAX_HEADERS, invalid, "a file can have at most 100 headers and metadata entries: remove some")?;
+    require(
+        headers.len() <= MAX_HEADERS,
+        invalid,
+        "a file can have at most 100 headers and metadata entries: remove some",
+    )?;
     let named = headers.iter().all(|header| is_header(&header.name) && is_plain(&header.value));
     require(named && are_distinct(headers), invalid, "a header name is invalid or repeated: send each header once")?;
     check_checksums(checksums)?;
@@ -75,7 +83,8 @@ fn check_tags(tags: &[NamedText]) -> Result<(), Stop> {
             && is_plain(&tag.name)
             && is_plain(&tag.value)
     };
-    let detail = "a tag needs a unique name of 1 to 128 characters and a value of at most 256, without control characters";
+    let detail =
+        "a tag needs a unique name of 1 to 128 characters and a value of at most 256, without control characters";
     require(tags.iter().all(shaped) && are_distinct(tags), invalid, detail)
 }
 

@@ -135,7 +135,9 @@ impl InTheWay {
             let Some(lock) = group.iter().find(|lock| !passed(lock)) else { continue };
             let what = if lock.depth.is_some() { "the directory" } else { "the file" };
             let detail = if tokens.relied.is_none() && tokens.shown.is_empty() {
-                format!("{what} is locked: use the lock token if the lock is yours, or try again when the lock is released")
+                format!(
+                    "{what} is locked: use the lock token if the lock is yours, or try again when the lock is released"
+                )
             } else {
                 format!("{what} is locked and the lock token does not match: try again when the lock is released")
             };
@@ -195,7 +197,12 @@ fn proves(proof: &LockProof, lock: &Lock) -> bool {
 
 /// The lock that a user holds by a token, on a file that is still there.
 pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) -> Result<(FileId, Lock), Stop> {
-    let ended = || reject(RejectionKind::Locked, "the lock has expired or was released, or the token is not yours: lock the file again");
+    let ended = || {
+        reject(
+            RejectionKind::Locked,
+            "the lock has expired or was released, or the token is not yours: lock the file again",
+        )
+    };
     let file = tables::locked_file(store, user, proof.fence)?.ok_or_else(ended)?;
     let lock = tables::lock(store, file, proof.fence)?.ok_or_else(ended)?;
     if !proves(proof, &lock) || !is_live(store, file)? {

@@ -26,7 +26,8 @@ pub(crate) fn check_open_for(parts: &Parts, number: u32) -> Result<(), Stop> {
 
 /// The refusal of a list of parts where there is another one.
 pub(crate) fn other_list() -> Stop {
-    let detail = "this upload is being completed with a different list of parts: repeat that list, or start a new upload";
+    let detail =
+        "this upload is being completed with a different list of parts: repeat that list, or start a new upload";
     reject(RejectionKind::ChangeUnderWay, detail)
 }
 
@@ -42,7 +43,11 @@ pub(crate) fn check_list(list: &[(u32, PartDigest)]) -> Result<(), Stop> {
     require(list.len() <= MAX_PARTS as usize, invalid, "the list has more than 10000 parts: use larger parts")?;
     list.iter().try_for_each(|(number, _)| check_part_number(*number))?;
     let sorted = list.is_sorted_by(|a, b| a.0 < b.0);
-    require(sorted, invalid, "the list of parts is out of order or has a duplicate: list each part once, in ascending order")
+    require(
+        sorted,
+        invalid,
+        "the list of parts is out of order or has a duplicate: list each part once, in ascending order",
+    )
 }
 
 /// Whether a part is the one that a list names, and may stand where it does.

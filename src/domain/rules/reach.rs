@@ -46,10 +46,7 @@ impl Reached {
 
 /// The same words whether nothing is there or the user must not know that something is.
 pub(crate) fn not_found() -> Stop {
-    reject(
-        RejectionKind::NotFound,
-        "there is no such file or directory, or it is not shared with you: check the path",
-    )
+    reject(RejectionKind::NotFound, "there is no such file or directory, or it is not shared with you: check the path")
 }
 
 /// The account of a caller in person: what begins with this is for no program.
@@ -59,8 +56,7 @@ pub(crate) fn account(store: &dyn ReadStore, user: UserId) -> Result<User, Stop>
 }
 
 /// What a program is told that wants to do more than programs may.
-pub const NOT_BY_KEY: &str =
-    "an access key cannot be used for this operation: log in as the user";
+pub const NOT_BY_KEY: &str = "an access key cannot be used for this operation: log in as the user";
 
 /// The caller's account, whoever acts for it.
 pub(crate) fn caller(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> {
@@ -82,7 +78,8 @@ pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Resu
             if tables::removal(store, id)?.is_some() {
                 return Err(not_found());
             }
-            tables::user(store, id)?.ok_or_else(|| astray(format!("the username of account {id} is missing from the index")))
+            tables::user(store, id)?
+                .ok_or_else(|| astray(format!("the username of account {id} is missing from the index")))
         }
     }
 }

@@ -24,7 +24,11 @@ impl Database {
 
     /// Opens an existing database without writing to its folder.
     pub(super) fn read(shared: &Shared, options: &Options, dir: &Path, names: &[&'static str]) -> anyhow::Result<Self> {
-        anyhow::ensure!(dir.join("CURRENT").is_file(), "{} is missing or empty: check that it is mounted", dir.display());
+        anyhow::ensure!(
+            dir.join("CURRENT").is_file(),
+            "{} is missing or empty: check that it is mounted",
+            dir.display()
+        );
         let db = DB::open_cf_descriptors_read_only(options, dir, descriptors(shared, names), false);
         Ok(Self { db: db.with_context(|| format!("cannot read {}", dir.display()))?, families: names.to_vec() })
     }

@@ -79,7 +79,8 @@ impl Metadata {
             }
             if let Some(id) = self.get("file_id").filter(|_| named.path.is_none()) {
                 let id = id.parse();
-                named.file_id = Some(id.map_err(|_| ApiError::invalid("the file_id in Upload-Metadata is not a number"))?);
+                named.file_id =
+                    Some(id.map_err(|_| ApiError::invalid("the file_id in Upload-Metadata is not a number"))?);
             }
         }
         named.update |= self.get("update") == Some("true");

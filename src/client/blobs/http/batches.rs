@@ -282,7 +282,8 @@ impl HttpBlobs {
         let receiver = Receiver::new(self.cluster(from)?, from);
         let body = batch::write_parts(parts);
         let response = self.post_batch(from, Method::GetBatch, "/blobs/read", request_ids, None, body).await?;
-        let (head, mut bytes) = batch::read_answer(response).ok_or_else(|| receiver.nonsense("its response is malformed"))?;
+        let (head, mut bytes) =
+            batch::read_answer(response).ok_or_else(|| receiver.nonsense("its response is malformed"))?;
         let BatchRead { cluster_id, server_id, parts: outcomes, digests } = head;
         let mut digests = digests.into_iter();
         receiver.verify_identity(cluster_id, server_id)?;

@@ -123,8 +123,12 @@ fn changes(before: Option<&Seen>, now: Seen) -> Vec<(&'static str, Option<&'stat
         _ => {}
     }
     match (before.refuses, now.refuses) {
-        (false, true) => found.push(("refuses", Some("its disk does not accept writes; existing copies are still read"))),
-        (true, false) if now.state != ServerState::Down => found.push(("writes", Some("its disk accepts writes again"))),
+        (false, true) => {
+            found.push(("refuses", Some("its disk does not accept writes; existing copies are still read")))
+        }
+        (true, false) if now.state != ServerState::Down => {
+            found.push(("writes", Some("its disk accepts writes again")))
+        }
         _ => {}
     }
     match (before.suspect, now.suspect) {

@@ -51,7 +51,10 @@ impl Counts {
     fn new(metrics: &Metrics) -> Self {
         let buckets = [1.0, 2.0, 4.0, 5.0, 6.0, 7.0, 8.0, 10.0, 15.0, 30.0, 60.0, 300.0];
         Self {
-            suspect: metrics.gauge("ringmaster_fileservers_suspect", "File servers that are marked up but do not respond to this node"),
+            suspect: metrics.gauge(
+                "ringmaster_fileservers_suspect",
+                "File servers that are marked up but do not respond to this node",
+            ),
             down: metrics
                 .counter("ringmaster_fileserver_down_total", "File servers that this node declared down as leader"),
             seconds: metrics.histogram(

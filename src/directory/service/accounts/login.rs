@@ -61,7 +61,8 @@ pub async fn log_in(node: &App, asked: LogIn, by: &Connection, agent: String) ->
     let password_hash = match proof {
         Proof::Code(hash) => set_by_code(node, &user, hash, asked.new_password).await?,
         Proof::Right if asked.new_password.is_some_and(|new| !new.is_empty() && new != asked.password) => {
-            let detail = "new_password is accepted only with a one-time code: log in without it, then change the password";
+            let detail =
+                "new_password is accepted only with a one-time code: log in without it, then change the password";
             return Err(ApiError::invalid(detail));
         }
         Proof::Right | Proof::AlreadySet | Proof::Wrong => user.password_hash,

@@ -65,8 +65,8 @@ impl Caller {
         tokio::spawn(async move {
             let (runtime, last) = (tokio::runtime::Handle::current(), sender.clone());
             let write = move |store: &dyn ReadStore, applied: u64| {
-                let cluster =
-                    query::cluster_info(store)?.ok_or_else(|| Fault("the cluster is not initialized yet".to_owned()))?;
+                let cluster = query::cluster_info(store)?
+                    .ok_or_else(|| Fault("the cluster is not initialized yet".to_owned()))?;
                 let schema = query::schema(store)?.map_or(0, |schema| schema.0);
                 let head = Head::new(cluster.cluster_id.to_string(), cluster.name, applied, schema, clock.wall_ms());
                 write_index(store, &head, &mut |piece| {

@@ -25,7 +25,9 @@ impl Caller {
         let node = self.node();
         let ttl_ms = ttl_ms.unwrap_or(USUAL_TTL_MS);
         if !(1000..=LONGEST_TTL_MS).contains(&ttl_ms) {
-            return Err(ApiError::invalid("the lifetime of a join token (ttl_ms) must be between 1 second and 30 days"));
+            return Err(ApiError::invalid(
+                "the lifetime of a join token (ttl_ms) must be between 1 second and 30 days",
+            ));
         }
         let ends_ms = node.clock.agreed_ms().saturating_add(ttl_ms);
         let kept = node.secrets.kept();

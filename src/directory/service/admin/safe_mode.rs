@@ -55,7 +55,9 @@ impl Caller {
                 let detail =
                     note.filter(|note| !note.trim().is_empty()).unwrap_or_else(|| "an admin turned it on".to_owned());
                 if detail.len() > MAX_DETAIL_BYTES {
-                    return Err(ApiError::invalid(format!("the note is too long: use at most {MAX_DETAIL_BYTES} bytes")));
+                    return Err(ApiError::invalid(format!(
+                        "the note is too long: use at most {MAX_DETAIL_BYTES} bytes"
+                    )));
                 }
                 let reason = SafeModeReason::Operator;
                 self.change_as_admin(|admin| command::SetSafeMode { reason, detail, admin: Some(admin) }.into())
@@ -65,7 +67,9 @@ impl Caller {
             SafeModeChange { on: false, note: None, accept, .. } => {
                 let is_known = |name: &String| REASONS.iter().any(|(_, known)| known == name);
                 if !accept.iter().flatten().all(is_known) {
-                    return Err(ApiError::invalid("`accept` contains an unknown reason: use the reasons that the safe mode status lists"));
+                    return Err(ApiError::invalid(
+                        "`accept` contains an unknown reason: use the reasons that the safe mode status lists",
+                    ));
                 }
                 let is_accepted =
                     |name: &str| accept.as_ref().is_none_or(|names| names.iter().any(|seen| seen == name));
@@ -74,7 +78,9 @@ impl Caller {
                 self.change_as_admin(|admin| command::LeaveSafeMode { admin, accepted }.into()).await?;
                 tracing::warn!("an admin turned safe mode off");
             }
-            _ => return Err(ApiError::invalid("`note` requires `\"on\": true`, and `accept` requires `\"on\": false`")),
+            _ => {
+                return Err(ApiError::invalid("`note` requires `\"on\": true`, and `accept` requires `\"on\": false`"));
+            }
         }
         Ok(())
     }

@@ -42,8 +42,5 @@ impl Caller {
 }
 
 fn no_admin() -> ApiError {
-    ApiError::new(
-        Code::Forbidden,
-        "only an admin may do this: log in as an admin, such as the cluster's first account",
-    )
+    ApiError::new(Code::Forbidden, "only an admin may do this: log in as an admin, such as the cluster's first account")
 }

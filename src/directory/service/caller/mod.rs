@@ -325,9 +325,10 @@ fn has_place(by: &Connection, user: UserId) -> ApiResult<()> {
             "you have reached this node's limit of concurrent requests per user: wait for some to finish, then try \
              again",
         ),
-        Crowded::Users => {
-            ApiError::new(Code::TooManyRequests, "this node has no free connection slots: try again, or use another node")
-        }
+        Crowded::Users => ApiError::new(
+            Code::TooManyRequests,
+            "this node has no free connection slots: try again, or use another node",
+        ),
     })
 }
 

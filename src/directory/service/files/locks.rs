@@ -136,7 +136,8 @@ impl Caller {
         let nothing = &mut stream::empty::<Result<Bytes, Infallible>>();
         let made =
             self.store(Storing { target, length: Length::Known(0), digest: None }, Described::default(), nothing);
-        let lock = made.await?.lock.ok_or_else(|| ApiError::internal("a file that was created with a lock has no lock"))?;
+        let lock =
+            made.await?.lock.ok_or_else(|| ApiError::internal("a file that was created with a lock has no lock"))?;
         Ok(LockToken { fence: lock.fence, mac: mac(self, user, seed) })
     }
 

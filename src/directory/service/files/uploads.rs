@@ -116,7 +116,8 @@ impl Caller {
             return Err(ended());
         }
         if digest != Some(sent.sha256) {
-            let detail = "this Idempotency-Key was used for an upload with different content: use a new key for each upload";
+            let detail =
+                "this Idempotency-Key was used for an upload with different content: use a new key for each upload";
             return Err(ApiError::new(Code::IdempotencyKeyReused, detail));
         }
         let stat = match upload {
@@ -366,7 +367,8 @@ pub fn check_became(stat: Stat, target: Option<&Target>) -> ApiResult<Stat> {
     if is_same {
         return Ok(stat);
     }
-    let detail = format!("this upload was already completed as another file (file_id {}): copy or move that file", stat.file_id);
+    let detail =
+        format!("this upload was already completed as another file (file_id {}): copy or move that file", stat.file_id);
     Err(ApiError::new(Code::AlreadyExists, detail))
 }
 

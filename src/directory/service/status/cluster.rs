@@ -83,8 +83,11 @@ impl Node {
         if status.leader.is_some() && status.lag > 0 && !status.ready {
             return Err(ApiError::new(
                 Code::NoLeader,
-                format!("the node is not ready, because it is {} log entries behind: use another node until it has caught \
-                     up", status.lag),
+                format!(
+                    "the node is not ready, because it is {} log entries behind: use another node until it has caught \
+                     up",
+                    status.lag
+                ),
             ));
         }
         if !status.ready || status.leader.is_none() {

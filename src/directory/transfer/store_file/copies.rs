@@ -65,7 +65,8 @@ impl BlobWriter<'_> {
                 None => return Ok((copies, seen_at)),
                 Some(Lack::Room) => return Err(self.node.explain_min_copies(self.node.no_room().await).await),
                 Some(Lack::Machines) => {
-                    let detail = "the file reached fewer machines than min_copies requires, and nothing was stored: try again";
+                    let detail =
+                        "the file reached fewer machines than min_copies requires, and nothing was stored: try again";
                     return Err(self.node.explain_min_copies(ApiError::new(Code::NoFileServer, detail)).await);
                 }
                 Some(Lack::Verdict) if Instant::now() >= until => {

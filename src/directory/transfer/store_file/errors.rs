@@ -45,7 +45,10 @@ pub(crate) fn upload_error(error: UploadError, max_bytes: u64) -> ApiError {
             Code::ChecksumMismatch,
             "the received data does not match the declared checksum, and nothing was stored: try again",
         ),
-        UploadError::Full => ApiError::new(Code::StorageFull, "the file servers do not have enough free space for the file: free some space"),
+        UploadError::Full => ApiError::new(
+            Code::StorageFull,
+            "the file servers do not have enough free space for the file: free some space",
+        ),
         UploadError::NoServerLeft(causes) => {
             let detail = if causes.iter().any(|cause| matches!(cause, BlobError::Unwritable { .. })) {
                 "the disk of a file server chosen for the file does not accept writes, and nothing was stored: try \

@@ -227,7 +227,11 @@ impl Completion<'_> {
                 Ok(Outcome::Progress { rows: through, .. }) => {
                     left = &left[left.partition_point(|piece| piece.number <= through)..];
                 }
-                Ok(other) => return Err(ApiError::internal(format!("unexpected outcome of adding pieces to an upload: {other:?}"))),
+                Ok(other) => {
+                    return Err(ApiError::internal(format!(
+                        "unexpected outcome of adding pieces to an upload: {other:?}"
+                    )));
+                }
                 Err(rejection) => return self.unless_ended(rejection).await,
             }
         }

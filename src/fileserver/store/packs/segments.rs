@@ -124,7 +124,8 @@ impl Segments {
             match name.to_str().and_then(parse_number) {
                 Some(number) => numbers.push(number),
                 None => {
-                    let error = io::Error::other("the segment format is not supported: start the release that wrote it");
+                    let error =
+                        io::Error::other("the segment format is not supported: start the release that wrote it");
                     return Err(disk::failed("cannot use", &entry.path())(error));
                 }
             }

@@ -39,7 +39,8 @@ fn proves(proof: &LockProof, lock: &Lock) -> bool {
 pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) -> Result<(FileId, Lock), Stop> {
     let ended = || reject(RejectionKind::Locked, "this lock has ended, or the token is not yours: lock the file anew");
     let file = tables::locked_file(store, user, proof.fence)?.ok_or_else(ended)?;
-    let lock = tables::lock(store, file)?.ok_or_else(|| Fault(format!("the row of the lock on entry {file} is missing")))?;
+    let lock =
+        tables::lock(store, file)?.ok_or_else(|| Fault(format!("the row of the lock on entry {file} is missing")))?;
     if !proves(proof, &lock) || !is_live(store, file)? {
         return Err(ended());
     }

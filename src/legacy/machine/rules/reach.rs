@@ -46,7 +46,8 @@ pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Resu
         Some(name) if *name == caller.username => Ok(caller),
         Some(name) => {
             let id = tables::user_id(store, name)?.ok_or_else(not_found)?;
-            Ok(tables::user(store, id)?.ok_or_else(|| Fault(format!("the username of account {id} refers to a missing account")))?)
+            Ok(tables::user(store, id)?
+                .ok_or_else(|| Fault(format!("the username of account {id} refers to a missing account")))?)
         }
     }
 }
