@@ -106,7 +106,7 @@ impl Destination {
         let others = replacement.land()?;
         if others > 0 {
             let target = self.target.display();
-            Output::note(format_args!("note: {target} had {others} other names (hard links): they keep the old bytes"));
+            Output::note(format_args!("note: other hard links to {target} ({others}) keep the old content"));
         }
         let syncing = tokio::task::spawn_blocking(move || sync_folder(&folder));
         syncing.await.map_err(|error| CliError::refused(error.to_string()))?
@@ -125,7 +125,7 @@ pub(super) fn look(target: &Path, named: Named) -> Result<Standing, CliError> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             let slash = target.as_os_str().as_encoded_bytes().ends_with(b"/");
             return if slash {
-                Err(CliError::refused(format!("there is no directory {shown}")).hint("make it first"))
+                Err(CliError::refused(format!("the directory {shown} does not exist")).hint("create it first"))
             } else {
                 Ok(Standing::Nothing)
             };
@@ -137,14 +137,15 @@ pub(super) fn look(target: &Path, named: Named) -> Result<Standing, CliError> {
         return Err(in_the_way(target, kind));
     }
     let found = target.metadata().map_err(|error| match kind {
-        Kind::Link => CliError::refused(format!("{shown} is a link that leads nowhere ({error})"))
-            .hint("remove the link, or make the file that it leads to"),
+        Kind::Link => CliError::refused(format!("{shown} is a broken symbolic link ({error})"))
+            .hint("remove the link, or create its target"),
         _ => cannot(error),
     })?;
     match Kind::of(found.file_type()) {
         Kind::Directory => Err(CliError::refused(format!("{shown} is a directory"))),
         kind @ (Kind::Socket | Kind::Link) => {
-            Err(CliError::refused(format!("{shown} is {kind}: nothing can be stored in it")).hint("name a file"))
+            Err(CliError::refused(format!("{shown} is {kind}, which cannot be written to"))
+                .hint("give the path of a file"))
         }
         kind @ (Kind::Block | Kind::Character | Kind::Pipe) => Ok(Standing::Stream(kind)),
         Kind::File => {
@@ -154,8 +155,8 @@ pub(super) fn look(target: &Path, named: Named) -> Result<Standing, CliError> {
             if real.symlink_metadata().is_ok_and(same) {
                 Ok(Standing::File(real, found))
             } else {
-                Err(CliError::refused(format!("{shown} leads to a file that has no name any more"))
-                    .hint("write into it as it is: ringmaster cat REMOTE > LOCAL"))
+                Err(CliError::refused(format!("{shown} refers to a deleted file"))
+                    .hint("to write to it in place, run: ringmaster cat REMOTE > LOCAL"))
             }
         }
     }
@@ -163,13 +164,13 @@ pub(super) fn look(target: &Path, named: Named) -> Result<Standing, CliError> {
 
 /// What a tree that is fetched meets where it wants to put a file or a directory of its own.
 pub(super) fn in_the_way(target: &Path, kind: Kind) -> CliError {
-    CliError::refused(format!("{} is {kind}, and a tree is not fetched through it", target.display()))
-        .hint("move it away, or fetch what belongs there by its own name")
+    CliError::refused(format!("{} is {kind}, which a recursive download does not follow or replace", target.display()))
+        .hint("move it aside, or download that entry separately")
 }
 
 /// Opens a device or a pipe as it is: nothing is made, and nothing cut.
 fn open_stream(target: &Path, kind: Kind) -> Result<File, CliError> {
-    let cannot = |error| CliError::local(format_args!("cannot write into {}", target.display()), &error);
+    let cannot = |error| CliError::local(format_args!("cannot write to {}", target.display()), &error);
     // The kernel refuses a disk that is in use.
     let in_use = if kind == Kind::Block { OFlags::EXCL } else { OFlags::empty() };
     let file = File::options().write(true).custom_flags(local::flags(OFlags::NOCTTY | in_use)).open(target);
@@ -179,5 +180,5 @@ fn open_stream(target: &Path, kind: Kind) -> Result<File, CliError> {
         return Ok(file);
     }
     // Nothing was written to it yet.
-    Err(CliError::refused(format!("{} has become {now}", target.display())).hint("try again"))
+    Err(CliError::refused(format!("{} was replaced by {now} during the download", target.display())).hint("try again"))
 }

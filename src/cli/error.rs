@@ -140,36 +140,37 @@ impl From<ClientError> for CliError {
 const fn hint_of(kind: io::ErrorKind) -> Option<&'static str> {
     match kind {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            Some("make room on that disk, or choose another one")
+            Some("free up space on that disk, or choose another one")
         }
-        io::ErrorKind::ReadOnlyFilesystem => Some("choose a place that can be written"),
-        io::ErrorKind::BrokenPipe => Some("whoever read from it has gone: start both again"),
-        io::ErrorKind::ResourceBusy => Some("end what uses it first, for a disk: unmount it"),
+        io::ErrorKind::ReadOnlyFilesystem => Some("choose a writable location"),
+        io::ErrorKind::BrokenPipe => Some("the program that was reading the pipe has exited: restart both"),
+        io::ErrorKind::ResourceBusy => Some("stop the program that uses it; if it is a disk, unmount it"),
         _ => None,
     }
 }
 
 fn hint_for(error: &ClientError) -> Option<String> {
     let hint = match error.kind() {
-        ErrorKind::Unavailable => "check that the cluster runs, and that --url or RINGMASTER_URL names its nodes",
+        ErrorKind::Unavailable => "check that the cluster is running, and that --url or RINGMASTER_URL points to it",
         ErrorKind::OutcomeUnknown { .. } => {
-            "look whether it was made (ringmaster stat, ls or locks) before you do it again"
+            "check whether the change was applied (ringmaster stat, ls or locks) before you retry"
         }
         ErrorKind::Local(kind) => hint_of(*kind)?,
         ErrorKind::Usage => return None,
         ErrorKind::Refused(problem) => match error.code()? {
             Code::Unauthenticated => "log in with: ringmaster login USERNAME",
             Code::Locked => {
-                "give the lock's token with --lock-token, or wait until the lock ends (ringmaster stat shows when)"
+                "pass the lock's token with --lock-token, or wait until the lock expires (ringmaster stat \
+                 shows when)"
             }
-            Code::NotEmpty => "remove it with all that is in it: ringmaster rm -r",
+            Code::NotEmpty => "to delete a directory and its contents, use: ringmaster rm -r",
             Code::QuotaExceeded => {
-                "see how much there is with: ringmaster du; give some up with: ringmaster trash empty"
+                "`ringmaster du` shows your usage; `ringmaster trash empty` frees the space of deleted files"
             }
-            Code::ChecksumMismatch => "do it again: the bytes were changed on their way, or the file while it was sent",
-            Code::VersionConflict => "see which version is there with: ringmaster stat",
+            Code::ChecksumMismatch => "try again: the data was corrupted in transit, or the file changed",
+            Code::VersionConflict => "`ringmaster stat` shows the current version",
             Code::DataCorrupt | Code::Internal => {
-                return Some(format!("the nodes' logs say more about request {}", problem.request_id));
+                return Some(format!("search the directory nodes' logs for request {}", problem.request_id));
             }
             _ => return None,
         },

@@ -20,9 +20,10 @@ pub(super) struct PasswordArgs {
     #[arg(long, conflicts_with = "password")]
     password_stdin: bool,
 
-    /// The password itself; others on this machine may see it in the list of processes.
+    /// The password; other users of this machine can see it in the process list
     ///
-    /// Without this, it is taken from --password-stdin, from RINGMASTER_PASSWORD, or asked for at the terminal.
+    /// Without this option, the password is read from standard input (--password-stdin), from RINGMASTER_PASSWORD, or
+    /// from a prompt.
     #[arg(long, value_name = "PASSWORD")]
     password: Option<String>,
 }
@@ -52,16 +53,14 @@ impl PasswordArgs {
         if let Ok(password) = std::env::var(OLD_PASSWORD_VARIABLE) {
             return Ok(password);
         }
-        let reading =
-            tokio::task::spawn_blocking(|| ask_as("The old password", false, "put it into RINGMASTER_OLD_PASSWORD"));
+        let reading = tokio::task::spawn_blocking(|| ask_as("Current password", false, "set RINGMASTER_OLD_PASSWORD"));
         reading.await.expect("reading a password does not panic, and nobody aborts it")
     }
 }
 
 /// One that is given to something else than an account: the environment has those of accounts.
 pub(super) async fn new_password(what: &'static str) -> Result<String, CliError> {
-    let reading =
-        tokio::task::spawn_blocking(move || ask_as(what, true, "give it with the option: --password=PASSWORD"));
+    let reading = tokio::task::spawn_blocking(move || ask_as(what, true, "use --password=PASSWORD"));
     reading.await.expect("reading a password does not panic, and nobody aborts it")
 }
 
@@ -76,17 +75,17 @@ fn first_line(reader: impl Read) -> Result<String, CliError> {
 }
 
 fn ask(twice: bool) -> Result<String, CliError> {
-    ask_as("Password", twice, "use --password-stdin, or put it into RINGMASTER_PASSWORD")
+    ask_as("Password", twice, "use --password-stdin, or set RINGMASTER_PASSWORD")
 }
 
 /// `otherwise` says how to give it where there is no terminal.
 fn ask_as(what: &str, twice: bool, otherwise: &'static str) -> Result<String, CliError> {
-    let no_terminal = |_| CliError::usage("there is no terminal to ask for the password at").hint(otherwise);
+    let no_terminal = |_| CliError::usage("cannot prompt for the password without a terminal").hint(otherwise);
     let mut terminal = File::options().read(true).write(true).open("/dev/tty").map_err(no_terminal)?;
     let silence = Silence::new();
     let mut prompt = |text: &str| -> Result<String, CliError> {
-        let warning = if silence.is_some() { "" } else { " (it will be shown)" };
-        write!(terminal, "{text}{warning}: ").map_err(|error| CliError::local("cannot ask", &error))?;
+        let warning = if silence.is_some() { "" } else { " (input is visible)" };
+        write!(terminal, "{text}{warning}: ").map_err(|error| CliError::local("cannot write the prompt", &error))?;
         let password = first_line(&terminal);
         if silence.is_some() {
             // The user's own line break was not shown either.
@@ -95,8 +94,8 @@ fn ask_as(what: &str, twice: bool, otherwise: &'static str) -> Result<String, Cl
         password
     };
     let password = prompt(what)?;
-    if twice && prompt("Once more")? != password {
-        return Err(CliError::usage("the two passwords differ"));
+    if twice && prompt("Repeat the password")? != password {
+        return Err(CliError::usage("the passwords do not match"));
     }
     Ok(password)
 }

@@ -60,8 +60,8 @@ impl Progress {
                 let (done, bytes) = (seen.files.load(Ordering::Relaxed), seen.bytes.load(Ordering::Relaxed));
                 match (files, done) {
                     (0, 0) => what.clone(),
-                    (0, _) => format!("{what}: {done} files, {} bytes", human_size(bytes)),
-                    _ => format!("{what}: {done} of {files} files, {} bytes", human_size(bytes)),
+                    (0, _) => format!("{what}: {done} files, {}", human_size(bytes)),
+                    _ => format!("{what}: {done} of {files} files, {}", human_size(bytes)),
                 }
             }
         }

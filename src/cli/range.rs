@@ -8,7 +8,7 @@ pub(super) fn parse(text: &str) -> Result<ByteRange, String> {
     let fits = text.split('-').all(|number| number.is_empty() || number.parse::<u64>().is_ok());
     ByteRange::parse(text)
         .filter(|range| fits && !matches!(range, ByteRange::Last(0) | ByteRange::From { last: Some(u64::MAX), .. }))
-        .ok_or_else(|| "write it as 0-499, 500- or -500, the first byte is 0".to_owned())
+        .ok_or_else(|| "expected a byte range such as 0-499, 500- or -500; the first byte is 0".to_owned())
 }
 
 /// The options that read `range` from a file with this size and ETag.

@@ -28,6 +28,11 @@ pub(super) enum Remote {
 }
 
 impl Remote {
+    /// Parses an argument that clap cannot check, because its meaning depends on the other arguments.
+    pub(super) fn argument(text: &str) -> Result<Self, CliError> {
+        text.parse().map_err(|why| CliError::usage(format!("invalid remote path {text:?}: {why}")))
+    }
+
     pub(super) fn name(&self) -> FileName {
         match self {
             Self::Id(file_id) => FileName { file_id: Some(*file_id), ..FileName::default() },
@@ -47,7 +52,7 @@ impl FromStr for Remote {
         if let Some(number) = text.strip_prefix("id:") {
             let number = number
                 .parse()
-                .map_err(|_| "id: is followed by a file's number; write a path that starts so with a leading slash")?;
+                .map_err(|_| "id: needs a file ID; for a name that starts with id:, add a leading slash")?;
             return Ok(Self::Id(number));
         }
         let (owner, path) = match text.split_once(":/") {
@@ -78,7 +83,7 @@ impl Place {
     /// written to this machine's disk.
     pub(super) fn of(stat: &Stat) -> Result<Self, CliError> {
         let path = FilePath::parse(&stat.path)
-            .map_err(|error| CliError::refused(format!("the node named a path that cannot be one ({error})")))?;
+            .map_err(|error| CliError::refused(format!("the server returned an invalid path ({error})")))?;
         Ok(Self { owner: Some(stat.owner.clone()), path })
     }
 
@@ -92,7 +97,7 @@ impl Place {
         for name in names {
             let name = name.as_ref();
             if name.contains('/') {
-                return Err(CliError::usage(format!("{name:?} cannot be the name of a file")));
+                return Err(CliError::usage(format!("{name:?} is not a valid file name")));
             }
             text.push('/');
             text.push_str(name);
@@ -116,9 +121,14 @@ impl fmt::Display for Place {
     }
 }
 
-/// When a file was changed where it comes from; where nobody has said so, when the cluster got it.
+/// The modification time that the uploader sent, or else the time of the upload, in RFC 3339.
+pub(super) fn modified(stat: &Stat) -> &str {
+    stat.mtime.as_ref().unwrap_or(&stat.modified_at)
+}
+
+/// [`modified`], parsed.
 pub(super) fn changed_at(stat: &Stat) -> Option<WallTime> {
-    parse_time(stat.mtime.as_ref().unwrap_or(&stat.modified_at))
+    parse_time(modified(stat))
 }
 
 #[cfg(test)]

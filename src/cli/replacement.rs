@@ -4,12 +4,15 @@
 //! away, then its access list, then its mode. The bits that have a program run as its owner are not kept: the new bytes were
 //! never given that right. Where the owner cannot be kept nothing is replaced. Its other attributes described the old bytes.
 
+#[cfg(target_os = "linux")]
+mod acl;
+
 use std::fs::{File, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FlockOperation, OFlags, XattrFlags, flock, fremovexattr, fsetxattr, getxattr};
+use rustix::fs::{FlockOperation, OFlags, flock};
 use rustix::io::Errno;
 use tempfile::TempPath;
 
@@ -17,10 +20,6 @@ use super::error::CliError;
 use ringmaster_platform::hashing::sha256;
 use ringmaster_platform::local::{self, Kind, folder_of};
 
-/// Where Linux keeps a file's access list.
-const ACCESS_LIST: &str = "system.posix_acl_access";
-/// The largest attribute that Linux knows.
-const MAX_ATTRIBUTE: usize = 64 * 1024;
 /// How the name of a file on its way begins and ends.
 const PREFIX: &str = ".ringmaster-";
 const SUFFIX: &str = ".part";
@@ -57,7 +56,7 @@ impl Replacement {
             .permissions(mode)
             .tempfile_in(folder_of(&target))
             .map_err(|error| {
-                let what = format_args!("cannot write beside {}", target.display()).to_string();
+                let what = format_args!("cannot create a temporary file next to {}", target.display()).to_string();
                 in_place(CliError::local(what, &error), old.is_some())
             })?;
         let (file, temporary) = made.into_parts();
@@ -107,7 +106,7 @@ impl Replacement {
     /// meanwhile.
     pub(super) fn dress(&self, file: &File) -> Result<(), CliError> {
         let cannot = |error: io::Error| {
-            CliError::local(format_args!("cannot keep the rights of {}", self.target.display()), &error)
+            CliError::local(format_args!("cannot preserve the permissions of {}", self.target.display()), &error)
         };
         let old = match self.target.symlink_metadata() {
             Ok(old) if self.replace => old,
@@ -115,14 +114,16 @@ impl Replacement {
         };
         let kind = Kind::of(old.file_type());
         if kind != Kind::File {
-            return Err(CliError::refused(format!("{} has become {kind}", self.target.display())).hint("try again"));
+            return Err(CliError::refused(format!("{} became {kind} during the download", self.target.display()))
+                .hint("try again"));
         }
         keep_owner(file, &old, &self.target)?;
         let mode = match self.access {
             Access::Private => 0o600,
             Access::AsBefore => old.mode() & RIGHTS,
         };
-        keep_access_list(file, &self.target, self.access).map_err(cannot)?;
+        #[cfg(target_os = "linux")]
+        acl::preserve(file, &self.target, self.access).map_err(cannot)?;
         if file.metadata().map_err(cannot)?.mode() & RIGHTS != mode {
             file.set_permissions(Permissions::from_mode(mode)).map_err(cannot)?;
         }
@@ -184,12 +185,12 @@ pub(super) fn is_on_its_way(name: &str) -> bool {
 }
 
 pub(super) fn exists(target: &Path) -> CliError {
-    CliError::refused(format!("{} exists", target.display())).hint("use -f to overwrite it")
+    CliError::refused(format!("{} already exists", target.display())).hint("use -f to overwrite it")
 }
 
 /// The way out where a file can be written, and not replaced.
 fn in_place(error: CliError, helps: bool) -> CliError {
-    if helps { error.hint("write into it as it is: ringmaster cat REMOTE > LOCAL") } else { error }
+    if helps { error.hint("to write to it in place, run: ringmaster cat REMOTE > LOCAL") } else { error }
 }
 
 fn is_unable(error: &io::Error) -> bool {
@@ -198,7 +199,9 @@ fn is_unable(error: &io::Error) -> bool {
 }
 
 fn keep_owner(file: &File, old: &Metadata, target: &Path) -> Result<(), CliError> {
-    let local = |error: io::Error| CliError::local(format_args!("cannot write beside {}", target.display()), &error);
+    let local = |error: io::Error| {
+        CliError::local(format_args!("cannot create a temporary file next to {}", target.display()), &error)
+    };
     let new = file.metadata().map_err(local)?;
     let (uid, gid) = ((old.uid() != new.uid()).then(|| old.uid()), (old.gid() != new.gid()).then(|| old.gid()));
     if uid.is_none() && gid.is_none() {
@@ -206,29 +209,9 @@ fn keep_owner(file: &File, old: &Metadata, target: &Path) -> Result<(), CliError
     }
     fchown(file, uid, gid).map_err(|error| {
         let (target, uid, gid) = (target.display(), old.uid(), old.gid());
-        let refused = format!("{target} belongs to user {uid} and group {gid}, and would not any more ({error})");
+        let refused = format!("cannot preserve the owner of {target} (user {uid}, group {gid}): {error}");
         in_place(CliError::refused(refused), true).hint("or remove it first")
     })
-}
-
-/// A folder's own list for new files is taken off where the old file had none: its mode would mean something else.
-fn keep_access_list(file: &File, old: &Path, access: Access) -> io::Result<()> {
-    let mut list = vec![0; MAX_ATTRIBUTE];
-    let length = match access {
-        Access::Private => None,
-        Access::AsBefore => match getxattr(old, ACCESS_LIST, &mut list[..]) {
-            Ok(length) => Some(length),
-            Err(Errno::NODATA | Errno::NOTSUP) => None,
-            Err(error) => return Err(error.into()),
-        },
-    };
-    match length {
-        Some(length) => Ok(fsetxattr(file, ACCESS_LIST, &list[..length], XattrFlags::empty())?),
-        None => match fremovexattr(file, ACCESS_LIST) {
-            Ok(()) | Err(Errno::NODATA | Errno::NOTSUP) => Ok(()),
-            Err(error) => Err(error.into()),
-        },
-    }
 }
 
 /// Makes the names in a folder durable.

@@ -28,7 +28,8 @@ pub(super) async fn exists(path: &Path) -> bool {
 /// The error for a path that was absent from its directory's listing and is taken all the same.
 pub(super) fn collision(path: &Path) -> CliError {
     CliError::refused(format!(
-        "{} is taken: this disk treats it and another name as one, or another program has just created it",
+        "{} already exists: this file system treats it and another name as the same, or another program has \
+         just created it",
         path.display()
     ))
     .hint("rename one of the names that differ only in case or in the encoding of accents, or use another disk")

@@ -57,8 +57,20 @@ fn width(cell: &str) -> usize {
     cell.chars().count()
 }
 
-/// A number of bytes as people read it: 999, 1.5K, 12M; in powers of 1,024, rounded down.
+/// A size with its unit: 999 B, 1.5 KiB, 12 MiB. Rounded down.
 pub(super) fn human_size(bytes: u64) -> String {
+    let short = short_size(bytes);
+    let (number, prefix) = short.split_at(short.trim_end_matches(char::is_alphabetic).len());
+    format!("{number} {prefix}{}", if prefix.is_empty() { "B" } else { "iB" })
+}
+
+/// A number with its noun: 1 copy, 2 copies.
+pub(super) fn counted(count: u64, one: &str, many: &str) -> String {
+    format!("{count} {}", if count == 1 { one } else { many })
+}
+
+/// A size as one word, as `ls -h` prints it: 999, 1.5K, 12M. In powers of 1,024, rounded down.
+pub(super) fn short_size(bytes: u64) -> String {
     const UNITS: [char; 6] = ['K', 'M', 'G', 'T', 'P', 'E'];
     let Some((unit, letter)) = (1..=6_u32).zip(UNITS).filter(|(unit, _)| bytes >> (10 * unit) > 0).last() else {
         return bytes.to_string();
@@ -98,9 +110,9 @@ mod tests {
     fn sizes_read_like_those_of_ls() {
         let cases = [(0, "0"), (1023, "1023"), (1024, "1.0K"), (1536, "1.5K"), (10 * 1024 * 1024, "10M")];
         for (bytes, text) in cases {
-            assert_eq!(human_size(bytes), text);
+            assert_eq!(short_size(bytes), text);
         }
-        assert_eq!(human_size(u64::MAX), "15E");
+        assert_eq!([0, 1536, 604_045, u64::MAX].map(human_size), ["0 B", "1.5 KiB", "589 KiB", "15 EiB"]);
     }
 
     #[test]

@@ -130,7 +130,7 @@ fn named(entry: &DirEntry) -> Result<(String, FileType), CliError> {
     let kind = entry.file_type().map_err(|error| cannot_read(&path, &error))?;
     match entry.file_name().into_string() {
         Ok(name) => Ok((name, kind)),
-        Err(_) => Err(CliError::usage(format!("{} is not in UTF-8", path.display()))),
+        Err(_) => Err(CliError::usage(format!("the name {} is not valid UTF-8", path.display()))),
     }
 }
 

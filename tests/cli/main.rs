@@ -1,5 +1,6 @@
 //! The command line as a script sees it: exit codes, what stands on which output, and what is left on the disk.
 
+mod portability;
 mod resume;
 mod transfers;
 
@@ -89,7 +90,7 @@ async fn nobody_there_is_3() {
     let output = user.run_in(&["--timeout", "300ms", "ls"]).await;
     assert_eq!(code(&output), 3);
     assert!(err(&output).starts_with("error: no directory node could do it within 0."), "{}", err(&output));
-    assert!(err(&output).contains("\nhint: check that the cluster runs"), "{}", err(&output));
+    assert!(err(&output).contains("\nhint: check that the cluster is running"), "{}", err(&output));
     assert!(output.stdout.is_empty());
 }
 
@@ -108,6 +109,11 @@ async fn wrong_usage_is_2_and_help_is_0() {
         assert_eq!(code(&user.run(arguments).await), 2, "{arguments:?}");
     }
     // Found out by the command itself.
+    for file in ["a.jpg", "./a.jpg", "../a.jpg"] {
+        let error = err(&user.run(&["put", file]).await);
+        assert!(error.contains("<REMOTE> is missing") && error.contains(&format!("put {file} /")), "{error}");
+    }
+    assert_eq!(code(&user.run(&["put", "a", "/a/../b"]).await), 2);
     let config = user.run(&["directory", "--config", "missing.toml"]).await;
     assert_eq!(code(&config), 2, "{}", err(&config));
     assert!(err(&config).contains("missing.toml"), "{}", err(&config));
@@ -125,7 +131,7 @@ async fn a_refusal_is_1_with_the_reason_and_the_next_step() {
     let user = User::of(&node.url);
     let output = user.run_in(&["rm", "/a"]).await;
     assert_eq!(code(&output), 1);
-    assert!(err(&output).starts_with("error: /a: a scripted locked\nhint: give the lock's token"), "{}", err(&output));
+    assert!(err(&output).starts_with("error: /a: a scripted locked\nhint: pass the lock's token"), "{}", err(&output));
     let output = user.run(&["ls"]).await;
     assert_eq!((code(&output), node.seen().len()), (1, 1), "nothing is sent where nobody is logged in");
     assert!(err(&output).contains("ringmaster login"), "{}", err(&output));

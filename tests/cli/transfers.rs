@@ -26,7 +26,7 @@ async fn a_tree_is_stored_whole_and_what_fails_is_told() {
     let output = user.run_in(&["put", "-r", "tree", "/t"]).await;
     assert_eq!(code(&output), 1);
     assert!(err(&output).contains("error: /t/b/bad: a scripted forbidden"), "{}", err(&output));
-    assert!(err(&output).contains("passed over tree/link"), "{}", err(&output));
+    assert!(err(&output).contains("skipped tree/link"), "{}", err(&output));
     let seen = node.seen();
     let mut calls: Vec<String> = seen.iter().skip(1).map(|seen| seen.uri.to_string()).collect();
     calls.sort();

@@ -1,6 +1,6 @@
 //! What the command line does with the machine that it runs on: devices, pipes, sockets, links, hard links, sparse files,
-//! files that change or have no size, full disks, foreign modes and owners. `docs/use/cli.md` has the table, each line with its
-//! test.
+//! files that change or have no size, full disks, foreign modes and owners. `table` ties these tests to the
+//! table in `docs/use/cli.md`.
 
 mod cat;
 mod folder;

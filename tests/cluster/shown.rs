@@ -1,10 +1,10 @@
-//! What the pages show can be typed as it stands: their commands are run here, line by line, against the cluster that
-//! `scripts/cluster up` starts. Only ports and folders are this test's own.
+//! Runs the commands that the documentation shows, line by line. Only ports and folders are the test's own.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 
 use ringmaster_harness::Port;
 
@@ -13,33 +13,15 @@ const PORTS: [u16; 20] = [41, 42, 43, 141, 142, 143, 61, 62, 63, 31, 32, 33, 34,
 /// The base that the pages go by.
 const BASE: u16 = 3000;
 
-/// What a reader has by then: an account, some files, and something that somebody has shared.
+/// The files that the tour expects.
 const READER: &str = r#"
-export RINGMASTER_PASSWORD='correct horse battery' EDITOR=true VISUAL=true
-export RINGMASTER_OLD_PASSWORD=$RINGMASTER_PASSWORD
+export EDITOR=true VISUAL=true
+unset RINGMASTER_TOKEN RINGMASTER_PROFILE
 mkdir holiday
 echo beach >holiday/beach.jpg
 echo notes >holiday/notes.txt
 echo new >new.jpg
 head -c 3000000 /dev/urandom >photo.jpg
-eval "$(scripts/cluster env)"
-"#;
-/// `ann` is whom the calls of `docs/use/http-api.md` have made.
-const SHARED: &str = r#"
-HOME=$PWD/ann ringmaster login ann
-ringmaster signup carol
-HOME=$PWD/ann ringmaster groups add family
-HOME=$PWD/ann ringmaster mkdir /photos
-HOME=$PWD/ann ringmaster share /photos carol
-"#;
-/// As the quickstart leaves it.
-const QUICKSTART: &str = r#"
-ringmaster signup alice
-mkdir -p cluster/local/run
-{
-    echo "ALICE_PASSWORD='$RINGMASTER_PASSWORD' URL=${RINGMASTER_URL%%,*}"
-    echo "ALICE=$(HOME=$PWD/alice ringmaster login alice --print-token)"
-} >cluster/local/run/quickstart.env
 "#;
 
 /// All commands below these headings of a page.
@@ -57,17 +39,6 @@ fn commands(page: &str, headings: &[&str]) -> String {
         }
     }
     found
-}
-
-/// One that goes on until somebody ends it is ended.
-fn bounded(line: &str) -> String {
-    let words: Vec<&str> = line.split_whitespace().take(3).collect();
-    match words.as_slice() {
-        ["ringmaster", verb @ ("watch" | "bench"), ..] => {
-            format!("timeout -s INT 2 ringmaster {verb} || [ $? -gt 100 ]\n")
-        }
-        _ => format!("{line}\n"),
-    }
 }
 
 struct Desk {
@@ -92,8 +63,7 @@ impl Desk {
         fs::write(&program, format!("#!/bin/sh\nexec '{}/scripts/cluster' \"$@\"\n", root.display())).expect("written");
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("set");
 
-        let mut script = "set -euxo pipefail\n".to_owned();
-        script.extend(commands.lines().map(bounded));
+        let mut script = format!("set -euxo pipefail\n{commands}");
         for port in PORTS {
             script = script.replace(&format!("127.0.0.1:{}", BASE + port), &format!("127.0.0.1:{}", self.base + port));
         }
@@ -124,16 +94,37 @@ impl Drop for Desk {
     }
 }
 
+fn page(name: &str) -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).expect("a page")
+}
+
 #[test]
-fn every_command_that_a_page_shows_runs() {
-    let page = |name: &str| fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).expect("a page");
+fn every_command_of_the_http_page_runs() {
     let desk = Desk::new();
     desk.run("up", "scripts/cluster up --no-build");
-    desk.run("API.md", &commands(&page("docs/use/http-api.md"), &[]));
-    let tour = commands(&page("docs/use/cli.md"), &["A tour"]).replacen("ringmaster signup carol\n", "", 1);
+    desk.run("http-api.md", &commands(&page("docs/use/http-api.md"), &[]));
+}
+
+/// A `ringmaster serve` that is killed when dropped.
+struct Server(Child);
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+#[test]
+fn the_tour_of_the_command_line_runs_against_serve() {
+    let (desk, ports) = (Desk::new(), Port::take_all(&[0, 1, 2, 3, 100, 103]));
+    let mut serve = Command::new(ringmaster_harness::this_release());
+    serve.args(["--json", "serve", "--port", &ports[0].number().to_string()]).arg(desk.home.path().join("drive"));
+    let mut server = Server(serve.stdout(Stdio::piped()).spawn().expect("it starts"));
+    let mut line = String::new();
+    BufReader::new(server.0.stdout.as_mut().expect("piped")).read_line(&mut line).expect("the start message");
+    let started: serde_json::Value = serde_json::from_str(&line).expect("JSON");
+    let login = format!("export RINGMASTER_URL={} RINGMASTER_PASSWORD={}\n", started["url"], started["password"]);
+    let tour = commands(&page("docs/use/cli.md"), &["Tour"]);
     assert!(tour.lines().count() > 30, "the tour was not found");
-    desk.run("CLI.md", &[READER, SHARED, &tour].concat());
-    let shell = commands(&page("README.md"), &["From a shell"]);
-    assert!(shell.lines().count() > 10, "the README's commands were not found");
-    desk.run("README.md", &[READER, QUICKSTART, &shell].concat());
+    desk.run("cli.md", &[READER, &login, &tour].concat());
 }

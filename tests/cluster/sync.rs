@@ -80,7 +80,7 @@ async fn all_files_are_there_once_though_the_leader_dies() {
     lines.read_to_string(&mut rest).expect("its output");
     assert_eq!(child.wait().expect("it ends").code(), Some(0), "{rest}");
     let last = rest.lines().last().expect("a summary");
-    assert!(last.starts_with(&format!("sent {files} files (")) && last.contains(" 0 were the same"), "{last}");
+    assert!(last.starts_with(&format!("sent {files} files (")) && last.contains(" 0 unchanged"), "{last}");
 
     // By the digest of each.
     let again = summary(&cluster, &[text(&local), ":/mirror", "--checksum"]);
@@ -138,12 +138,12 @@ async fn what_is_left_over_goes_last_and_what_is_excluded_stays() {
     let excluded = ["--exclude", "*.tmp", "--exclude", "/target/"];
     let would = sync(&[&["--dry-run"], &excluded[..]].concat());
     assert!(
-        would.contains(&"would send b/c".to_owned()) && would.contains(&"would make empty/".to_owned()),
+        would.contains(&"would send b/c".to_owned()) && would.contains(&"would create empty/".to_owned()),
         "{would:?}"
     );
     assert_eq!(cluster.get(0, "/stat?path=/m").await.0, 404, "nothing was done");
     let sent = sync(&excluded);
-    let files = ["deleted", "made", "sent"].map(|word| sent.iter().filter(|line| line.starts_with(word)).count());
+    let files = ["deleted", "created", "sent"].map(|word| sent.iter().filter(|line| line.starts_with(word)).count());
     assert_eq!(files, [0, 4, 5], "four files and the summary: {sent:?}");
     assert_eq!(cluster.get(0, "/stat?path=/m/target").await.0, 404);
     assert_eq!(cluster.get(0, "/stat?path=/m/empty").await.1["kind"], "directory");
@@ -233,12 +233,12 @@ async fn what_cannot_be_meant_is_refused_before_anything_is_done() {
         ([local, "/elsewhere"], 2, "such as :/elsewhere"),
         ([local, "ann:d"], 2, "write :/PATH or OWNER:/PATH"),
         ([local, ":/../d"], 2, "write the path out"),
-        ([file, ":/d"], 1, "is no directory of this machine"),
+        ([file, ":/d"], 1, "is not a local directory"),
         ([local, ":/d/f"], 1, "is a file"),
-        ([":/d", file], 1, "is no directory"),
+        ([":/d", file], 1, "is not a directory"),
         ([":/none", local], 1, "/none: "),
-        ([":/d", ":/d/below"], 2, "one in the other"),
-        ([":/d", ":/"], 2, "one in the other"),
+        ([":/d", ":/d/below"], 2, "overlap"),
+        ([":/d", ":/"], 2, "overlap"),
         ([local, "nobody:/d"], 1, "nobody:/d: "),
     ] {
         let output = cluster_command(&cluster, &["sync", arguments[0], arguments[1], "--delete"]);

@@ -33,8 +33,8 @@ async fn a_tree_is_copied_and_what_cannot_be_is_passed_over() {
     assert!(out(&cluster, &["cp", "/top", "/again"], 1).contains("/again: "));
     assert!(out(&cluster, &["cp", "/none", "/b"], 1).contains("/none: "));
     assert!(out(&cluster, &["cp", "/a", "/b"], 2).contains("use -r"));
-    assert!(out(&cluster, &["cp", "-r", "/a", "/a/b/below"], 2).contains("below itself"));
-    assert!(out(&cluster, &["cp", "-r", "/a", "/a"], 2).contains("below itself"), "into itself, under its own name");
+    assert!(out(&cluster, &["cp", "-r", "/a", "/a/b/below"], 2).contains("into itself"));
+    assert!(out(&cluster, &["cp", "-r", "/a", "/a"], 2).contains("into itself"), "into itself, under its own name");
 
     let mut copied: Vec<String> = out(&cluster, &["cp", "-r", "/a", "/b"], 0).lines().map(str::to_owned).collect();
     copied.sort();
@@ -50,7 +50,7 @@ async fn a_tree_is_copied_and_what_cannot_be_is_passed_over() {
     let output = cluster_command(&cluster, &["cp", "-r", "/a", "/place"]);
     let said = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains("admin:/a/1: ") && said.contains("1 of them was not done"), "{said}");
+    assert!(said.contains("admin:/place/a/1: ") && said.contains("1 item failed"), "{said}");
     assert_eq!(cluster.read(admin, 0, "/place/a/1").await, Ok(b"mine".to_vec()));
     assert_eq!(cluster.read(admin, 0, "/place/a/b/c/4").await, Ok(b"four".to_vec()));
 
@@ -94,8 +94,8 @@ async fn an_old_version_is_listed_fetched_and_brought_back() {
     assert_eq!(cluster.put(admin, 0, "/update?path=/a", "second", &[]).await.0, 200);
     let listed = out(&cluster, &["history", "/a"], 0);
     let lines: Vec<&str> = listed.lines().collect();
-    assert!(lines[0].starts_with("VERSION  SIZE  MADE"), "{listed}");
-    assert!(lines[1].starts_with("      2     6") && lines[1].ends_with("it is there now"), "{listed}");
+    assert!(lines[0].starts_with("VERSION  SIZE  CREATED"), "{listed}");
+    assert!(lines[1].starts_with("      2     6") && lines[1].ends_with("(current)"), "{listed}");
     assert!(lines[2].starts_with("      1     3") && lines[2].contains("admin"), "{listed}");
     let versions: Value = serde_json::from_str(&out(&cluster, &["--json", "history", "/a"], 0)).expect("JSON");
     assert_eq!(versions["versions"][1]["version"], 1);
@@ -131,7 +131,7 @@ async fn the_trash_is_listed_searched_and_emptied() {
     assert_eq!(out(&cluster, &["trash", "restore", "/a"], 0), "/a\n");
     assert_eq!(out(&cluster, &["cat", "/a"], 0), "second");
     let refused = out(&cluster, &["trash", "restore", "/a"], 1);
-    assert!(refused.contains("taken"), "{refused}");
+    assert!(refused.contains("already exists"), "{refused}");
     assert_eq!(out(&cluster, &["trash", "restore", "/a", "--to", "/older"], 0), "/older\n");
     assert_eq!(out(&cluster, &["cat", "/older"], 0), "first");
     assert!(out(&cluster, &["trash", "restore", "/d/b"], 1).contains("`ringmaster trash` lists"));
@@ -141,16 +141,16 @@ async fn the_trash_is_listed_searched_and_emptied() {
     assert!(out(&cluster, &["trash", "empty"], 2).contains("--yes"), "nobody is there to be asked");
     for (answer, code) in [("n", 1), ("", 1)] {
         let (ended, said) = at_a_terminal(&cluster, &["trash", "empty", &id], "[y/N]", answer);
-        assert!(ended == code && said.contains(&format!("Give up id:{id}? Nothing brings it back. [y/N]")), "{said}");
+        assert!(ended == code && said.contains(&format!("Permanently delete id:{id}? [y/N]")), "{said}");
     }
     assert!(out(&cluster, &["trash", "restore", "99999"], 1).contains("in your trash"));
     assert_eq!(out(&cluster, &["trash", "restore", &format!("id:{id}")], 0), "/d\n");
     out(&cluster, &["rm", "-r", "/d"], 0);
     out(&cluster, &["rm", "/a"], 0);
-    assert_eq!(out(&cluster, &["trash", "empty", &id, "--yes"], 0), "1 entry is gone for good\n");
+    assert_eq!(out(&cluster, &["trash", "empty", &id, "--yes"], 0), "permanently deleted 1 entry\n");
     let (ended, said) = at_a_terminal(&cluster, &["trash", "empty"], "[y/N]", "y");
     assert!(
-        ended == 0 && said.contains("Give up all that is in the trash?") && said.contains("1 entry is gone"),
+        ended == 0 && said.contains("Permanently delete everything in the trash?") && said.contains("deleted 1 entry"),
         "{said}"
     );
     out(&cluster, &["rm", "--permanently", "/older"], 0);
@@ -177,7 +177,7 @@ async fn parts_are_written_locks_renewed_and_json_tells_of_each_file() {
     }
     assert_eq!(out(&cluster, &["cat", "--range=-1", "/d/a", "/d/b"], 0), "99");
     assert!(out(&cluster, &["cat", "--range", "10-", "/d/a"], 1).contains("/d/a: "));
-    assert!(out(&cluster, &["cat", "--range", "5", "/d/a"], 2).contains("write it as 0-499"));
+    assert!(out(&cluster, &["cat", "--range", "5", "/d/a"], 2).contains("such as 0-499"));
 
     let json = |arguments: &[&str]| -> Vec<Value> {
         let text = out(&cluster, &[&["--json"], arguments].concat(), 0);
@@ -204,7 +204,7 @@ async fn parts_are_written_locks_renewed_and_json_tells_of_each_file() {
     let renewed = json(&["renew", token.trim(), "--ttl", "10m"]);
     assert_eq!(renewed[0]["lock_token"], token.trim());
     assert!(until(&renewed[0]) > before, "{renewed:?}");
-    assert!(out(&cluster, &["renew", token.trim()], 0).starts_with("holds until "));
+    assert!(out(&cluster, &["renew", token.trim()], 0).starts_with("locked until "));
     out(&cluster, &["unlock", token.trim()], 0);
     assert!(out(&cluster, &["renew", token.trim()], 1).contains("hint: "));
 }
@@ -250,17 +250,17 @@ async fn what_there_is_and_may_be_is_shown_and_set() {
     let cluster = Cluster::start(1, 2).await;
     cluster.user("bob").await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/a", "bytes", &[]).await.0, 201);
-    assert_eq!(out(&cluster, &["du"], 0), "bytes:  5  of any number\nfiles:  1  of any number\n");
+    assert_eq!(out(&cluster, &["du"], 0), "5 B used (no quota)\n1 file (no limit)\n");
     let set = out(&cluster, &["quota", "admin", "--bytes", "10G"], 0);
-    assert_eq!(set, "bytes:  5  of 10737418240 (5 of 10G)\nfiles:  1  of any number\n");
+    assert_eq!(set, "5 B used (quota: 10 GiB)\n1 file (no limit)\n");
     // The other bound stays as it is.
     let set = out(&cluster, &["quota", "admin", "--files", "1"], 0);
-    assert_eq!(set, "bytes:  5  of 10737418240 (5 of 10G)\nfiles:  1  of 1\n");
+    assert_eq!(set, "5 B used (quota: 10 GiB)\n1 file (limit: 1)\n");
     assert_eq!((out(&cluster, &["du"], 0), out(&cluster, &["quota", "admin"], 0)), (set.clone(), set));
     let refused = out(&cluster, &["cp", "/a", "/b"], 1);
     assert!(refused.contains("quota") && refused.contains("ringmaster du"), "{refused}");
     out(&cluster, &["policy", "set", "quota_files=7"], 0);
-    assert!(out(&cluster, &["quota", "admin", "--bytes", "any", "--files", "policy"], 0).contains("1  of 7\n"));
+    assert!(out(&cluster, &["quota", "admin", "--bytes", "any", "--files", "policy"], 0).contains("(limit: 7)\n"));
     assert!(out(&cluster, &["quota", "nobody"], 1).contains("no user of that name"));
     let users = out(&cluster, &["users"], 0);
     let lines: Vec<&str> = users.lines().collect();
@@ -276,7 +276,7 @@ async fn a_measurement_says_what_it_found_and_leaves_nothing() {
     let table = out(&cluster, &arguments, 0);
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(lines.len(), 1 + 2 * 4 + 1, "{table}");
-    assert!(lines[2].starts_with("files of 100 written") && lines[9].starts_with("one file of 1.0M: "), "{table}");
+    assert!(lines[2].starts_with("write 100 B") && lines[9].starts_with("one file of 1.0 MiB: "), "{table}");
     out(&cluster, &["bench", "--at-once", "2", "--time", "1ns", "--large", "0"], 0);
     let json: Value = serde_json::from_str(&out(&cluster, &[&["--json"], &arguments[..]].concat(), 0)).expect("JSON");
     assert!(json["measured"][7]["rate"].as_f64().is_some_and(|rate| rate > 0.0), "{json}");

@@ -4,12 +4,12 @@ use crate::password::PasswordArgs;
 use crate::session::Session;
 use ringmaster_protocol::accounts::AdminReset;
 
-/// Give an account a new password and make it an admin's, by the cluster secret
+/// Reset a password and grant the admin role, using the cluster secret
 ///
-/// For a cluster whose admin is lost: who has the secret owns the cluster anyway.
+/// Use this when no admin can log in. It needs no login, because the cluster secret gives full control of the cluster.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// An account that is there
+    /// An existing account
     username: String,
     #[command(flatten)]
     operator: OperatorArgs,
@@ -23,7 +23,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let account =
         directory.reset_admin(&AdminReset { username: args.username, password }).await.map_err(strangers_hint)?;
     let told = |account: &ringmaster_protocol::api::Account| {
-        format!("{} is an admin, under the new password; log in with: ringmaster login {0}\n", account.username)
+        format!("{} is now an admin with the new password; log in with: ringmaster login {0}\n", account.username)
     };
     session.out.answer(&account, told);
     Ok(())

@@ -3,15 +3,18 @@ use crate::session::Session;
 use crate::table::Table;
 use ringmaster_protocol::accounts::{Audit, AuditQuery};
 
-/// List who did what to what, from where: the oldest first
+/// Show the audit log, oldest entry first (admins)
 ///
-/// Accounts, rights, locks of others, deletions and operators' calls. Each row has the hash of the one before; the leader
-/// logs the newest each hour.
+/// It records changes to accounts and permissions, broken locks, deletions and administrative operations, with the
+/// user and client address. Each entry contains the hash of the previous one, and the leader logs the newest hash
+/// every hour.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Begin with the row of this number
-    #[arg(long, value_name = "NUMBER")]
+    /// Start at this entry number
+    #[arg(long, global = true, value_name = "NUMBER")]
     from: Option<u64>,
+    #[command(subcommand)]
+    _list: Option<super::ls::OnlyList>,
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {

@@ -19,34 +19,35 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::admin::Hold;
 use ringmaster_protocol::problem::Code;
 
-/// Back up the whole cluster into a folder, while it runs
+/// Back up a running cluster to a local directory (admins)
 ///
-/// Takes the index of all files, users and grants as of one moment, and the bytes of every file as of that moment.
-/// Bytes that the folder has already are not fetched again, so the second backup into it is as large as what has
-/// changed. A backup that breaks off leaves the ones before it as they were; the same command goes on with it. Only an
-/// admin can do it. Whoever can read the folder can read everybody's files.
+/// The backup is a consistent snapshot of the index (files, users and shares) and of the file data. It is incremental:
+/// data that DIR already contains is not downloaded again. An interrupted backup leaves earlier ones intact, and the
+/// same command resumes it. Backups are not encrypted: anyone who can read DIR can read every user's files.
+///
+/// DIR must be a directory or a symbolic link to one. New entries in it get mode 600 or 700. Existing backup files are
+/// never modified in place, so a copy made with `cp -al` stays intact.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The folder; one for each cluster
+    /// Backup directory; use a separate one for each cluster
     dir: PathBuf,
-    /// Save only the index, without the files' bytes, into a folder of its own. It is small, so it can be saved often;
+    /// Back up only the index, without file data, to a separate directory. It is small, so it can be saved often;
     /// `restore --index-only` restores it onto the existing file servers
     #[arg(long, conflicts_with_all = ["check", "allow_missing"])]
     index_only: bool,
-    /// Read the bytes that the folder has already, too, and fetch again what is damaged
+    /// Also verify the data already in DIR, and download damaged data again
     #[arg(long)]
     check: bool,
-    /// Afterwards remove all backups but the newest N and the newest N that lack no file, and the bytes that none of
-    /// these needs
+    /// Afterwards, keep only the newest N backups and the newest N complete backups, and delete unreferenced data
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     prune: Option<u32>,
-    /// Let the backup count even where the bytes of some files cannot be had now; it names them, and so does `verify`
+    /// Complete the backup even if some files are unavailable; this command and `verify` list them
     #[arg(long)]
     allow_missing: bool,
-    /// How many files are fetched at once
+    /// Number of files to download in parallel
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=64))]
     parallel: u32,
-    /// For how long the cluster keeps deleted bytes should this command die: 1s to 1h
+    /// How long the cluster retains deleted data if this command is killed, from 1s to 1h
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_hold)]
     hold: Duration,
 }
@@ -57,7 +58,7 @@ const HOLDS: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Durat
 fn parse_hold(text: &str) -> Result<Duration, String> {
     let hold = parse_duration(text)?;
     let bounded = HOLDS.contains(&hold).then_some(hold);
-    bounded.ok_or_else(|| "give 1s to 1h: it is renewed for as long as the backup runs".to_owned())
+    bounded.ok_or_else(|| "expected 1s to 1h; the hold is renewed while the backup runs".to_owned())
 }
 
 #[derive(Default, Serialize)]
@@ -95,7 +96,7 @@ async fn back_up_and_prune(args: Args, session: &Session, progress: &Progress) -
     if let Some(keep) = args.prune {
         if report.safe_mode {
             return Err(CliError::refused(
-                "the backup is made, but nothing old was removed: the cluster is in safe mode",
+                "the backup succeeded, but old backups were not pruned: the cluster is in safe mode",
             )
             .hint("older backups may hold files that the cluster has lost; see `ringmaster safe-mode status`"));
         }
@@ -134,7 +135,7 @@ async fn fetch_index(
     progress: &Progress,
 ) -> Result<(Index, Report), CliError> {
     let (temporary, folder) = (folder.temporary_index(), folder.clone());
-    progress.begin("fetching the index", 0);
+    progress.begin("downloading the index", 0);
     directory.backup_index(&temporary).await?;
     blocking(move || {
         let index = Index::open(&temporary)?;
@@ -164,10 +165,10 @@ async fn release(directory: Directory, hold: Hold, within: Duration) {
     let failed = match tokio::time::timeout(within, directory.release(&hold.hold_id)).await {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),
-        Err(_) => "it did not answer in time".to_owned(),
+        Err(_) => "the request timed out".to_owned(),
     };
     let left = Duration::from_millis(hold.ttl_ms);
-    Output::note(format_args!("note: the cluster keeps deleted bytes for {left:?} more ({failed})"));
+    Output::note(format_args!("note: the cluster retains deleted data for another {left:?} ({failed})"));
 }
 
 async fn back_up(
@@ -218,20 +219,19 @@ async fn back_up(
     (report.missing, report.missing_files) = blocking(move || name_faults(&naming, &lost)).await?;
     if report.extents != wanted {
         let walked = report.extents;
-        return Err(CliError::refused(format!("the index names {wanted} extents, and {walked} were looked at")).hint(
-            "this is a defect: please report it; nothing was changed in the folder but for bytes that were added",
-        ));
+        return Err(CliError::refused(format!("the index lists {wanted} extents, but {walked} were processed"))
+            .hint("this is a bug: please report it; existing backups were not changed"));
     }
     let missing = report.missing_files;
     if missing > 0 {
-        lost::note("missing", &report.missing, missing, "`--allow-missing --json` names them");
+        lost::note("missing", &report.missing, missing, "`--allow-missing --json` lists them");
         if !args.allow_missing {
             return Err(CliError::unavailable(format!(
-                "the bytes of {missing} files or old versions cannot be had now; those of the others are in the folder, but \
-                 this backup does not count"
+                "the backup was not completed: {missing} files or old versions are unavailable; the data of \
+                 the others was saved"
             ))
-            .hint("back up again when their file servers are back, or when these files are repaired")
-            .hint("or let it count without them: --allow-missing"));
+            .hint("run the backup again once their file servers are up or the files are repaired")
+            .hint("or complete it without them: --allow-missing"));
         }
     }
     let folder = folder.clone();
@@ -267,15 +267,15 @@ async fn fetch(
         if found == wanted {
             return Ok(Came::Already);
         }
-        Output::note(format_args!("note: {shown} is damaged and is fetched again"));
+        Output::note(format_args!("note: {shown} is damaged; downloading it again"));
     }
     let temporary = folder.temporary_blob(blob);
     // One file that is lost must not keep all the others out of the backup.
     let lost = match directory.backup_blob(blob, size, &temporary, patient.load(Ordering::Relaxed)).await {
         Ok(came) if came == wanted => None,
         Ok(came) => Some(format!(
-            "the bytes that the cluster sent are not the file's: its {size} bytes have the SHA-256 {}, and {} bytes with \
-             {} came. Have the file servers checked with: ringmaster ring scrub",
+            "checksum mismatch: expected {size} bytes with SHA-256 {}, received {} bytes with {}. Check the \
+             file servers with: ringmaster ring scrub",
             wanted.1, came.0, came.1
         )),
         Err(error) if error.code() == Some(Code::NoReplicaAvailable) => {
@@ -286,7 +286,7 @@ async fn fetch(
         Err(error) => {
             return Err(CliError::from(error)
                 .about(format_args!("content {}", file.content_id))
-                .hint("run the same backup again: it goes on where it stopped"));
+                .hint("run the same command again to resume the backup"));
         }
     };
     if let Some(why) = lost {
@@ -324,22 +324,22 @@ pub(super) async fn blocking<T: Send + 'static>(
 fn describe(report: &Report) -> String {
     let mut text = format!("log entry: {}\nindex:     {}\n", report.applied_index, report.sha256);
     if report.index_only {
-        text.push_str("bytes:     none, because this backup is index-only\n");
+        text.push_str("data:      none, because this backup is index-only\n");
     } else {
         text.push_str(&format!(
-            "extents:   {} with {} bytes\nfetched:   {} with {} bytes\n",
+            "extents:   {} ({} bytes)\nfetched:   {} ({} bytes)\n",
             report.extents, report.bytes, report.fetched, report.fetched_bytes
         ));
     }
     if report.missing_files > 0 {
         text.push_str(&format!(
-            "missing:   {} files, as named above: back up again, or restore with --without-damaged\n",
+            "missing:   {} files, listed above: back up again, or restore with --without-damaged\n",
             report.missing_files
         ));
     }
     if let Some(swept) = report.swept {
         text.push_str(&format!(
-            "removed:   {} backups, {} files with {} bytes\nkept:      {} backups, of which {} lack files\n",
+            "removed:   {} backups, {} files ({} bytes)\nkept:      {} backups, {} of them incomplete\n",
             swept.indexes, swept.blobs, swept.bytes, swept.kept, swept.kept_incomplete
         ));
     }

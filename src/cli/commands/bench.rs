@@ -16,22 +16,23 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::{Delete, FileName, Mkdir};
 use ringmaster_protocol::problem::Code;
 
-/// Measure how many requests a second the cluster answers, and how long each takes
+/// Measure the cluster's throughput and latency
 ///
-/// Makes directories, writes, looks up and reads small files, and writes and reads a large one, in a new directory at your root
-/// that is deleted for good at the end. Run it on a machine that is none of the cluster's: it takes as much of the processor as a node.
+/// Creates directories, writes, stats and reads small files, then writes and reads one large file. It works in a new
+/// directory under your root, which it deletes permanently at the end. Run it outside the cluster's machines: it uses
+/// as much CPU as a node.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Requests at the same time; each number is measured by itself
+    /// Concurrency levels; each is measured separately
     #[arg(long, value_name = "N,…", value_delimiter = ',', default_value = "1,16,64", value_parser = clap::value_parser!(u32).range(1..=1024))]
     at_once: Vec<u32>,
-    /// For how long each kind of request is sent
+    /// How long to measure each operation
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     time: Duration,
     /// Size of a small file, such as 4096 or 64K
     #[arg(long, value_name = "BYTES", default_value_t = 4096, value_parser = small_size)]
     size: u32,
-    /// MiB of the large file; 0 for none
+    /// Size of the large file in MiB; 0 skips it
     #[arg(long, value_name = "MIB", default_value_t = 256)]
     large: u32,
 }
@@ -84,7 +85,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
 
 fn small_size(text: &str) -> Result<u32, String> {
     let bytes = u32::try_from(ringmaster_config::parse_size(text)?).ok();
-    bytes.filter(|bytes| *bytes <= 1 << 20).ok_or_else(|| "a small file has at most 1MiB".to_owned())
+    bytes.filter(|bytes| *bytes <= 1 << 20).ok_or_else(|| "the maximum size is 1MiB".to_owned())
 }
 
 async fn remove(directory: Directory, root: String, within: Duration) {
@@ -93,7 +94,7 @@ async fn remove(directory: Directory, root: String, within: Duration) {
         Ok(Ok(())) => {}
         // Nothing was made.
         Ok(Err(error)) if error.code() == Some(Code::NotFound) => {}
-        _ => Output::note(format_args!("note: {root} may be left; `ringmaster rm -r --permanently {root}` removes it")),
+        _ => Output::note(format_args!("note: could not delete {root}; run `ringmaster rm -r --permanently {root}`")),
     }
 }
 
@@ -198,13 +199,13 @@ async fn large(directory: &Directory, file: &FileName, bytes: u64) -> Result<Lar
 }
 
 fn describe(report: &Report) -> String {
-    let titles = ["", "AT ONCE", "A SECOND", "P50 MS", "P99 MS"];
+    let titles = ["OPERATION", "CONCURRENCY", "REQUESTS/S", "P50 MS", "P99 MS"];
     let mut table = Table::with_titles(&[false, true, true, true, true], &titles);
     for row in &report.measured {
         let what = match row.work {
-            Work::Mkdir => "directories made".to_owned(),
-            Work::Write => format!("files of {} written", human_size(report.size.into())),
-            Work::Stat => "looked up".to_owned(),
+            Work::Mkdir => "mkdir".to_owned(),
+            Work::Write => format!("write {}", human_size(report.size.into())),
+            Work::Stat => "stat".to_owned(),
             Work::Read => "read".to_owned(),
         };
         let (rate, p50, p99) = (row.rate, row.p50_ms, row.p99_ms);
@@ -213,7 +214,7 @@ fn describe(report: &Report) -> String {
     let mut text = table.render();
     if let Some(large) = &report.large {
         let [bytes, written, read] = [large.bytes, large.written_per_second, large.read_per_second].map(human_size);
-        text.push_str(&format!("one file of {bytes}: written at {written} a second, read at {read}\n"));
+        text.push_str(&format!("one file of {bytes}: write {written}/s, read {read}/s\n"));
     }
     text
 }

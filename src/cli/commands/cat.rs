@@ -11,9 +11,10 @@ use ringmaster_protocol::range::ByteRange;
 /// Write files to standard output
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Files to print
     #[arg(required = true, value_name = "REMOTE")]
     files: Vec<Remote>,
-    /// Only these bytes of each: 0-499 for the first 500, 500- for all after them, -500 for the last 500
+    /// Print only this byte range of each file: 0-499 (the first 500), 500- (the rest) or -500 (the last 500)
     #[arg(long, value_name = "RANGE", allow_hyphen_values = true, value_parser = range::parse)]
     range: Option<ByteRange>,
 }

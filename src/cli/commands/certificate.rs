@@ -10,22 +10,23 @@ use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::signature::SigningKey;
 use ringmaster_trust::{CertificateAuthority, Identity, Issued, UsersCa, pem};
 
-/// Make a certificate: for a node to show users, for the lock service, or for an operator's own calls
+/// Issue a TLS certificate for a node, the lock service or an operator
 ///
-/// The folder gets `key.pem`, `certificate.pem` and `authority.pem`, as curl and others take them. It can be made wherever the
-/// cluster secret is. That of a node holds for a year, and clients have to be given `authority.pem`, which is the same for all
-/// nodes; the others hold for 30 days. Make another one before that, in a new folder.
+/// Writes `key.pem`, `certificate.pem` and the CA certificate `authority.pem` to DIR. It works on any machine that has
+/// the cluster secret. A node certificate is valid for one year, and clients must trust `authority.pem`, which is the
+/// same for all nodes. The other certificates are valid for 30 days. To renew one, issue it again into a new
+/// directory.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Whose it is
+    /// Who will use the certificate
     #[arg(long, value_enum)]
     role: Role,
-    /// A name or an address at which users call the node; more than one where there are more
+    /// Host name or IP address that clients use for the node; can be repeated
     #[arg(long = "host", value_name = "NAME", required_if_eq("role", "node"))]
     hosts: Vec<String>,
     #[command(flatten)]
     secret: SecretArgs,
-    /// The folder, which is made where it is not there
+    /// Output directory; created if it does not exist
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }
@@ -52,14 +53,16 @@ pub(super) fn run(args: Args, session: &Session) -> Result<(), CliError> {
         Role::Operator => of_member(secret, Identity::Operator)?,
     };
     std::fs::create_dir_all(&args.out)
-        .map_err(|error| CliError::local(format!("cannot make {}", args.out.display()), &error))?;
+        .map_err(|error| CliError::local(format!("cannot create {}", args.out.display()), &error))?;
     for (name, text) in
         [("key.pem", made.key), ("certificate.pem", made.certificate), ("authority.pem", made.authority)]
     {
         secret::write(&args.out.join(name), text.as_bytes())?;
     }
     let report = Report { folder: args.out, name: made.name };
-    session.out.done(&report, |report| format!("{}: a certificate of {}\n", report.folder.display(), made.whose));
+    session
+        .out
+        .done(&report, |report| format!("{}: issued a certificate for {}\n", report.folder.display(), made.whose));
     Ok(())
 }
 

@@ -4,12 +4,14 @@ use clap_complete::Shell;
 use crate::Cli;
 use crate::session::Session;
 
-/// Print what has a shell complete the commands of this program
+/// Generate shell completions
 ///
-/// For bash: `ringmaster completions bash > ~/.local/share/bash-completion/completions/ringmaster`; for zsh into a file
-/// `_ringmaster` on its `fpath`, for fish into `~/.config/fish/completions/ringmaster.fish`.
+/// For bash: `ringmaster completions bash > ~/.local/share/bash-completion/completions/ringmaster`. For zsh, save the
+/// output as `_ringmaster` in a directory of `fpath`. For fish, save it as
+/// `~/.config/fish/completions/ringmaster.fish`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Shell to generate completions for
     shell: Shell,
 }
 

@@ -1,8 +1,10 @@
+use std::ops::ControlFlow;
 use std::pin::Pin;
 
 use futures_util::stream::{self, Stream, StreamExt};
 
 use super::Tally;
+use super::mv::operands::{Operands, Target, blame, stat_of};
 use crate::error::CliError;
 use crate::remote::{Place, Remote};
 use crate::session::Session;
@@ -15,15 +17,17 @@ use ringmaster_protocol::versions::Copy;
 /// How many files of a tree are copied at once.
 const PARALLEL: usize = 4;
 
-/// Copy a file or a directory inside the cluster
+/// Copy files or directories within the cluster
 ///
-/// No byte is moved, whatever the size: both files name the same content, and each goes its own way from then on. Properties
-/// are copied with them. Where TO is a directory, FROM is copied into it under its own name. Nothing is ever overwritten.
+/// Copies are independent files that share the stored data, so no data is transferred. Properties are copied too. If
+/// TO is a directory or ends with a slash, each FROM is copied into it under its own name. Existing files are never
+/// overwritten.
 #[derive(Debug, clap::Args)]
+#[command(override_usage = "ringmaster cp [OPTIONS] <FROM>... <TO>")]
 pub(crate) struct Args {
-    from: Remote,
-    to: Remote,
-    /// Copy a directory with all that is in it, file by file
+    #[command(flatten)]
+    operands: Operands,
+    /// Copy directories and their contents
     #[arg(short, long)]
     recursive: bool,
 }
@@ -46,51 +50,50 @@ struct Level {
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
-    let stat_of = async |remote: &Remote| {
-        directory.stat(&remote.name()).await.map_err(|error| CliError::from(error).about(remote))
-    };
-    let source = stat_of(&args.from).await?;
-    let from = Place::of(&source)?;
-    let to = match stat_of(&args.to).await {
-        Ok(stat) if stat.kind == Kind::Directory => into(&Place::of(&stat)?, &from)?,
-        Ok(stat) => Place::of(&stat)?,
-        Err(error) if error.is(Code::NotFound) => match &args.to {
-            Remote::Place { place, slash: true } => into(place, &from)?,
-            Remote::Place { place, slash: false } => place.clone(),
-            Remote::Id(_) => return Err(error),
-        },
-        Err(error) => return Err(error),
-    };
-    if source.kind == Kind::File {
-        let stat = copy(&directory, source.file_id, &to).await.map_err(|error| error.about(&to))?;
-        session.out.answer(&stat, |_| String::new());
-        return Ok(());
+    let (sources, target) = args.operands.resolve(&directory).await?;
+    let mut tally = Tally::default();
+    for source in &sources {
+        match copy_source(session, &directory, (source, &target), args.recursive, &mut tally).await {
+            Ok(ControlFlow::Continue(())) => {}
+            Err(error) if sources.len() == 1 => return Err(error),
+            Err(error) if tally.goes_on_after(&session.out, &error) => {}
+            Ok(ControlFlow::Break(())) | Err(_) => break,
+        }
     }
-    if !args.recursive {
-        return Err(CliError::usage(format!("{} is a directory", args.from)).hint("use -r to copy all that is in it"));
+    tally.result()
+}
+
+/// Copies one argument. Errors below a directory go to `tally`, and break if the cluster is unavailable.
+async fn copy_source(
+    session: &Session,
+    directory: &Directory,
+    (remote, target): (&Remote, &Target),
+    recursive: bool,
+    tally: &mut Tally,
+) -> Result<ControlFlow<()>, CliError> {
+    let source = stat_of(directory, remote).await?;
+    let from = Place::of(&source)?;
+    let to = target.place_for(&from)?;
+    if source.kind == Kind::File {
+        let stat = copy(directory, source.file_id, &to).await.map_err(|error| error.about(&to))?;
+        session.out.answer(&stat, |_| String::new());
+        return Ok(ControlFlow::Continue(()));
+    }
+    if !recursive {
+        return Err(CliError::usage(format!("{remote} is a directory")).hint("use -r to copy a directory"));
     }
     let same_tree = match &to.owner {
         None => source.permission == PermissionName::Owner,
         Some(owner) => *owner == source.owner,
     };
     if same_tree && to.path.components().starts_with(from.path.components()) {
-        return Err(CliError::usage(format!("{} cannot be copied below itself: choose another place", args.from)));
+        return Err(CliError::usage(format!("cannot copy {remote} into itself")));
     }
-    tree(session, &directory, source.file_id, from, to).await
-}
-
-fn into(directory: &Place, from: &Place) -> Result<Place, CliError> {
-    let name = from.last().ok_or_else(|| CliError::usage("the root has no name of its own: name a new directory"))?;
-    directory.join([name])
-}
-
-async fn tree(session: &Session, directory: &Directory, file_id: u64, from: Place, to: Place) -> Result<(), CliError> {
-    make_directory(directory, file_id, &to).await?;
-    let mut tally = Tally::default();
+    make_directory(directory, source.file_id, &to).await?;
     let mut copying = files(directory, from, to)
         .map(|item| async move {
             let Item { file_id, shown, to } = item?;
-            let stat = copy(directory, file_id, &to).await.map_err(|error| error.about(&shown))?;
+            let stat = copy(directory, file_id, &to).await.map_err(|error| blame(error, &shown, &to))?;
             Ok::<_, CliError>((to, stat))
         })
         .buffer_unordered(PARALLEL)
@@ -99,10 +102,10 @@ async fn tree(session: &Session, directory: &Directory, file_id: u64, from: Plac
         match result {
             Ok((to, stat)) => session.out.done(&stat, |_| format!("{to}\n")),
             Err(error) if tally.goes_on_after(&session.out, &error) => {}
-            Err(_) => break,
+            Err(_) => return Ok(ControlFlow::Break(())),
         }
     }
-    tally.result()
+    Ok(ControlFlow::Continue(()))
 }
 
 /// All files below `from`; directories are made on the way. What cannot be listed or made is passed over, with the error in

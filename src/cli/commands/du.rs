@@ -1,33 +1,82 @@
+use serde::Serialize;
+
+use super::Tally;
+use crate::below::Below;
 use crate::error::CliError;
+use crate::remote::{Place, Remote};
 use crate::session::Session;
-use crate::table::{Table, human_size};
+use crate::table::{counted, human_size};
+use ringmaster_client::Directory;
+use ringmaster_protocol::api::Kind;
+use ringmaster_protocol::shown::shown;
 use ringmaster_protocol::versions::Usage;
 
-/// Show how much you have, and may have
+/// Show your storage usage and quota, or the size of directories
 ///
-/// Older versions of files and what is in the trash count, each with its full size.
+/// Your usage includes older versions and the trash, each at its full size. The size of a PATH is that of the current
+/// versions of the files below it. Use --json for exact numbers.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
+pub(crate) struct Args {
+    /// Files or directories to measure
+    #[arg(value_name = "PATH")]
+    paths: Vec<Remote>,
+}
 
-pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
-    let usage = session.directory()?.usage().await?;
-    session.out.answer(&usage, describe);
-    Ok(())
+/// The current files at or below a path.
+#[derive(Serialize)]
+struct Total {
+    path: String,
+    bytes: u64,
+    files: u64,
+}
+
+pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+    let directory = session.directory()?;
+    if args.paths.is_empty() {
+        session.out.answer(&directory.usage().await?, describe);
+    }
+    let mut tally = Tally::default();
+    for path in &args.paths {
+        match measure(&directory, path).await {
+            Ok(total) => session.out.answer(&total, |Total { path, bytes, files }| {
+                format!("{:>8}  {:>12}  {}\n", human_size(*bytes), counted(*files, "file", "files"), shown(path))
+            }),
+            Err(error) if args.paths.len() == 1 => return Err(error),
+            Err(error) if tally.goes_on_after(&session.out, &error) => {}
+            Err(_) => break,
+        }
+    }
+    tally.result()
+}
+
+/// Fails if any directory cannot be listed, because a partial sum would look like the total.
+async fn measure(directory: &Directory, path: &Remote) -> Result<Total, CliError> {
+    let root = directory.stat(&path.name()).await.map_err(|error| CliError::from(error).about(path))?;
+    if root.kind == Kind::File {
+        return Ok(Total { path: path.to_string(), bytes: root.size.unwrap_or(0), files: 1 });
+    }
+    let mut total = Total { path: path.to_string(), bytes: 0, files: 0 };
+    let mut below = Below::new(directory, Place::of(&root)?, usize::MAX);
+    while let Some(stat) = below.next().await.transpose()? {
+        if stat.kind == Kind::File {
+            total.bytes = total.bytes.saturating_add(stat.size.unwrap_or(0));
+            total.files += 1;
+        }
+        below.follow(&stat)?;
+    }
+    Ok(total)
 }
 
 pub(super) fn describe(usage: &Usage) -> String {
-    let mut table = Table::new(&[false, true]);
-    table.row(vec!["bytes:".to_owned(), usage.bytes.to_string(), of_bytes(usage)]);
-    table.row(vec!["files:".to_owned(), usage.files.to_string(), of(usage.max_files, |most| most.to_string())]);
-    table.render()
-}
-
-fn of_bytes(usage: &Usage) -> String {
-    of(usage.max_bytes, |most| format!("{most} ({} of {})", human_size(usage.bytes), human_size(most)))
-}
-
-fn of(most: u64, shown: impl FnOnce(u64) -> String) -> String {
-    if most == 0 { "of any number".to_owned() } else { format!("of {}", shown(most)) }
+    let quota = match usage.max_bytes {
+        0 => "no quota".to_owned(),
+        bytes => format!("quota: {}", human_size(bytes)),
+    };
+    let limit = match usage.max_files {
+        0 => "no limit".to_owned(),
+        files => format!("limit: {files}"),
+    };
+    format!("{} used ({quota})\n{} ({limit})\n", human_size(usage.bytes), counted(usage.files, "file", "files"))
 }
 
 #[cfg(test)]
@@ -35,8 +84,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_there_is_stands_beside_what_there_may_be() {
+    fn shows_usage_with_its_limits() {
         let usage = Usage { bytes: 1536, files: 2, max_bytes: 10 << 30, max_files: 0 };
-        assert_eq!(describe(&usage), "bytes:  1536  of 10737418240 (1.5K of 10G)\nfiles:     2  of any number\n");
+        assert_eq!(describe(&usage), "1.5 KiB used (quota: 10 GiB)\n2 files (no limit)\n");
     }
 }

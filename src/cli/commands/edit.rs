@@ -18,12 +18,14 @@ const LOCK: Duration = Duration::from_secs(5 * 60);
 /// What is asked where no variable names an editor.
 const EDITOR: &str = "vi";
 
-/// Edit a file with your own editor, locked for as long as that takes
+/// Edit a file in your editor, holding a lock on it
 ///
-/// The editor is that of VISUAL, else of EDITOR, else vi. A file that you leave as it was is not stored. Should storing it fail,
-/// what you wrote is kept on this machine, and the error says where.
+/// The editor is $VISUAL, $EDITOR or vi, in that order. It works on a private copy in TMPDIR, and the lock is renewed
+/// until it exits. An unchanged file is not uploaded. If the upload fails or this command is terminated, the copy is
+/// kept and its path is printed.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// An existing file
     #[arg(value_name = "REMOTE")]
     file: Remote,
 }
@@ -33,7 +35,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let about = |error| CliError::from(error).about(&args.file);
     let stat = directory.stat(&args.file.name()).await.map_err(about)?;
     if stat.kind == Kind::Directory {
-        return Err(CliError::usage(format!("{} is a directory: name a file", args.file)));
+        return Err(CliError::usage(format!("{} is a directory, not a file", args.file)));
     }
     let name = FileName { file_id: Some(stat.file_id), ..FileName::default() };
     let text = Text::new(&stat)?;
@@ -48,14 +50,17 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     session.on_interrupt(async move {
         let (directory, token, file) = leave;
         if file.exists() {
-            Output::note(format_args!("what you wrote is in {}", file.display()));
+            Output::note(format_args!("your changes are in {}", file.display()));
         }
         let _ = tokio::time::timeout(LEAVE_TIMEOUT, directory.unlock(&token)).await;
     });
     let edited = edit(session, &directory, &stat, &token, &text).await;
     // One that is gone needs no word.
     if directory.unlock(&token).await.is_err_and(|error| CliError::from(error).exit == Exit::Unavailable) {
-        Output::note(format_args!("note: the lock may hold for {} more minutes", LOCK.as_secs() / 60));
+        Output::note(format_args!(
+            "note: could not release the lock; it expires within {} minutes",
+            LOCK.as_secs() / 60
+        ));
     }
     match edited {
         Ok(stored) => {
@@ -64,7 +69,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
                 Some(stat) => session
                     .out
                     .answer(&stat, |stat| format!("{}  version {}\n", args.file, stat.version.unwrap_or_default())),
-                None => Output::note("unchanged: nothing was stored"),
+                None => Output::note("unchanged: nothing was uploaded"),
             }
             Ok(())
         }
@@ -75,7 +80,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         Err((error, Written::Something)) => {
             let command =
                 format!("ringmaster put --update {} {}", quote_path(&text.file), quote(args.file.to_string()));
-            let hint = format!("what you wrote is in {}; to store it: {command}", text.file.display());
+            let hint = format!("your changes are in {}; to upload them: {command}", text.file.display());
             Err(error.about(&args.file).hint(hint))
         }
     }
@@ -145,8 +150,8 @@ async fn run_editor(session: &Session, directory: &Directory, token: &str, file:
     session.hear_interrupts(false);
     match ended? {
         status if status.success() => Ok(()),
-        status => Err(CliError::refused(format!("the editor ended with {status}, and nothing was stored"))
-            .hint(format!("it was run as: {editor}; EDITOR names another one"))),
+        status => Err(CliError::refused(format!("the editor failed ({status}); nothing was uploaded"))
+            .hint(format!("the editor command was: {editor}; set VISUAL or EDITOR to use another one"))),
     }
 }
 
@@ -161,8 +166,8 @@ impl Text {
         let folder = tempfile::Builder::new().prefix("ringmaster-edit-").tempdir();
         let folder = folder.map_err(|error| {
             let place = std::env::temp_dir();
-            CliError::local(format_args!("cannot write in {}", place.display()), &error)
-                .hint("set TMPDIR to another place")
+            CliError::local(format_args!("cannot write to {}", place.display()), &error)
+                .hint("set TMPDIR to a writable directory")
         })?;
         // Under its own name, by which editors know what it is.
         let place = Place::of(stat)?;

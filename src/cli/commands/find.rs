@@ -14,23 +14,24 @@ use ringmaster_config::parse_size;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::{Kind, Stat};
 
-/// Find files and directories by what they are called and are
+/// Search for files and directories by name, type, size or age
 ///
-/// Prints what is below PATH and answers to all that is asked, one a line, as the other commands take it.
+/// Prints the path of every entry below PATH that matches all the given conditions, one per line.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Directory to search
     #[arg(default_value = "/")]
     path: Remote,
-    /// Names like this one: * ? [a-z]
+    /// Match names against this case-sensitive pattern; supports * ? [a-z]
     #[arg(long, value_name = "PATTERN")]
     name: Option<Pattern>,
-    /// Files alone, or directories alone
+    /// Match only files (f) or only directories (d)
     #[arg(long = "type", value_name = "f|d")]
     kind: Option<Wanted>,
-    /// Files of more than +10M, less than -10M or just 10M
+    /// Match files larger than (+10M), smaller than (-10M) or exactly (10M) this size
     #[arg(long, value_name = "SIZE", allow_hyphen_values = true)]
     size: Option<Size>,
-    /// Changed less than so long ago, such as 2days or 3h
+    /// Match entries modified within this time, such as 2days or 3h
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     newer: Option<Duration>,
 }

@@ -24,30 +24,38 @@ use ringmaster_client::{ClientError, Directory};
 use ringmaster_platform::local::{self, Kind as LocalKind};
 use ringmaster_protocol::api::{FileName, Kind, Stat};
 
-/// Fetch a file
+/// Download a file or a directory
 ///
-/// It is written beside LOCAL under a temporary name, compared with its checksum, and renamed, so that LOCAL is
-/// whole or not there. Where LOCAL is a directory, the file gets its own name in it. If the download of a large file
-/// is interrupted, the same command resumes it.
+/// A file is written to a temporary `.ringmaster-*.part` file, verified against its checksum, synced and renamed, so
+/// LOCAL is never incomplete. If LOCAL is a directory, the file is saved in it under its own name.
 ///
-/// With -f a file keeps its owner and mode, a link stays and what it leads to is replaced, and a device or a pipe is
-/// written into. docs/use/cli.md has the whole table.
+/// An interrupted download of 8 MiB or more keeps its .part file, and the same command resumes it if the remote file
+/// is unchanged. A file from a multipart upload has no checksum: it resumes only on Linux, if the last 64 KiB match
+/// and this machine has not restarted. The .part files can be deleted, and are never uploaded.
+///
+/// With --force, a replaced file keeps its owner, group, mode and (on Linux) ACL, or the download is refused.
+/// Set-user-ID bits and other extended attributes are not kept. A symbolic link is followed, and a device or a pipe is
+/// written to in place. A recursive download follows no links inside LOCAL.
+///
+/// On a file system that ignores case or Unicode normalization, an existing entry keeps its spelling. Of two remote
+/// names that it cannot tell apart, one is downloaded and the other is an error.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// File or directory to download
     remote: Remote,
-    /// Where to; the working directory where it is left out
+    /// Local destination
     #[arg(default_value = ".")]
     local: PathBuf,
-    /// Fetch a directory with all that is in it; with --force only what differs
+    /// Download a directory and its contents; with --force, only files that differ
     #[arg(short, long)]
     recursive: bool,
-    /// Overwrite what is there
+    /// Overwrite existing files
     #[arg(short, long)]
     force: bool,
-    /// An older version of the file, as `ringmaster history` lists them
+    /// Download this version of the file, as listed by `history`
     #[arg(long, value_name = "N", conflicts_with = "recursive")]
     version: Option<u64>,
-    /// How many files are on their way at once
+    /// Number of files to transfer in parallel
     #[arg(long, value_name = "N", default_value = "4")]
     parallel: NonZeroU8,
 }
@@ -82,8 +90,8 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
     let about = |error: ClientError| CliError::from(error).about(&args.remote);
     if args.local == Path::new("-") {
-        return Err(CliError::usage("a download has a name")
-            .hint("for standard output: ringmaster cat REMOTE; for a file of that name: ./-"));
+        return Err(CliError::usage("get cannot write to standard output")
+            .hint("use `ringmaster cat REMOTE`, or write ./- for a file with that name"));
     }
     if !args.recursive && !args.local.is_dir() {
         // The one question that need not be asked: what the name of the file is.
@@ -99,9 +107,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         return one(&args, session, &directory, &local).await;
     }
     if !args.recursive {
-        return Err(
-            CliError::usage(format!("{} is a directory", args.remote)).hint("use -r to fetch all that is in it")
-        );
+        return Err(CliError::usage(format!("{} is a directory", args.remote)).hint("use -r to download a directory"));
     }
     tree(&args, session, &directory, &place, local).await
 }
@@ -256,5 +262,5 @@ pub(super) async fn blocking<T: Send + 'static>(
 }
 
 pub(super) fn cannot_make(local: &Path, error: &std::io::Error) -> CliError {
-    CliError::local(format_args!("cannot make {}", local.display()), error)
+    CliError::local(format_args!("cannot create {}", local.display()), error)
 }

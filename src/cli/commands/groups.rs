@@ -4,9 +4,10 @@ use crate::table::Table;
 use ringmaster_client::{Directory, Page};
 use ringmaster_protocol::groups::{GroupMembers, Groups, RemoveGroupMember, SetGroupMember};
 
-/// List the groups that you are in, or change them; `ringmaster share FILE GROUP` shares with all members
+/// List or manage groups
 ///
-/// Admins make and remove groups. Who manages a group, and every admin, says who is in it.
+/// Without a subcommand, lists your groups. Admins create and delete groups; admins and a group's managers change its
+/// members. `ringmaster share REMOTE GROUP` shares with all members.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// List every group of the cluster (admins)
@@ -18,43 +19,68 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Make a group without members; its name is one that no user has (admins)
-    Add { group: String },
-    /// Remove a group; its members lose what they reached by it alone (admins)
-    #[command(alias = "rm")]
-    Remove { group: String },
-    /// List who is in a group
-    Members { group: String },
-    /// Take a user into a group, or say anew whether a member manages it
-    AddMember {
+    /// List your groups
+    #[command(visible_alias = "ls")]
+    List {
+        /// List every group of the cluster (admins)
+        #[arg(long)]
+        all: bool,
+    },
+    /// Create an empty group (admins)
+    #[command(visible_alias = "create")]
+    Add {
+        /// Group name; must differ from every username
         group: String,
+    },
+    /// Delete a group; its members lose the access that it gave them (admins)
+    #[command(visible_aliases = ["rm", "delete"])]
+    Remove {
+        /// Group name
+        group: String,
+    },
+    /// List the members of a group
+    #[command(visible_alias = "show")]
+    Members {
+        /// Group name
+        group: String,
+    },
+    /// Add a user to a group, or change whether a member is a manager
+    AddMember {
+        /// Group name
+        group: String,
+        /// User to add
         username: String,
-        /// Let the user say who else is in the group
+        /// Allow the user to add and remove members
         #[arg(long)]
         manager: bool,
     },
-    /// Take a user, or yourself, out of a group
-    RemoveMember { group: String, username: String },
+    /// Remove a user, or yourself, from a group
+    RemoveMember {
+        /// Group name
+        group: String,
+        /// User to remove
+        username: String,
+    },
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
-    match args.command {
-        None if args.all => list_all(&directory, session).await,
-        None => {
+    match args.command.unwrap_or(Command::List { all: false }) {
+        Command::List { all } if all || args.all => list_all(&directory, session).await,
+        Command::List { .. } => {
             session.out.answer(&directory.groups().await?, |groups| describe(groups, true));
             Ok(())
         }
-        Some(Command::Add { group }) => Ok(directory.add_group(&group).await?),
-        Some(Command::Remove { group }) => Ok(directory.remove_group(&group).await?),
-        Some(Command::Members { group }) => {
+        Command::Add { group } => Ok(directory.add_group(&group).await?),
+        Command::Remove { group } => Ok(directory.remove_group(&group).await?),
+        Command::Members { group } => {
             session.out.answer(&directory.group_members(&group).await?, describe_members);
             Ok(())
         }
-        Some(Command::AddMember { group, username, manager }) => {
+        Command::AddMember { group, username, manager } => {
             Ok(directory.set_group_member(&SetGroupMember { group, username, manager }).await?)
         }
-        Some(Command::RemoveMember { group, username }) => {
+        Command::RemoveMember { group, username } => {
             Ok(directory.remove_group_member(&RemoveGroupMember { group, username }).await?)
         }
     }
@@ -75,9 +101,10 @@ async fn list_all(directory: &Directory, session: &Session) -> Result<(), CliErr
 
 fn describe(page: &Groups, is_first: bool) -> String {
     const RIGHT: &[bool] = &[false, true];
-    let mut table = if is_first { Table::with_titles(RIGHT, &["NAME", "MEMBERS", "SINCE"]) } else { Table::new(RIGHT) };
+    let mut table =
+        if is_first { Table::with_titles(RIGHT, &["NAME", "MEMBERS", "CREATED"]) } else { Table::new(RIGHT) };
     for group in &page.groups {
-        let said = if group.manager { "yours to manage" } else { "" };
+        let said = if group.manager { "you are a manager" } else { "" };
         table.row(vec![group.name.clone(), group.members.to_string(), group.created_at.clone(), said.to_owned()]);
     }
     table.render()
@@ -88,7 +115,7 @@ fn describe_members(page: &GroupMembers) -> String {
     for member in &page.members {
         let said = match (member.manager, member.by_issuer) {
             (true, _) => "manager",
-            (false, true) => "by the issuer of logins",
+            (false, true) => "from the identity provider",
             (false, false) => "",
         };
         table.row(vec![member.username.clone(), said.to_owned()]);

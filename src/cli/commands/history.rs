@@ -5,17 +5,18 @@ use crate::table::{Table, or_dash};
 use ringmaster_client::Page;
 use ringmaster_protocol::versions::{RestoreVersion, Versions};
 
-/// List the versions of a file, or bring one back
+/// List the versions of a file, or restore one
 ///
-/// An older version is fetched with `ringmaster get --version N`.
+/// To download an older version, use `ringmaster get --version N`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// File whose versions to list
     #[arg(value_name = "REMOTE")]
     file: Remote,
-    /// Make this version the next one; what is there now becomes an older version
+    /// Restore this version as a new version; the current content stays in the history
     #[arg(long, value_name = "N")]
     restore: Option<u64>,
-    /// The token of the lock on the file
+    /// Token of the lock on the file, as printed by `lock`
     #[arg(long, value_name = "TOKEN", requires = "restore")]
     lock_token: Option<String>,
 }
@@ -46,7 +47,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
 fn describe(page: &Versions, is_first: bool) -> String {
     const RIGHT: &[bool] = &[true, true];
     let mut table = if is_first {
-        Table::with_titles(RIGHT, &["VERSION", "SIZE", "MADE", "BY", "KEPT UNTIL"])
+        Table::with_titles(RIGHT, &["VERSION", "SIZE", "CREATED", "AUTHOR", "EXPIRES"])
     } else {
         Table::new(RIGHT)
     };
@@ -56,7 +57,7 @@ fn describe(page: &Versions, is_first: bool) -> String {
             version.size.to_string(),
             version.made_at.clone(),
             version.made_by.clone(),
-            version.kept_until.clone().unwrap_or_else(|| "it is there now".to_owned()),
+            version.kept_until.clone().unwrap_or_else(|| "(current)".to_owned()),
         ]);
     }
     table.render()

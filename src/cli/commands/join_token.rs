@@ -13,22 +13,22 @@ use ringmaster_protocol::api;
 use ringmaster_protocol::join::{JoinToken, SignedToken};
 use ringmaster_trust::CertificateAuthority;
 
-/// Make a token with which one new file server joins the cluster
+/// Create a token that lets one new file server join the cluster
 ///
-/// An admin gets one from the cluster. On a directory node it is made without any, with --config or --secret-file. Put it
-/// into a file that only the file server's user can read, and name that file in its `cluster.join_token_file`; once the
-/// server has joined, the file may be deleted.
+/// An admin requests it from the cluster. On a directory node, --config or --secret-file creates it offline. Save it
+/// in a file that only the file server's user can read, and set `cluster.join_token_file` to that file. The file can
+/// be deleted once the server has joined.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     secret: SecretArgs,
-    /// How long the token holds, up to 30 days
+    /// How long the token is valid, up to 30 days
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
     ttl: Duration,
-    /// Let the file server with this UUID have a new key, because its own was lost
+    /// Let the file server with this UUID replace its lost key
     #[arg(long, value_name = "UUID", value_parser = parse_uuid)]
     replace: Option<ServerUuid>,
-    /// Write the token to this new file rather than print it
+    /// Write the token to this new file instead of printing it
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -46,7 +46,7 @@ const LONGEST: Duration = Duration::from_secs(30 * 24 * 3600);
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     if !(Duration::from_secs(1)..=LONGEST).contains(&args.ttl) {
-        return Err(CliError::usage("a join token holds for a second to 30 days: give --ttl within that"));
+        return Err(CliError::usage("--ttl must be between 1 second and 30 days"));
     }
     let ttl_ms = u64::try_from(args.ttl.as_millis()).unwrap_or(u64::MAX);
     let (token, expires_at) = match args.secret.read()? {
@@ -70,12 +70,12 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let shown = args.out.is_none().then_some(&token);
     let report = Report { token: shown, file: args.out.as_deref(), expires_at: &expires_at };
     session.out.answer(&report, |_| match &args.out {
-        Some(file) => format!("{}: a join token, good for one file server until {expires_at}\n", file.display()),
+        Some(file) => format!("{}: a join token for one file server, valid until {expires_at}\n", file.display()),
         None => format!("{}\n", token.as_str()),
     });
     Ok(())
 }
 
 fn parse_uuid(text: &str) -> Result<ServerUuid, String> {
-    ServerUuid::parse(text).ok_or_else(|| "write the 32 hexadecimal digits that `ringmaster ring` shows".to_owned())
+    ServerUuid::parse(text).ok_or_else(|| "expected the UUID of a file server: 32 hexadecimal digits".to_owned())
 }

@@ -16,17 +16,18 @@ use ringmaster_protocol::secret::ClusterSecret;
 /// Between two looks at how far it is.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Give the cluster another secret, while it runs
+/// Rotate the cluster secret (not access keys) while the cluster runs
 ///
-/// Each directory node gets the new one into its `cluster.secret_file`, and each file server another certificate. Users notice
-/// nothing. It goes on by itself where this command is broken off; run it again to see how far it is.
+/// Each directory node writes the new secret to its `cluster.secret_file`, and each file server gets a new
+/// certificate. Users are not affected. The rotation continues if this command is interrupted; run it again to follow
+/// the progress.
 ///
-/// After a directory node was stolen use --stolen, on one of the others: the thief has the secret, so the new one is written into
-/// the file of this machine alone, and you bring that file to the other directory nodes. All sessions, access keys, links and
-/// invitations end, and file servers need new join tokens. The steps are in docs/operate/operations.md.
+/// If a directory node was stolen or compromised, run this with --stolen on another one. The new secret is then
+/// written only to this machine's file, which you must copy to the other directory nodes. All sessions, access keys,
+/// links and invitations are revoked, and file servers need new join tokens. See docs/operate/operations.md.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Somebody else has the secret: make another one here, and believe the old one no more
+    /// The secret is compromised: create a new one locally and stop trusting the old one
     #[arg(long)]
     stolen: bool,
     #[command(flatten)]
@@ -44,9 +45,9 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let file = args.secret.file()?;
     match (args.stolen, file) {
         (true, Some(file)) => after_theft(file, session),
-        (true, None) => Err(CliError::usage("give --config or --secret-file: the file of this directory node")),
-        (false, Some(_)) => Err(CliError::usage("--config and --secret-file are for --stolen")
-            .hint("without it the directory nodes change their files themselves: log in as an admin")),
+        (true, None) => Err(CliError::usage("--stolen needs the --config or --secret-file of this directory node")),
+        (false, Some(_)) => Err(CliError::usage("--config and --secret-file apply only to --stolen")
+            .hint("for a normal rotation, log in as an admin and omit them")),
         (false, None) => follow(session).await,
     }
 }
@@ -58,8 +59,8 @@ fn after_theft(file: PathBuf, session: &Session) -> Result<(), CliError> {
     let secret = ring.ids().iter().map(SecretId::to_string).collect();
     session.out.done(&Stolen { file, secret }, |done| {
         format!(
-            "{} has a new secret. Bring this file to all other directory nodes now, by hand and not through the cluster: \
-             until most have it, nobody is served\n",
+            "{} has a new secret. Copy this file to all other directory nodes now, manually and not through \
+             the cluster. The cluster is unavailable until a majority of them has it.\n",
             done.file.display()
         )
     });
@@ -71,7 +72,10 @@ async fn follow(session: &Session) -> Result<(), CliError> {
     let unsure = |error| {
         let error = CliError::from(error);
         if error.exit == Exit::Unavailable {
-            error.hint("the change may go on: look with ringmaster cluster status, and run this again")
+            error.hint(
+                "the rotation may still be running: check `ringmaster cluster status`, then run this command \
+                 again",
+            )
         } else {
             error
         }
@@ -84,12 +88,12 @@ async fn follow(session: &Session) -> Result<(), CliError> {
         // What is over within a moment is nobody's business.
         if now.waits_for == change.waits_for && now.waits_for != said && !session.out.json {
             said.clone_from(&now.waits_for);
-            said.iter().for_each(|what| Output::note(format_args!("waits for {what}")));
+            said.iter().for_each(|what| Output::note(format_args!("waiting for {what}")));
         }
         change = now;
     }
     session.out.done(&change, |_: &SecretChange| {
-        "the cluster has another secret, and the one before opens nothing any more\n".to_owned()
+        "the cluster secret was rotated; the previous one is no longer valid\n".to_owned()
     });
     Ok(())
 }

@@ -2,12 +2,13 @@ use crate::error::CliError;
 use crate::remote::Remote;
 use crate::session::Session;
 
-/// Give up what somebody shared with you
+/// Remove your access to something that was shared with you
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// The shared file or directory, as OWNER:/PATH
     #[arg(value_name = "REMOTE")]
     file: Remote,
-    /// Give it up for a group that you manage
+    /// Remove the access of this group, which you must manage
     #[arg(long)]
     group: Option<String>,
 }

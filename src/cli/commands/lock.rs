@@ -4,15 +4,16 @@ use crate::error::CliError;
 use crate::remote::Remote;
 use crate::session::{Session, parse_duration};
 
-/// Lock a file or a directory for writing, and print the lock's token
+/// Lock a file or a directory for writing, and print the lock token
 ///
-/// While the lock holds, only who has the token can update, move or remove the file, or anything in the directory:
+/// While the lock is held, the token is required to update, move or delete the file, or anything in the directory:
 /// `TOKEN=$(ringmaster lock FILE)`, `ringmaster put --lock-token $TOKEN …`, `ringmaster unlock $TOKEN`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// File or directory to lock
     #[arg(value_name = "REMOTE")]
     file: Remote,
-    /// How long it holds: 1s to 1h
+    /// Time until the lock expires, from 1s to 1h
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
     ttl: Duration,
 }

@@ -4,32 +4,40 @@ use clap::ArgAction;
 
 use super::stat::permission;
 use crate::error::{CliError, Exit};
-use crate::remote::Remote;
+use crate::remote::{Remote, modified};
 use crate::session::Session;
-use crate::table::{Table, human_size};
+use crate::table::{Table, short_size};
 use ringmaster_client::{Directory, Page};
 use ringmaster_protocol::api::{Kind, Listing, PermissionName, Stat};
 use ringmaster_protocol::shown::shown;
 
-/// List a directory, or all that you can reach
+/// List a directory, or every file that you can access
 #[derive(Debug, clap::Args)]
 #[command(disable_help_flag = true)]
 pub(crate) struct Args {
-    /// A directory, or a file
+    /// Directory or file to list
     #[arg(value_name = "REMOTE", default_value = "/")]
     at: Remote,
-    /// All files that you can reach, your own and those shared with you; REMOTE is then what their paths start with
+    /// List all your files and those shared with you; REMOTE is then a path prefix
     #[arg(short, long)]
     all: bool,
-    /// With permission, owner, version, size and time
+    /// Show permission, owner, version, size and modification time
     #[arg(short, long)]
     long: bool,
-    /// Sizes as 1.5K, 12M
+    /// Print sizes like 1.5K and 12M
     #[arg(short, long)]
     human_readable: bool,
     /// Print help
     #[arg(long, action = ArgAction::Help)]
     help: Option<bool>,
+}
+
+// For commands that do nothing but list. A doc comment here would replace their help.
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum OnlyList {
+    /// List the entries (the default)
+    #[command(visible_alias = "ls")]
+    List,
 }
 
 /// Pages are printed as they come: a listing may be longer than memory. Columns line up within a page.
@@ -58,7 +66,7 @@ fn prefix(args: &Args) -> Result<Option<String>, CliError> {
             let slash = if *slash { "/" } else { "" };
             Ok((!place.path.is_root()).then(|| format!("{}{slash}", place.path)))
         }
-        other if args.all => Err(CliError::usage(format!("{other}: with --all, name the start of a path"))),
+        other if args.all => Err(CliError::usage(format!("{other}: --all takes a path prefix without an owner"))),
         _ => Ok(None),
     }
 }
@@ -81,7 +89,7 @@ fn describe(args: &Args, listing: &Listing) -> String {
     let mut table = Table::new(&[false, false, true, true]);
     for stat in &listing.files {
         let size = match stat.size {
-            Some(size) if args.human_readable => human_size(size),
+            Some(size) if args.human_readable => short_size(size),
             Some(size) => size.to_string(),
             None => "-".to_owned(),
         };
@@ -92,7 +100,7 @@ fn describe(args: &Args, listing: &Listing) -> String {
             stat.owner.clone(),
             version,
             size,
-            stat.modified_at.clone(),
+            modified(stat).to_owned(),
             locked.to_owned(),
             shown_name(args, stat),
         ]);

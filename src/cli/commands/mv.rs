@@ -1,76 +1,75 @@
+pub(super) mod operands;
+
+use super::Tally;
 use crate::error::CliError;
 use crate::remote::{Place, Remote};
 use crate::session::Session;
-use ringmaster_protocol::api::{Kind, Move};
-use ringmaster_protocol::problem::Code;
+use operands::{Operands, Target, blame, stat_of};
+use ringmaster_client::Directory;
+use ringmaster_protocol::api::{Move, PermissionName, Stat};
 
-/// Rename or move a file or a directory
+/// Move or rename files and directories
 ///
-/// Where TO is a directory, FROM is moved into it under its own name. Nothing is ever overwritten.
+/// If TO is a directory or ends with a slash, each FROM is moved into it under its own name. Existing files are never
+/// overwritten.
 #[derive(Debug, clap::Args)]
+#[command(override_usage = "ringmaster mv [OPTIONS] <FROM>... <TO>")]
 pub(crate) struct Args {
-    from: Remote,
-    to: Remote,
-    /// Also what others have locked, in your own tree
+    #[command(flatten)]
+    operands: Operands,
+    #[command(flatten)]
+    locks: Locks,
+}
+
+#[derive(Debug, clap::Args)]
+struct Locks {
+    /// Override other users' locks on files that you own
     #[arg(long)]
     break_locks: bool,
-    /// The token of the lock on FROM
+    /// Token of the lock on FROM, as printed by `lock`
     #[arg(long, value_name = "TOKEN")]
     lock_token: Option<String>,
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
-    let stat_of = async |remote: &Remote| {
-        directory.stat(&remote.name()).await.map_err(|error| CliError::from(error).about(remote))
-    };
-    let from = match &args.from {
-        Remote::Place { place, .. } => place.clone(),
-        by_id @ Remote::Id(_) => Place::of(&stat_of(by_id).await?)?,
-    };
-    let mut to = match stat_of(&args.to).await {
-        Ok(stat) if stat.kind == Kind::Directory => into(&Place::of(&stat)?, &from)?,
-        Ok(stat) => Place::of(&stat)?,
-        Err(error) if error.is(Code::NotFound) => match &args.to {
-            Remote::Place { place, slash: true } => into(place, &from)?,
-            Remote::Place { place, slash: false } => place.clone(),
-            Remote::Id(_) => return Err(error),
-        },
-        Err(error) => return Err(error),
-    };
-    if to.owner.is_none() && from.owner.is_some() {
-        // `ringmaster mv ann:/a /b` would otherwise look like a move within ann's tree.
-        return Err(across_trees());
-    }
-    if from.owner.is_none() && to.owner.is_some() {
-        // A place that a node named has its owner with it, the one that the user wrote may not.
-        let own = stat_of(&args.from).await?.owner;
-        if to.owner.as_ref() != Some(&own) {
-            return Err(across_trees());
+    let (sources, target) = args.operands.resolve(&directory).await?;
+    let mut tally = Tally::default();
+    for source in &sources {
+        match move_source(&directory, source, &target, &args.locks).await {
+            Ok(stat) => session.out.answer(&stat, |_| String::new()),
+            Err(error) if sources.len() == 1 => return Err(error),
+            Err(error) if tally.goes_on_after(&session.out, &error) => {}
+            Err(_) => break,
         }
+    }
+    tally.result()
+}
+
+async fn move_source(directory: &Directory, source: &Remote, target: &Target, locks: &Locks) -> Result<Stat, CliError> {
+    let from = match source {
+        Remote::Place { place, .. } => place.clone(),
+        Remote::Id(_) => {
+            let stat = stat_of(directory, source).await?;
+            let owner = (stat.permission != PermissionName::Owner).then(|| stat.owner.clone());
+            Place { owner, ..Place::of(&stat)? }
+        }
+    };
+    let mut to = target.place_for(&from)?;
+    // A path from the server always has an owner, and the user's own path may have none.
+    if from.owner.is_none() && to.owner.is_some() && to.owner == Some(stat_of(directory, source).await?.owner) {
         to.owner = None;
     }
     if from.owner != to.owner {
-        return Err(across_trees());
+        return Err(CliError::usage(format!("cannot move {source} to {to}: a move cannot change the owner"))
+            .hint("use `ringmaster cp`; to move within another user's files, write OWNER:/ before both paths"));
     }
     let rename = Move {
         from: from.path.to_string(),
         to: to.path.to_string(),
         owner: from.owner,
-        lock_token: args.lock_token,
-        break_locks: args.break_locks,
+        lock_token: locks.lock_token.clone(),
+        break_locks: locks.break_locks,
     };
-    let stat = directory.rename(&rename).await.map_err(|error| CliError::from(error).about(&args.from))?;
-    session.out.answer(&stat, |_| String::new());
-    Ok(())
-}
-
-fn into(directory: &Place, from: &Place) -> Result<Place, CliError> {
-    let name = from.last().ok_or_else(|| CliError::usage("the root cannot be moved"))?;
-    directory.join([name])
-}
-
-fn across_trees() -> CliError {
-    CliError::usage("a file stays in its owner's tree when it is moved")
-        .hint("get it and put it into the other tree; for a move in somebody's tree write OWNER:/ before both paths")
+    directory.rename(&rename).await.map_err(|error| blame(error.into(), source, &to))
 }

@@ -3,9 +3,9 @@ use crate::password::PasswordArgs;
 use crate::session::Session;
 use ringmaster_protocol::accounts::ChangePassword;
 
-/// Change your password; all your other sessions end
+/// Change your password and end your other sessions
 ///
-/// The old one is asked for at the terminal, or taken from RINGMASTER_OLD_PASSWORD.
+/// The current password is read from RINGMASTER_OLD_PASSWORD or from a prompt.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -17,8 +17,6 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let old_password = PasswordArgs::old().await?;
     let new_password = args.password.password(true).await?;
     directory.change_password(&ChangePassword { old_password, new_password }).await?;
-    session
-        .out
-        .answer(&serde_json::json!({}), |_| "the password is changed, and your other sessions have ended\n".to_owned());
+    session.out.answer(&serde_json::json!({}), |_| "password changed; your other sessions have ended\n".to_owned());
     Ok(())
 }

@@ -12,16 +12,20 @@ use ringmaster_protocol::admin::{FullPolicy, FullPolicyChange};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Show what the whole cluster goes by
+    /// Show the cluster-wide settings
+    #[command(visible_aliases = ["get", "list", "ls"])]
     Show,
-    /// Change it, for all nodes at once
+    /// Change cluster-wide settings on all nodes (admins)
     ///
-    /// Names are those that `policy show` prints: copies, min_copies, garbage_linger, garbage_grace, garbage_quarantine,
-    /// operation_ttl, session_ttl, receipt_ttl, rebalance_percent, versions_keep, versions, trash, quota_bytes, quota_files,
-    /// extent_bytes, part_min_bytes, signup_mode (open, invite, closed), audit, audit_bytes, audit_files (true, false).
-    /// Times are written 15m, 1h or 7days, or in milliseconds with _ms behind the name. Sizes are written 1.5GB,
-    /// 10GiB or 10G, or in bytes.
+    /// `policy show` describes the settings: copies, min_copies, garbage_linger, garbage_grace, garbage_quarantine,
+    /// operation_ttl, session_ttl, receipt_ttl, rebalance_percent, versions_keep, versions, trash, quota_bytes,
+    /// quota_files, extent_bytes, part_min_bytes, signup_mode (open, invite, closed), audit, audit_bytes and
+    /// audit_files (true, false).
+    ///
+    /// Write durations as 15m, 1h or 7days, or append _ms to the name and give milliseconds. Write sizes as 1.5GB,
+    /// 10GiB, 10G or a number of bytes.
     Set {
+        /// Settings to change, such as copies=3
         #[arg(required = true, value_name = "NAME=VALUE")]
         values: Vec<Setting>,
     },
@@ -70,13 +74,13 @@ impl FromStr for Setting {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, value) = text.split_once('=').ok_or("write it as NAME=VALUE, for example copies=3")?;
-        let number = || value.parse::<u32>().map_err(|_| format!("{value:?} is no number"));
-        let large = || value.parse::<u64>().map_err(|_| format!("{value:?} is no number"));
+        let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, for example copies=3")?;
+        let number = || value.parse::<u32>().map_err(|_| format!("{value:?} is not a number"));
+        let large = || value.parse::<u64>().map_err(|_| format!("{value:?} is not a number"));
         // A plain number may have a sign, which a size may not.
         let size = || large().or_else(|_| parse_size(value));
         let time = || match name.strip_suffix("_ms") {
-            Some(_) => value.parse::<u64>().map_err(|_| format!("{value:?} is no number of milliseconds")),
+            Some(_) => value.parse::<u64>().map_err(|_| format!("{value:?} is not a number of milliseconds")),
             None => parse_time(value),
         };
         match name {
@@ -109,14 +113,14 @@ impl FromStr for Setting {
             "versions" => time().map(Self::Versions),
             "trash" => time().map(Self::Trash),
             "audit" => time().map(Self::Audit),
-            _ => Err(format!("there is no {name:?} in the policy: see `ringmaster policy show`")),
+            _ => Err(format!("unknown setting {name:?}: see `ringmaster policy show`")),
         }
     }
 }
 
 pub(super) fn parse_time(text: &str) -> Result<u64, String> {
     let time = crate::duration::parse(text)?;
-    u64::try_from(time.as_millis()).map_err(|_| "that is too long".to_owned())
+    u64::try_from(time.as_millis()).map_err(|_| "the duration is too long".to_owned())
 }
 
 impl Setting {
@@ -161,33 +165,33 @@ fn describe(full: &FullPolicy) -> String {
     let (policy, time) = (&full.base, shown_time);
     let mut table = Table::new(&[]);
     let mut line = |name: &str, value: String, is: &str| table.row(vec![format!("{name}={value}"), is.to_owned()]);
-    line("copies", policy.copies.to_string(), "copies of each file");
-    line("min_copies", full.min_copies.to_string(), "machines must hold a copy before a write is acknowledged");
-    line("garbage_linger", time(policy.garbage_linger_ms), "a dropped copy stays on its disk");
-    line("garbage_grace", time(policy.garbage_grace_ms), "bytes of no file are left alone");
-    line("garbage_quarantine", time(full.garbage_quarantine_ms), "bytes of no file are kept after they were found");
-    line("operation_ttl", time(policy.operation_ttl_ms), "a change is known under its Idempotency-Key");
-    line("session_ttl", time(policy.session_ttl_ms), "a login holds");
-    line("receipt_ttl", time(policy.receipt_ttl_ms), "a file server's receipt holds");
+    line("copies", policy.copies.to_string(), "number of copies of each file");
+    line("min_copies", full.min_copies.to_string(), "machines that must store a copy before a write is acknowledged");
+    line("garbage_linger", time(policy.garbage_linger_ms), "delay before a released copy is deleted from disk");
+    line("garbage_grace", time(policy.garbage_grace_ms), "minimum age of unreferenced data before it is collected");
+    line("garbage_quarantine", time(full.garbage_quarantine_ms), "how long unreferenced data stays in quarantine");
+    line("operation_ttl", time(policy.operation_ttl_ms), "how long an Idempotency-Key is remembered");
+    line("session_ttl", time(policy.session_ttl_ms), "session lifetime");
+    line("receipt_ttl", time(policy.receipt_ttl_ms), "lifetime of a file server's upload receipt");
     let percent = policy.rebalance_percent.to_string();
-    line("rebalance_percent", percent, "of the mean, by which servers may differ before files are moved; 0 for never");
-    line("versions_keep", policy.versions_keep.to_string(), "older versions of a file are kept; 0 for none");
-    line("versions", time(policy.versions_ms), "an older version is kept");
-    line("trash", time(policy.trash_ms), "what was deleted can be had back");
-    line("quota_bytes", policy.quota_bytes.to_string(), "a user may have; 0 for any number");
-    line("quota_files", policy.quota_files.to_string(), "a user may have; 0 for any number");
-    line("extent_bytes", policy.extent_bytes.to_string(), "what is larger is stored in several extents");
-    line("part_min_bytes", policy.part_min_bytes.to_string(), "a part of an upload has at least, but the last one");
+    line("rebalance_percent", percent, "deviation from the mean that starts a rebalance; 0 for never");
+    line("versions_keep", policy.versions_keep.to_string(), "older versions kept per file; 0 for none");
+    line("versions", time(policy.versions_ms), "how long older versions are kept");
+    line("trash", time(policy.trash_ms), "how long deleted files stay in the trash");
+    line("quota_bytes", policy.quota_bytes.to_string(), "default storage quota per user; 0 for none");
+    line("quota_files", policy.quota_files.to_string(), "default file limit per user; 0 for none");
+    line("extent_bytes", policy.extent_bytes.to_string(), "larger files are split into extents");
+    line("part_min_bytes", policy.part_min_bytes.to_string(), "minimum size of all but the last part of an upload");
     let mode = match policy.signup_mode {
-        SignupMode::Open => ("open", "anybody makes an account"),
-        SignupMode::Invite => ("invite", "whoever is invited makes an account"),
-        SignupMode::Closed => ("closed", "admins add accounts"),
+        SignupMode::Open => ("open", "anyone can sign up"),
+        SignupMode::Invite => ("invite", "signing up requires an invitation"),
+        SignupMode::Closed => ("closed", "only admins create accounts"),
     };
     line("signup_mode", mode.0.to_owned(), mode.1);
-    line("audit", time(policy.audit_ms), "who did what is kept");
-    line("audit_bytes", policy.audit_bytes.to_string(), "of that are kept");
-    line("audit_files", policy.audit_files.to_string(), "every change of every file is told there, too");
-    let held_up = policy.held_up.as_ref().map_or_else(String::new, |why| format!("held up: {why}\n"));
+    line("audit", time(policy.audit_ms), "how long audit log entries are kept");
+    line("audit_bytes", policy.audit_bytes.to_string(), "maximum size of the audit log");
+    line("audit_files", policy.audit_files.to_string(), "whether the audit log records every file change");
+    let held_up = policy.held_up.as_ref().map_or_else(String::new, |why| format!("blocked: {why}\n"));
     table.render() + &held_up
 }
 

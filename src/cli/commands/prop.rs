@@ -6,31 +6,41 @@ use ringmaster_protocol::properties::{Properties, Property, SetProperties};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// List the properties of a file or a directory, or print one
+    /// List the properties of a file or a directory, or print one value
+    #[command(visible_aliases = ["show", "list", "ls"])]
     Get {
+        /// File or directory
         #[arg(value_name = "REMOTE")]
         file: Remote,
+        /// Property to print
         name: Option<String>,
     },
-    /// Set a property, 64 and 64 KiB of them at most
+    /// Set a property
     ///
-    /// It stays with its file or directory through moves and new versions, comes back from the trash, and is copied with it.
+    /// A file or directory can have 64 properties with 64 KiB in total. They are preserved by moves, copies, new
+    /// versions and the trash.
     Set {
+        /// File or directory
         #[arg(value_name = "REMOTE")]
         file: Remote,
+        /// Property name
         name: String,
+        /// Property value
         value: String,
-        /// The token of the lock on the file
+        /// Token of the lock on the file, as printed by `lock`
         #[arg(long, value_name = "TOKEN")]
         lock_token: Option<String>,
     },
-    /// Remove properties; one that is not there is no error
+    /// Remove properties; missing ones are ignored
+    #[command(visible_aliases = ["remove", "delete"])]
     Rm {
+        /// File or directory
         #[arg(value_name = "REMOTE")]
         file: Remote,
+        /// Properties to remove
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
-        /// The token of the lock on the file
+        /// Token of the lock on the file, as printed by `lock`
         #[arg(long, value_name = "TOKEN")]
         lock_token: Option<String>,
     },
@@ -50,8 +60,8 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
             match found.properties.pop() {
                 Some(property) => session.out.answer(&property, |property| format!("{}\n", property.value)),
                 None => {
-                    return Err(CliError::refused(format!("{file}: it has no property {name:?}"))
-                        .hint("`ringmaster prop get` without a name lists what it has"));
+                    return Err(CliError::refused(format!("{file} has no property {name:?}"))
+                        .hint("`ringmaster prop list REMOTE` lists its properties"));
                 }
             }
             Ok(())

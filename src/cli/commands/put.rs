@@ -1,6 +1,7 @@
 use std::num::NonZeroU8;
 use std::path::{Path, PathBuf};
 
+use clap::builder::NonEmptyStringValueParser;
 use futures_util::stream::{self, StreamExt};
 use indicatif::ProgressBar;
 
@@ -15,42 +16,49 @@ use crate::replacement::is_on_its_way;
 use crate::session::Session;
 use crate::walk::{Found, Walk};
 use ringmaster_client::{Directory, Source, UpdateOptions, WriteOptions, etag};
+use ringmaster_platform::shell::quote;
 use ringmaster_protocol::api::{FileName, Kind, Mkdir, Stat};
 use ringmaster_protocol::problem::Code;
 
-/// Store files
+/// Upload files or directories
 ///
-/// As with cp: where REMOTE is a directory or ends in a slash, each FILE is stored in it under its own name; else
-/// the one FILE is stored as REMOTE. Missing directories are made.
+/// As with cp: if REMOTE is a directory or ends with a slash, each FILE is stored in it under its own name. Otherwise
+/// the single FILE is stored as REMOTE. Missing directories are created. An existing file is never overwritten, unless
+/// --update stores a new version of it.
 ///
-/// A file that is there is never overwritten, unless --update says so: that stores a new version of it.
+/// An interrupted upload of more than 64 MiB resumes if you run the same command within a day; see `uploads`. The
+/// server rejects data that was corrupted in transit. Above 64 MiB, a checksum mismatch is reported after the file is
+/// stored.
 ///
-/// Pipes, devices and files without a size are read to their end first. A file that is changed while it is sent is refused.
-/// docs/use/cli.md has the whole table.
+/// Standard input, pipes, character devices and files without a real size are first read to their end, buffered in
+/// TMPDIR beyond 1 MiB. A file that changes during the upload is refused; use `put - REMOTE < FILE` for it.
+/// Modification times are stored; modes and owners are not.
 #[derive(Debug, clap::Args)]
+#[command(allow_missing_positional = true, override_usage = "ringmaster put [OPTIONS] <FILE>... <REMOTE>")]
 pub(crate) struct Args {
-    /// What to store; - for standard input
-    #[arg(required = true, value_name = "FILE")]
+    /// Local files or directories; - for standard input
+    #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Where to
-    #[arg(required = true)]
-    remote: Remote,
-    /// Store directories with all that is in them; links are passed over. With --update only what differs is sent
+    /// Destination in the cluster; / for your root directory
+    // Clap assigns a lone argument to this field, so `destination` checks both fields.
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    remote: String,
+    /// Upload directories and their contents, skipping links and special files; with --update, only files that differ
     #[arg(short, long)]
     recursive: bool,
-    /// Store a new version of what is there, and what is not there as a new file
+    /// Store a new version of files that already exist
     #[arg(short, long)]
     update: bool,
-    /// Update only where this version is there; implies --update
+    /// Update only if this is the current version; implies --update
     #[arg(long, value_name = "N", conflicts_with = "recursive")]
     if_version: Option<u64>,
-    /// The token of the lock on the file; implies --update
+    /// Token of the lock on the file; implies --update
     #[arg(long, value_name = "TOKEN", conflicts_with = "recursive")]
     lock_token: Option<String>,
-    /// The media type, for example text/plain
+    /// Media type, such as text/plain; by default it is inferred from the name
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
-    /// How many files are on their way at once
+    /// Number of files to transfer in parallel
     #[arg(long, value_name = "N", default_value = "4")]
     parallel: NonZeroU8,
 }
@@ -61,22 +69,33 @@ enum Item {
     Directory { to: Place },
 }
 
+fn destination(args: &Args) -> Result<Remote, CliError> {
+    let last = &args.remote;
+    if args.files.is_empty() {
+        let example = if last == "-" { "- /NAME".to_owned() } else { format!("{} /", quote(last)) };
+        return Err(CliError::usage("the destination <REMOTE> is missing")
+            .hint(format!("to upload to your root directory, run: ringmaster put {example}")));
+    }
+    Remote::argument(last)
+}
+
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+    let remote = destination(&args)?;
     let directory = session.directory()?;
-    let there = match directory.stat(&args.remote.name()).await.map_err(CliError::from) {
+    let there = match directory.stat(&remote.name()).await.map_err(CliError::from) {
         Ok(stat) => Some(stat),
         Err(error) if error.is(Code::NotFound) => None,
-        Err(error) => return Err(error.about(&args.remote)),
+        Err(error) => return Err(error.about(&remote)),
     };
     let is_directory = there.as_ref().is_some_and(|stat| stat.kind == Kind::Directory);
-    let into = is_directory || args.remote.means_directory() || args.files.len() > 1;
+    let into = is_directory || remote.means_directory() || args.files.len() > 1;
     if into && !is_directory && there.is_some() {
-        return Err(CliError::refused(format!("{} is a file, not a directory", args.remote)));
+        return Err(CliError::refused(format!("{remote} is a file, not a directory")));
     }
-    let at = match (&args.remote, &there) {
+    let at = match (&remote, &there) {
         (Remote::Place { place, .. }, _) => place.clone(),
         (Remote::Id(_), Some(stat)) => Place::of(stat)?,
-        (Remote::Id(_), None) => return Err(CliError::refused(format!("{}: not found", args.remote))),
+        (Remote::Id(_), None) => return Err(CliError::refused(format!("{remote}: not found"))),
     };
 
     if let ([local], false) = (args.files.as_slice(), args.recursive) {
@@ -99,7 +118,7 @@ async fn one(
     }
     let stdin = is_stdin(local);
     if stdin && into {
-        return Err(CliError::usage("standard input has no name: name the file that it is to become"));
+        return Err(CliError::usage("standard input has no name: include a file name in REMOTE"));
     }
     let to = if into { at.join([name_of(local)?])? } else { at.clone() };
     let stat = store(args, directory, &Bars::new(&session.out), local, &to).await?;
@@ -109,7 +128,7 @@ async fn one(
 
 async fn many(args: &Args, session: &Session, directory: &Directory, at: &Place, into: bool) -> Result<(), CliError> {
     if args.if_version.is_some() || args.lock_token.is_some() {
-        return Err(CliError::usage("--if-version and --lock-token are for one file"));
+        return Err(CliError::usage("--if-version and --lock-token apply only to a single file"));
     }
     let (mut tally, bars) = (Tally::default(), &Bars::new(&session.out));
     let dropped = &Dropped::default();
@@ -141,7 +160,7 @@ async fn many(args: &Args, session: &Session, directory: &Directory, at: &Place,
 fn items(args: &Args, local: &Path, at: &Place, into: bool) -> Box<dyn Iterator<Item = Result<Item, CliError>> + Send> {
     let found = (|| {
         if is_stdin(local) {
-            return Err(CliError::usage("standard input is stored alone: name the file that it is to become"));
+            return Err(CliError::usage("standard input cannot be combined with other files or with -r"));
         }
         let to = if into { at.join([name_of(local)?])? } else { at.clone() };
         if !local.is_dir() {
@@ -163,7 +182,7 @@ fn item(found: Result<Found, CliError>, to: &Place) -> Result<Option<Item>, CliE
         Found::File { path, names } => Ok(Some(Item::File { local: path, to: to.join(&names)? })),
         Found::EmptyDirectory { names } => Ok(Some(Item::Directory { to: to.join(&names)? })),
         Found::Other { path, kind } => {
-            Output::note(format_args!("passed over {}: it is {kind}", path.display()));
+            Output::note(format_args!("skipped {}: it is {kind}", path.display()));
             Ok(None)
         }
     }
@@ -284,13 +303,13 @@ fn name_of(local: &Path) -> Result<String, CliError> {
             .map_err(|error| CliError::local(format_args!("cannot read {}", local.display()), &error))?
             .file_name()
             .map(ToOwned::to_owned)
-            .ok_or_else(|| CliError::usage(format!("{} has no name of its own", local.display())))?,
+            .ok_or_else(|| CliError::usage(format!("{} has no name: give a full destination", local.display())))?,
     };
-    name.into_string().map_err(|_| CliError::usage(format!("{} is not in UTF-8", local.display())))
+    name.into_string().map_err(|_| CliError::usage(format!("the name {} is not valid UTF-8", local.display())))
 }
 
 fn is_directory(local: &Path) -> CliError {
-    CliError::usage(format!("{} is a directory", local.display())).hint("use -r to store all that is in it")
+    CliError::usage(format!("{} is a directory", local.display())).hint("use -r to upload a directory")
 }
 
 fn stored(to: &Place, stat: &Stat) -> String {

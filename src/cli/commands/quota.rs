@@ -6,17 +6,18 @@ use crate::session::Session;
 use ringmaster_config::parse_size;
 use ringmaster_protocol::versions::{Quota, UserInfo};
 
-/// Show or set how much a user may have
+/// Show or set a user's storage quota (admins)
 ///
-/// One of the two bounds that is not given stays as it is. A bound below what the user has takes nothing away, and lets
-/// nothing more in.
+/// A limit that is not given is unchanged. A limit below the current usage deletes nothing, but blocks further
+/// uploads.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Account name
     username: String,
-    /// 10G, 1.5GB or a number of bytes; `any` for any number; `policy` for what the cluster's policy says
+    /// Storage limit, such as 10G or 1.5GB; `any` for no limit; `policy` for the cluster default
     #[arg(long, value_name = "SIZE")]
     bytes: Option<Bound>,
-    /// A number; `any`; or `policy`
+    /// Maximum number of files; `any` for no limit; `policy` for the cluster default
     #[arg(long, value_name = "NUMBER")]
     files: Option<Bound>,
 }

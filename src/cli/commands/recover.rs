@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use crate::error::CliError;
 use crate::session::Session;
 
-/// Continue from one surviving directory node after a majority of the nodes is lost
+/// Recover from a lost quorum, using one surviving directory node
 ///
 /// Stop the survivor first. Without --yes, this prints the node's last log entry and what may be lost, and changes nothing:
 /// run it on every survivor and choose the newest. With --yes, the node becomes a cluster of one with the same id, secret

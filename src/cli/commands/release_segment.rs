@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use crate::error::CliError;
 use crate::session::Session;
 
-/// Let a file server delete a pack segment that it retains because parts of it cannot be read
+/// Let a file server delete a partly unreadable pack segment
 ///
 /// Run it on the file server's machine; the server need not be stopped. The server moves the readable copies elsewhere and
 /// then deletes the file. Copies in the unreadable parts are lost, so first check with `ringmaster ring status` that no file

@@ -1,11 +1,12 @@
 use crate::error::CliError;
 use crate::session::Session;
-use crate::table::{Table, human_seconds, human_size, or_dash};
+use crate::table::{Table, counted, human_seconds, human_size, or_dash};
 use ringmaster_protocol::api::{FileAtRisk, Replication, SweepName, SweepState, ToDelete};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Show what is being copied and what waits for it
+    /// Show running and pending repairs, moves and deletions
+    #[command(visible_alias = "show")]
     Status,
 }
 
@@ -22,24 +23,24 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
 fn describe(replication: &Replication) -> String {
     let mut table = Table::new(&[]);
     let mut line = |name: &str, value: String| table.row(vec![format!("{name}:"), value]);
-    line("files that lack copies", replication.pending.to_string());
-    line("of these, by copies left", by_copies(&replication.by_copies));
+    line("under-replicated files", replication.pending.to_string());
+    line("by remaining copies", by_copies(&replication.by_copies));
     line("servers down", replication.servers_down.to_string());
     line("copies to verify", replication.to_verify.to_string());
     line("copies to move", replication.to_move.to_string());
-    line("being copied", replication.in_flight.to_string());
-    line("rate", format!("{} per second", human_size(replication.bytes_per_second)));
+    line("copies in flight", replication.in_flight.to_string());
+    line("rate", format!("{}/s", human_size(replication.bytes_per_second)));
     line("time left", or_dash(replication.seconds_left.map(human_seconds)));
-    line("oldest waits for", or_dash(replication.oldest_age_ms.map(|ms| human_seconds(ms / 1000))));
-    line("last round", or_dash(replication.last_run_at.as_ref()));
+    line("oldest pending repair", or_dash(replication.oldest_age_ms.map(|ms| human_seconds(ms / 1000))));
+    line("last repair pass", or_dash(replication.last_run_at.as_ref()));
     for sweep in &replication.sweeps {
         let name = match sweep.kind {
-            SweepName::Copies => "change of copies",
+            SweepName::Copies => "change of the copy count",
             SweepName::Balance => "rebalance",
         };
         let state = match sweep.state {
             SweepState::Running => "running",
-            SweepState::Resting => "resting",
+            SweepState::Resting => "paused",
         };
         let place = sweep.through.as_ref().map_or_else(String::new, |at| format!(", up to {at}"));
         line(name, format!("{state}{place}"));
@@ -49,7 +50,7 @@ fn describe(replication: &Replication) -> String {
         line(&format!("on file server {}", listed.server_id), waiting(listed));
     }
     if let Some(why) = &replication.held_up {
-        line("held up", why.clone());
+        line("blocked", why.clone());
     }
     table.render() + &at_risk(&replication.at_risk)
 }
@@ -65,18 +66,21 @@ fn waiting(listed: &ToDelete) -> String {
     let ToDelete { copies, bytes, first_at, last_at, held_until, .. } = listed;
     let size = bytes.map_or_else(String::new, |bytes| format!(" (about {})", human_size(bytes)));
     let when = match held_until {
-        Some(until) => format!("kept by a backup, until {until} at the latest"),
-        None if first_at == last_at => format!("from {first_at} on"),
-        None => format!("from {first_at} to {last_at}"),
+        Some(until) => format!("retained for a backup until {until} at the latest"),
+        None if first_at == last_at => format!("due at {first_at}"),
+        None => format!("due between {first_at} and {last_at}"),
     };
-    format!("{copies} copies wait to be deleted{size}, {when}")
+    format!("{copies} copies pending deletion{size}, {when}")
 }
 
 /// How far everything is from having its copies, and what waits to be deleted.
 pub(super) fn summary(replication: &Replication) -> String {
     let mut text = lacking(replication);
     if let Some(until) = &replication.backup_until {
-        text += &format!("a backup runs: what is deleted meanwhile stays until it is done, or {until} at the latest\n");
+        text += &format!(
+            "a backup is running: deleted data is retained until it finishes, or until {until} at the \
+             latest\n"
+        );
     }
     for listed in &replication.to_delete {
         text += &format!("file server {}: {}\n", listed.server_id, waiting(listed));
@@ -87,23 +91,23 @@ pub(super) fn summary(replication: &Replication) -> String {
 /// One line on what lacks copies.
 fn lacking(replication: &Replication) -> String {
     let Replication { pending, to_move, in_flight, bytes_per_second, .. } = replication;
-    let held_up = replication.held_up.as_ref().map_or_else(String::new, |why| format!("held up: {why}\n"));
+    let held_up = replication.held_up.as_ref().map_or_else(String::new, |why| format!("blocked: {why}\n"));
     if *pending == 0 && *to_move == 0 {
-        return if held_up.is_empty() { "every file has its copies\n".to_owned() } else { held_up };
+        return if held_up.is_empty() { "all files are fully replicated\n".to_owned() } else { held_up };
     }
     let mut parts = Vec::new();
     if *pending > 0 {
-        parts.push(format!("{pending} files lack copies"));
+        parts.push(counted(*pending, "file is under-replicated", "files are under-replicated"));
     }
     if *to_move > 0 {
-        parts.push(format!("{to_move} copies are to be moved"));
+        parts.push(counted(*to_move, "copy to move", "copies to move"));
     }
-    parts.push(format!("{in_flight} in the works at {} per second", human_size(*bytes_per_second)));
+    parts.push(format!("{in_flight} in flight at {}/s", human_size(*bytes_per_second)));
     if let Some(seconds) = replication.seconds_left {
         parts.push(format!("about {} left", human_seconds(seconds)));
     }
     if let Some(ms) = replication.oldest_age_ms {
-        parts.push(format!("the oldest waits for {}", human_seconds(ms / 1000)));
+        parts.push(format!("oldest pending for {}", human_seconds(ms / 1000)));
     }
     parts.join(", ") + "\n" + &held_up
 }
@@ -121,7 +125,7 @@ pub(super) fn at_risk(files: &[FileAtRisk]) -> String {
         };
         table.row(vec![file.file_id.to_string(), file.copies.to_string(), path]);
     }
-    format!("\nsome of the files with the fewest copies:\n{}", table.render())
+    format!("\nfiles most at risk:\n{}", table.render())
 }
 
 #[cfg(test)]
@@ -130,7 +134,7 @@ mod tests {
 
     #[test]
     fn one_line_says_how_far_it_is() {
-        assert_eq!(summary(&Replication::default()), "every file has its copies\n");
+        assert_eq!(summary(&Replication::default()), "all files are fully replicated\n");
         let busy = Replication {
             pending: 3,
             in_flight: 2,
@@ -141,7 +145,8 @@ mod tests {
         };
         assert_eq!(
             summary(&busy),
-            "3 files lack copies, 2 in the works at 2.0K per second, about 2 min 30 s left, the oldest waits for 9 s\n"
+            "3 files are under-replicated, 2 in flight at 2.0 KiB/s, about 2 min 30 s left, oldest pending \
+             for 9 s\n"
         );
     }
 

@@ -32,22 +32,23 @@ use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::restore::{Came, Done, Row, Rows, State, Status};
 
-/// Make a new cluster from a backup
+/// Restore a backup into a new cluster
 ///
-/// The cluster runs, with its file servers, and nobody has signed up yet. It gets the files, users, passwords, grants
-/// and policy of the backup under its own cluster id; ids and fences go on above those that the old cluster can have
-/// given. Logins and locks are not restored: log in again. Access keys are, where the new cluster has the secret of the old
-/// one, or --old-secret-file names that; the others are listed. The backup is read and checked as a whole before anything is
-/// sent. Until all of it is there the cluster answers everybody else with 503; run the same command again after it broke
-/// off.
+/// The new cluster and its file servers must be running and have no accounts. It receives the backup's files, users,
+/// passwords, shares and settings, and keeps its own cluster ID. New file IDs and fencing tokens are higher than any
+/// that the old cluster can have issued. Sessions and locks are not restored. Access keys are restored if the new
+/// cluster has the old cluster's secret, or --old-secret-file provides it; otherwise they are listed as skipped.
 ///
-/// With --index-only, it instead rebuilds one stopped directory node of the same cluster, whose file servers still hold the
-/// bytes. See docs/operate/recovery.md.
+/// The whole backup is verified before anything is sent. During the restore, the cluster responds to other clients
+/// with 503. If the restore is interrupted, run the same command again.
+///
+/// With --index-only, it instead rebuilds one stopped directory node of the same cluster, whose file servers still
+/// hold the data. See docs/operate/recovery.md.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     options: Options,
-    /// Those of the new cluster
+    // The secret and the nodes of the new cluster.
     #[command(flatten)]
     operator: OperatorArgs,
     /// Restore only the index, offline, into the unused data_dir of the node that --config describes
@@ -58,18 +59,18 @@ pub(crate) struct Args {
 /// Which backup is restored, and how.
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// The folder with the backup
+    /// Backup directory
     dir: PathBuf,
-    /// The file with the secret of the cluster that was backed up, where the new one has another: access keys hold on
+    /// File with the old cluster's secret, if it differs; needed to restore access keys
     #[arg(long, value_name = "FILE")]
     old_secret_file: Option<PathBuf>,
-    /// The log entry of the backup to take; the newest one where it is not given
+    /// Restore the backup with this log index, as listed by `verify`; by default the newest
     #[arg(long, value_name = "N")]
     index: Option<u64>,
-    /// Leave out the files whose bytes are damaged or missing in the backup, rather than restore nothing
+    /// Skip files that are damaged or missing in the backup, instead of restoring nothing
     #[arg(long)]
     without_damaged: bool,
-    /// How many files are sent at once
+    /// Number of files to upload in parallel
     #[arg(long, value_name = "N", default_value_t = PARALLEL, value_parser = clap::value_parser!(u32).range(1..=64))]
     parallel: u32,
 }
@@ -167,7 +168,7 @@ fn open(dir: &Path, wanted: Option<u64>) -> Result<(Folder, PathBuf), CliError> 
 pub(super) fn open_full(dir: &Path, wanted: Option<u64>) -> Result<(Folder, PathBuf), CliError> {
     let (folder, path) = open(dir, wanted)?;
     if folder.is_index_only()? {
-        return Err(CliError::refused(format!("{} holds index-only backups, without the files' bytes", dir.display()))
+        return Err(CliError::refused(format!("{} holds index-only backups, without file data", dir.display()))
             .hint("restore it onto the existing file servers: ringmaster restore BACKUP --index-only --config FILE"));
     }
     Ok((folder, path))
@@ -208,7 +209,7 @@ async fn restore(
     // They were in the cluster that was backed up. What can be had of it is not withheld.
     if let Some(first) = verified.violations.first() {
         let count = verified.violations.len();
-        Output::note(format_args!("note: {count} broken invariants were backed up with it, the first is {first}"));
+        Output::note(format_args!("note: the backup contains {count} invariant violations; the first: {first}"));
     }
     let mut damaged = verified.damaged;
     let (mut faults, mut left_out) = (verified.faults, verified.damaged_files);
@@ -218,7 +219,7 @@ async fn restore(
         damaged = missing(directory, damaged).await?;
         if damaged.len() < all {
             let there = all - damaged.len();
-            Output::note(format_args!("note: {there} damaged contents are not needed: an earlier run has sent them"));
+            Output::note(format_args!("note: {there} damaged contents are not needed: an earlier run restored them"));
             let (reading, named) =
                 (index.clone(), damaged.iter().map(|id| (*id, "it is damaged".to_owned())).collect());
             (faults, left_out) = blocking(move || name_faults(&reading, &named)).await?;
@@ -226,12 +227,12 @@ async fn restore(
     }
     report.left_out = left_out;
     if report.left_out > 0 {
-        let what = if args.without_damaged { "left out" } else { "damaged" };
-        lost::note(what, &faults, report.left_out, "`ringmaster verify DIR --json` names them");
+        let what = if args.without_damaged { "skipped" } else { "damaged" };
+        lost::note(what, &faults, report.left_out, "`ringmaster verify DIR --json` lists them");
         if !args.without_damaged {
             let first = faults.first().map(ToString::to_string).unwrap_or_default();
             return Err(CliError::refused(format!(
-                "{} files of the backup are damaged, the first: {first}",
+                "{} files in the backup are damaged; the first: {first}",
                 report.left_out
             ))
             .hint("nothing was sent")
@@ -246,16 +247,14 @@ async fn restore(
     })
     .await?;
     for key in &keys {
-        Output::note(format_args!(
-            "note: the access key {key} is left out: it was sealed under another cluster's secret"
-        ));
+        Output::note(format_args!("note: skipped the access key {key}: it is encrypted with another cluster secret"));
     }
     report.left_out_keys = keys;
 
     // Bytes come first: a file that is there has them, however often this breaks off.
     let seen = progress.begin("sending", all - left.contents.len() as u64);
     send_contents(args, directory, &folder, &index, &left, &seen, &mut report).await?;
-    progress.begin("sending users, files and grants", 0);
+    progress.begin("sending users, files and shares", 0);
     let counts = send_rows(directory, &index, &left).await?;
     report.count(&counts);
     let Counts { entries, users, grants, versions, trash, retentions, properties, keys, groups } = counts;
@@ -277,16 +276,15 @@ impl Report {
 /// Whether the cluster can take this backup, or has taken it.
 fn admit(status: &Status, index: &Index) -> Result<(), CliError> {
     if status.cluster_id == index.head.cluster_id {
-        return Err(CliError::refused("this is the very cluster that the backup was taken of")
-            .hint("restore into a new cluster"));
+        return Err(CliError::refused("the backup was taken from this same cluster").hint("restore into a new cluster"));
     }
     if index.head.schema_version > status.schema_version {
-        return Err(CliError::refused("the backup is of a newer release than the new cluster")
+        return Err(CliError::refused("the backup is from a newer release than the new cluster")
             .hint(format!("run the new cluster with release {} or a newer one", index.head.release)));
     }
     let ours = status.backup.as_deref() == Some(&index.sha256.to_string());
     match status.state {
-        State::InUse => Err(elsewhere("this cluster is in use: somebody has signed up")),
+        State::InUse => Err(elsewhere("this cluster is in use: it already has accounts")),
         State::Restoring if !ours => Err(elsewhere("another backup is being restored into this cluster")),
         State::Restored if !ours => Err(elsewhere("this cluster was restored from another backup before")),
         _ => Ok(()),
@@ -346,7 +344,7 @@ async fn send_rows(directory: &Directory, index: &Arc<Index>, left: &Arc<LeftOut
         directory.restore_rows(&Rows { backup: index.sha256.to_string(), rows: batch?, taken_at }).await?;
     }
     let counted = counting.await.map_err(|error| CliError::refused(error.to_string()))?;
-    counted.map_err(|()| CliError::refused("the index could not be read to its end"))
+    counted.map_err(|()| CliError::refused("cannot read the complete index"))
 }
 
 async fn send_contents(
@@ -428,20 +426,29 @@ fn count_contents(index: &Index) -> anyhow::Result<u64> {
 fn describe(report: &Report) -> String {
     let mut text = String::new();
     if report.restored_before {
-        text.push_str("this cluster was restored from this backup already; nothing was sent\n");
+        text.push_str("this backup was already restored into this cluster; nothing was sent\n");
     }
     text.push_str(&format!("cluster:   {}\n", report.cluster_id));
     text.push_str(&format!("log entry: {} of the old cluster\n", report.applied_index));
-    let bytes = report.bytes.map_or_else(String::new, |bytes| format!(" with {bytes} bytes"));
+    let bytes = report.bytes.map_or_else(String::new, |bytes| format!(" ({bytes} bytes)"));
     text.push_str(&format!("contents:  {}{bytes}, {} sent now\n", report.contents, report.sent));
     if report.left_out > 0 {
-        let named = if report.restored_before { "" } else { ", as named above" };
-        text.push_str(&format!("left out:  {} damaged files{named}\n", report.left_out));
+        let named = if report.restored_before { "" } else { ", listed above" };
+        text.push_str(&format!("skipped:   {} damaged files{named}\n", report.left_out));
     }
     text.push_str(&format!(
-        "entries:   {}\nusers:     {}\ngroups:    {}\ngrants:    {}\nversions:  {} old ones\ntrash:     {} entries\nretention: of {} directories\n\
-         properties: {}\nkeys:      {}, {} left out\n",
-        report.entries, report.users, report.groups, report.grants, report.versions, report.trash, report.retentions, report.properties, report.keys,
+        "entries:   {}\nusers:     {}\ngroups:    {}\nshares:    {}\nversions:  {} older\n\
+         trash:     {} entries\nretention: {} directories\n\
+         properties: {}\nkeys:      {}, {} skipped\n",
+        report.entries,
+        report.users,
+        report.groups,
+        report.grants,
+        report.versions,
+        report.trash,
+        report.retentions,
+        report.properties,
+        report.keys,
         report.left_out_keys.len()
     ));
     text

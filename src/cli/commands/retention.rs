@@ -7,25 +7,26 @@ use crate::session::Session;
 use crate::table::{Table, or_dash};
 use ringmaster_protocol::retention::{OwnRetention, Retention, Retentions, SetRetention};
 
-/// Show or set how long a directory keeps what is below it
+/// Show or set how long a directory keeps versions and deleted files
 ///
-/// A value that is not given stays as it is. What is not said of a directory is said by the nearest one above it that does, or
-/// else by the cluster's policy. What is kept already keeps the time that it has. Without DIR, the directories of your tree
-/// are listed that have values of their own.
+/// Settings apply to everything below DIR, and those not given are unchanged. A directory without its own setting
+/// inherits it from the nearest parent that has one, or else from the cluster policy. Existing versions and trash
+/// entries keep their expiry time. Without DIR, lists your directories that have their own settings.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Directory to show or change
     #[arg(value_name = "DIR")]
     directory: Option<Remote>,
-    /// How many older versions of a file an update keeps; 0 for none; `inherit` for what is said further up
+    /// Number of older versions to keep per file; 0 for none, or `inherit`
     #[arg(long, value_name = "NUMBER", requires = "directory")]
     versions_keep: Option<Said<u32>>,
-    /// For how long, as 30days or 12h; 0s for not at all; `inherit`
+    /// How long to keep older versions, such as 30days; 0s for not at all, or `inherit`
     #[arg(long, value_name = "TIME", requires = "directory", value_parser = time)]
     versions: Option<Said<u64>>,
-    /// For how long what was deleted can be had back; 0s for not at all; `inherit`
+    /// How long deleted files stay in the trash; 0s for not at all, or `inherit`
     #[arg(long, value_name = "TIME", requires = "directory", value_parser = time)]
     trash: Option<Said<u64>>,
-    /// All three are said further up
+    /// Inherit all three settings
     #[arg(long, requires = "directory", conflicts_with_all = ["versions_keep", "versions", "trash"])]
     clear: bool,
 }
@@ -43,7 +44,7 @@ impl FromStr for Said<u32> {
         if text == INHERIT {
             return Ok(Self(None));
         }
-        text.parse().map(|number| Self(Some(number))).map_err(|_| format!("write a number, or `{INHERIT}`"))
+        text.parse().map(|number| Self(Some(number))).map_err(|_| format!("expected a number or `{INHERIT}`"))
     }
 }
 
@@ -90,14 +91,14 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
 fn describe(found: &Retention) -> String {
     let mut table = Table::new(&[]);
     let mut line = |name: &str, value: String, own: bool, is: &str| {
-        let whose = if own { "of its own" } else { "from above" };
+        let whose = if own { "set here" } else { "inherited" };
         table.row(vec![format!("{name}={value}"), whose.to_owned(), is.to_owned()]);
     };
     let (own, counts) = (&found.own, &found.effective);
     let keep = counts.versions_keep.to_string();
-    line("versions_keep", keep, own.versions_keep.is_some(), "older versions of a file are kept; 0 for none");
-    line("versions", shown_time(counts.versions_ms), own.versions_ms.is_some(), "an older version is kept");
-    line("trash", shown_time(counts.trash_ms), own.trash_ms.is_some(), "what was deleted can be had back");
+    line("versions_keep", keep, own.versions_keep.is_some(), "older versions kept per file; 0 for none");
+    line("versions", shown_time(counts.versions_ms), own.versions_ms.is_some(), "how long older versions are kept");
+    line("trash", shown_time(counts.trash_ms), own.trash_ms.is_some(), "how long deleted files stay in the trash");
     table.render()
 }
 
@@ -105,7 +106,7 @@ fn list(found: &Retentions) -> String {
     if found.directories.is_empty() {
         return String::new();
     }
-    let mut table = Table::with_titles(&[true], &["VERSIONS", "FOR", "TRASH", "DIRECTORY"]);
+    let mut table = Table::with_titles(&[true], &["VERSIONS", "KEPT FOR", "TRASH", "DIRECTORY"]);
     for one in &found.directories {
         let own = &one.own;
         table.row(vec![

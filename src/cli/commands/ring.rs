@@ -4,53 +4,64 @@ use super::replication::{at_risk, summary};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::session::{Session, parse_duration};
-use crate::table::{Table, human_size, or_dash};
+use crate::table::{Table, counted, human_size, or_dash};
 use ringmaster_protocol::admin::{Drain, Restart, RingPlan, RingStatus, Scrubbing};
 use ringmaster_protocol::api::{Replication, Ring, ServerInfo, ServerState};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Show the file servers, who backs up whom, and what lacks copies
+    /// Show the file servers, the ring order and under-replicated files
+    #[command(visible_aliases = ["show", "list", "ls"])]
     Status,
-    /// Empty a file server, so that it can be switched off
+    /// Move all data off a file server, so that it can be shut down
     ///
-    /// It takes no new files, and its copies are moved to the others. `ring status` says when it is empty.
+    /// The server stops accepting new files, and its copies move to the other servers. `ring status` shows when it is
+    /// empty.
     Drain {
+        /// File server ID, as shown by `ring status`
         server: u64,
-        /// Take it back instead
+        /// Stop draining and return the server to service
         #[arg(long)]
         cancel: bool,
     },
-    /// Announce that a file server is away for a while, so that nothing is copied meanwhile
+    /// Announce maintenance on a file server, which postpones repairs
     ///
-    /// Its files are read from their other copies, and count again as they are when it is back. Without a word it is waited for
-    /// during a minute, or ten minutes where files have more copies left; one that is stopped by SIGTERM says so itself, and
-    /// has ten minutes.
+    /// Meanwhile its files are read from their other copies. Its own copies are used again when it returns. Without an
+    /// announcement, repair starts after one minute, or after ten minutes for files with more than one copy left. A
+    /// server that is stopped with SIGTERM announces ten minutes by itself.
     Restart {
+        /// File server ID, as shown by `ring status`
         server: u64,
-        /// For how long it is waited for
+        /// How long to postpone repairs
         #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
         within: Duration,
-        /// Wait no longer: what is on one that is down gets new copies elsewhere now
+        /// End the maintenance; if the server is down, repair starts now
         #[arg(long, conflicts_with = "within")]
         cancel: bool,
     },
-    /// Forget a file server that was emptied, or is down with nothing left on it
-    Remove { server: u64 },
-    /// Level the file servers out: counts of files, and each file's backup at its primary's successor
+    /// Remove a file server that is drained, or is down and has no copies left
+    #[command(visible_aliases = ["rm", "delete"])]
+    Remove {
+        /// File server ID, as shown by `ring status`
+        server: u64,
+    },
+    /// Rebalance files across the file servers, placing each backup copy on its primary's successor
     Rebalance {
-        /// Stop that
+        /// Stop a running rebalance
         #[arg(long)]
         stop: bool,
     },
-    /// Say what would become of files without some file servers, and do nothing
+    /// Simulate the loss of file servers, without changing anything
     Plan {
-        /// Numbers of file servers, as in 2,5
+        /// File server IDs, such as 2,5
         #[arg(long, value_name = "SERVERS", required = true, value_delimiter = ',')]
         without: Vec<u64>,
     },
-    /// Have a file server, or all of them, read and check everything that they hold
-    Scrub { server: Option<u64> },
+    /// Verify the checksums of all data on one or all file servers
+    Scrub {
+        /// File server ID; by default all servers
+        server: Option<u64>,
+    },
 }
 
 pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
@@ -99,8 +110,8 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
             }
             if !scrubbing.failed.is_empty() {
                 let failed = scrubbing.failed.len();
-                return Err(CliError::unavailable(format!("{failed} of the file servers could not be asked"))
-                    .hint("look at them with: ringmaster ring status; and begin again"));
+                return Err(CliError::unavailable(format!("{failed} of the file servers could not be reached"))
+                    .hint("check them with `ringmaster ring status`, then try again"));
             }
         }
     }
@@ -141,16 +152,20 @@ fn rebalance_limits(ring: &Ring) -> Vec<String> {
 
 fn planned(plan: &RingPlan) -> String {
     let mut text = match plan.unreadable {
-        0 => "every file could still be read\n".to_owned(),
-        parts => format!("{} in {parts} extents of files could not be read\n", human_size(plan.unreadable_bytes)),
+        0 => "all files would remain readable\n".to_owned(),
+        parts => format!("{} in {parts} extents would be unreadable\n", human_size(plan.unreadable_bytes)),
     };
     for file in &plan.files {
         if let (Some(owner), Some(path)) = (&file.owner, &file.path) {
             text += &format!("  {owner}:{path}\n");
         }
     }
-    let room = plan.room.map(|room| format!(", which have room for {}", human_size(room))).unwrap_or_default();
-    text + &format!("{} in {} copies would be made on the others{room}\n", human_size(plan.bytes), plan.copies)
+    let room = plan.room.map(|room| format!(", which have {} free", human_size(room))).unwrap_or_default();
+    text + &format!(
+        "{} in {} copies would be rebuilt on the other servers{room}\n",
+        human_size(plan.bytes),
+        plan.copies
+    )
 }
 
 fn about(server: u64, error: ringmaster_client::ClientError) -> CliError {
@@ -162,7 +177,7 @@ fn begun(scrubbing: &Scrubbing) -> String {
         [] => "no file server is up\n".to_owned(),
         started => {
             let names: Vec<String> = started.iter().map(ToString::to_string).collect();
-            format!("checking everything: file servers {}\n", names.join(", "))
+            format!("scrub started on file servers {}\n", names.join(", "))
         }
     }
 }
@@ -210,32 +225,32 @@ fn notes(server: &ServerInfo) -> String {
         notes.push(format!("down since {since}"));
     }
     if let Some(left) = server.awaited_ms {
-        notes.push(format!("waited for during {} s yet, nothing is copied", left.div_ceil(1000)));
+        notes.push(format!("repair starts in {} s unless it returns", left.div_ceil(1000)));
     }
     if server.drained {
         notes.push("empty: safe to stop".to_owned());
     } else if server.moving > 0 && server.state == ServerState::Down {
-        notes.push(format!("{} copies to make elsewhere", server.moving));
+        notes.push(format!("{} copies to rebuild", server.moving));
     } else if server.moving > 0 {
         notes.push(format!("{} copies to move", server.moving));
     }
     if let Some(why) = &server.held_up {
-        notes.push(format!("held up: {why}"));
+        notes.push(format!("blocked: {why}"));
     }
     if let Some(checking) = &server.checking {
         let damaged = if checking.damaged > 0 { format!(", {} damaged", checking.damaged) } else { String::new() };
-        notes.push(format!("checking everything: {} of {} copies{damaged}", checking.copies, checking.of));
+        notes.push(format!("scrubbing: {} of {} copies{damaged}", checking.copies, checking.of));
     }
     if server.stale > 0 && server.state != ServerState::Down {
         notes.push(format!("{} copies to verify", server.stale));
     }
     if let Some(why) = &server.cannot_write {
-        notes.push(format!("takes no new files: its disk takes no writes ({why})"));
+        notes.push(format!("accepts no new files: disk not writable ({why})"));
     } else if server.full && server.state != ServerState::Down {
-        notes.push("takes no new files: full".to_owned());
+        notes.push("accepts no new files: disk full".to_owned());
     }
     if server.leaving && server.state == ServerState::Down {
-        notes.push("was being emptied".to_owned());
+        notes.push("was draining".to_owned());
     }
     notes.join(", ")
 }
@@ -249,7 +264,7 @@ fn describe(ring: &Ring) -> String {
     });
     let mut table = Table::with_titles(
         &[true, false, true, true, true, true, true, true],
-        &["SERVER", "STATE", "EPOCH", "BACKED BY", "PRIMARIES", "BACKUPS", "USED", "CAPACITY", "ZONE", "URL", "NOTES"],
+        &["SERVER", "STATE", "EPOCH", "SUCCESSOR", "PRIMARIES", "BACKUPS", "USED", "CAPACITY", "ZONE", "URL", "NOTES"],
     );
     for server in servers {
         table.row(vec![
@@ -267,7 +282,8 @@ fn describe(ring: &Ring) -> String {
         ]);
     }
     let order: Vec<String> = ring.order.iter().map(ToString::to_string).collect();
-    format!("{} copies of each file; ring {}\n{}", ring.copies, order.join(" > "), table.render())
+    let copies = counted(ring.copies.into(), "copy", "copies");
+    format!("{copies} of each file; ring {}\n{}", order.join(" > "), table.render())
 }
 
 #[cfg(test)]
@@ -313,9 +329,9 @@ mod tests {
     #[test]
     fn a_server_that_takes_no_files_says_why() {
         let full = ServerInfo { full: true, ..server(ServerState::Up, 0) };
-        assert_eq!(notes(&full), "takes no new files: full");
+        assert_eq!(notes(&full), "accepts no new files: disk full");
         let broken = ServerInfo { cannot_write: Some("Read-only file system".to_owned()), ..full };
-        assert_eq!(notes(&broken), "takes no new files: its disk takes no writes (Read-only file system)");
+        assert_eq!(notes(&broken), "accepts no new files: disk not writable (Read-only file system)");
     }
 
     #[test]
@@ -328,7 +344,7 @@ mod tests {
     #[test]
     fn a_server_that_is_down_says_since_when_and_what_is_left() {
         let down = ServerInfo { down_since: Some("2026-11-22T10:00:00.000Z".into()), ..server(ServerState::Down, 7) };
-        assert_eq!(notes(&down), "down since 2026-11-22T10:00:00.000Z, 7 copies to make elsewhere");
+        assert_eq!(notes(&down), "down since 2026-11-22T10:00:00.000Z, 7 copies to rebuild");
         let back = ServerInfo { stale: 2, ..server(ServerState::Up, 0) };
         assert_eq!(notes(&back), "2 copies to verify");
     }

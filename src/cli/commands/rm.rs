@@ -4,21 +4,22 @@ use crate::remote::Remote;
 use crate::session::Session;
 use ringmaster_protocol::api::Delete;
 
-/// Remove files and directories
+/// Move files and directories to the trash
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Files or directories to delete
     #[arg(required = true, value_name = "REMOTE")]
     files: Vec<Remote>,
-    /// Remove directories with all that is in them
+    /// Delete directories and their contents
     #[arg(short, long)]
     recursive: bool,
-    /// Past the trash: nothing brings them back
+    /// Delete permanently, bypassing the trash
     #[arg(long)]
     permanently: bool,
-    /// Also what others have locked, in your own tree
+    /// Override other users' locks on files that you own
     #[arg(long)]
     break_locks: bool,
-    /// The token of the lock on the file
+    /// Token of the lock on the file, as printed by `lock`
     #[arg(long, value_name = "TOKEN")]
     lock_token: Option<String>,
 }

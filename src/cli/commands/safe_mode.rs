@@ -9,9 +9,11 @@ use ringmaster_protocol::safe_mode::{SafeMode, SafeModeChange};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Show whether safe mode is on, why, and what waits to be deleted
+    /// Show whether safe mode is on, why, and which deletions are pending
+    #[command(visible_alias = "show")]
     Status,
     /// Stop deleting stored data; reads, writes and repairs continue
+    #[command(visible_alias = "enable")]
     On {
         /// A note that the status shows to every user
         #[arg(long)]
@@ -20,6 +22,7 @@ pub(crate) enum Command {
     /// Show what would be deleted, then resume deleting
     ///
     /// This accepts the current index as correct. Only new evidence turns safe mode on again.
+    #[command(visible_alias = "disable")]
     Off {
         /// Do not ask for confirmation at a terminal
         #[arg(long, short)]

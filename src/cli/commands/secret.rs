@@ -15,10 +15,10 @@ use ringmaster_protocol::key_ring::KeyRing;
 /// Where the cluster secret is.
 #[derive(Debug, clap::Args)]
 pub(super) struct SecretArgs {
-    /// The configuration of a directory node, which names the cluster secret
+    /// Configuration file of a directory node, used to find the cluster secret
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// The file with the cluster secret
+    /// File that contains the cluster secret
     #[arg(long, value_name = "FILE", conflicts_with = "config")]
     secret_file: Option<PathBuf>,
 }
@@ -41,13 +41,13 @@ impl SecretArgs {
 /// What an operator's call needs: the cluster secret, and where the directory nodes are for members of the cluster.
 #[derive(Debug, clap::Args)]
 pub(super) struct OperatorArgs {
-    /// The configuration of one of the cluster's directory nodes: it names the cluster secret and the nodes
+    /// Configuration file of a directory node, used to find the cluster secret and the nodes
     #[arg(short, long, value_name = "FILE", required_unless_present = "secret_file")]
     config: Option<PathBuf>,
-    /// The file with the cluster secret
+    /// File that contains the cluster secret
     #[arg(long, value_name = "FILE", conflicts_with = "config")]
     secret_file: Option<PathBuf>,
-    /// The directory nodes' addresses for members (`node.peer_advertise`), where --config does not name them
+    /// Peer URLs of the directory nodes (`node.peer_advertise`), if --config is not given
     #[arg(long, value_name = "URL,…", value_delimiter = ',', default_value = MEMBERS)]
     members: Vec<Url>,
 }
@@ -85,15 +85,17 @@ impl OperatorArgs {
 /// Says what to do where the directory nodes have another secret.
 pub(super) fn strangers_hint(error: ClientError) -> CliError {
     if matches!(error.kind(), ErrorKind::Local(std::io::ErrorKind::InvalidData)) {
-        return CliError::refused("the directory nodes have another cluster secret")
-            .hint("give the secret of this very cluster, with --config or --secret-file");
+        return CliError::refused("the directory nodes have a different cluster secret").hint(
+            "give this cluster's secret with --config or --secret-file, and check that the URLs are peer \
+                 URLs",
+        );
     }
     error.into()
 }
 
 fn load(path: &Path) -> Result<DirectoryConfig, CliError> {
     DirectoryConfig::load(path, ringmaster_config::environment(), &[])
-        .map_err(|error| CliError::usage(format!("{} is not right:\n  {}", path.display(), error.lines().join("\n  "))))
+        .map_err(|error| CliError::usage(format!("{} is invalid:\n  {}", path.display(), error.lines().join("\n  "))))
 }
 
 /// A new file that its owner alone can read.

@@ -5,12 +5,12 @@ use crate::session::Session;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::setup::SetupCode;
 
-/// Print the setup code of a cluster, which its first account is made with
+/// Print the setup code needed to create the first account
 ///
-/// It follows from the cluster secret, and asks no node. Once there is an account it is worth nothing.
+/// The code is derived from the cluster secret, without contacting a node. It stops working once an account exists.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The file with the cluster secret
+    /// File that contains the cluster secret
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
 }

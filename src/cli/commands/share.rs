@@ -3,16 +3,17 @@ use crate::remote::Remote;
 use crate::session::Session;
 use ringmaster_protocol::sharing::{Share, SharePermission};
 
-/// Let another user, or all members of a group, read a file or a directory, or change it
+/// Share a file or a directory with a user or a group
 ///
-/// They find it as YOU:/PATH, and in `ringmaster ls -a`.
+/// Recipients access it as OWNER:/PATH, where OWNER is your username, and see it in `ringmaster shares`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// File or directory to share
     #[arg(value_name = "REMOTE")]
     file: Remote,
-    /// A user, or a group
+    /// User or group to share with
     username: String,
-    /// Let them change it, too; in a directory also make, move and remove what is below it
+    /// Allow changes; in a directory, also creating, moving and deleting entries
     #[arg(short, long)]
     write: bool,
 }
@@ -25,7 +26,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     session.out.done(&granted, |granted| {
         let may = if granted.permission == SharePermission::Write { "read and write" } else { "read" };
         let who = if granted.group { "members of " } else { "" };
-        format!("{who}{} may {may} {}\n", granted.username, args.file)
+        format!("{who}{} can {may} {}\n", granted.username, args.file)
     });
     Ok(())
 }

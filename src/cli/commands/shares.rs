@@ -1,3 +1,7 @@
+use serde::Serialize;
+use url::Url;
+
+use crate::commands::link;
 use crate::commands::ls::whole_name;
 use crate::commands::stat::permission;
 use crate::error::CliError;
@@ -8,27 +12,41 @@ use crate::table::{Table, human_size};
 use ringmaster_client::Page;
 use ringmaster_protocol::accounts::SetAccount;
 use ringmaster_protocol::api::{Kind, Listing};
+use ringmaster_protocol::links::LinkInfo;
+use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::sharing::{AnswerShare, SharePermission, Shares, WaitingShares};
 use ringmaster_protocol::shown::shown;
 
-/// List what others share with you, or who has access to something of yours
+/// List what is shared with you, or who can access one of your files
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// What is yours: with whom it, or a directory that it is in, is shared
+    /// Show the users, groups and public links that give access to this file or directory of yours
     #[arg(value_name = "REMOTE")]
     file: Option<Remote>,
-    /// List what strangers have shared, which shows nowhere else until you accept it
+    /// List pending shares, which stay hidden until you accept them
     #[arg(long, conflicts_with = "file")]
     waiting: bool,
-    /// Accept one of these
+    /// Accept the pending share with this ID
     #[arg(long, value_name = "ID", conflicts_with_all = ["file", "waiting"])]
     accept: Option<u64>,
-    /// Decline one of these
+    /// Decline the pending share with this ID
     #[arg(long, value_name = "ID", conflicts_with_all = ["file", "waiting", "accept"])]
     decline: Option<u64>,
-    /// Whether what strangers share with you waits until you accept it; who is in a group with you is none
+    /// Require your approval for shares from users who are in none of your groups
     #[arg(long, value_name = "on|off", conflicts_with_all = ["file", "waiting", "accept", "decline"])]
     ask_first: Option<Switch>,
+    /// The path in `shares list REMOTE`
+    // Not a subcommand, because `shares list` alone means the path /list.
+    #[arg(hide = true)]
+    listed: Option<Remote>,
+}
+
+/// Everything that gives others access to one entry.
+#[derive(Serialize)]
+struct Access {
+    #[serde(flatten)]
+    shares: Shares,
+    links: Vec<LinkInfo>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -38,6 +56,11 @@ enum Switch {
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+    let is_verb = ["list", "ls", "show"].iter().any(|verb| verb.parse().ok() == args.file);
+    if let Some(extra) = args.listed.as_ref().filter(|_| !is_verb) {
+        return Err(CliError::usage(format!("unexpected argument {extra}: give one path")));
+    }
+    let may_mean_listing = is_verb && args.listed.is_none();
     let directory = session.directory()?;
     if let Some(switch) = args.ask_first {
         return Ok(directory.set_account(&SetAccount { asks_first: switch == Switch::On }).await?);
@@ -49,9 +72,19 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         session.out.answer(&directory.waiting_shares().await?, waiting);
         return Ok(());
     }
-    if let Some(file) = args.file {
-        let shares = directory.shares(&file.name()).await.map_err(|error| CliError::from(error).about(&file))?;
-        session.out.answer(&shares, describe);
+    if let Some(file) = args.listed.or(args.file) {
+        let shares = directory.shares(&file.name()).await.map_err(|error| match CliError::from(error).about(&file) {
+            error if may_mean_listing && error.is(Code::NotFound) => {
+                error.hint("`ringmaster shares` without an argument lists what is shared with you")
+            }
+            error => error,
+        })?;
+        let links = link::list(&directory, Some(&file.name())).await.map_err(|error| error.about(&file))?;
+        let base = directory.public_url().await?;
+        if shares.shares.is_empty() && links.is_empty() && session.out.shows_progress() {
+            Output::note(format_args!("{file} is not shared and has no public links"));
+        }
+        session.out.answer(&Access { shares, links }, |access| describe(access, &base));
         return Ok(());
     }
     let mut page = Page::default();
@@ -66,7 +99,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     if session.out.shows_progress() {
         let count = directory.waiting_shares().await?.shares.len();
         if count > 0 {
-            Output::note(format_args!("{count} more wait for your answer: `ringmaster shares --waiting` lists them"));
+            Output::note(format_args!("pending shares: {count}; `ringmaster shares --waiting` lists them"));
         }
     }
     Ok(())
@@ -80,7 +113,7 @@ const fn may(permission: SharePermission) -> &'static str {
 }
 
 fn waiting(page: &WaitingShares) -> String {
-    let mut table = Table::with_titles(&[true, false, false, false, true], &["ID", "FROM", "MAY", "WHAT", "SIZE"]);
+    let mut table = Table::with_titles(&[true, false, false, false, true], &["ID", "FROM", "ACCESS", "NAME", "SIZE"]);
     for share in &page.shares {
         let name = if share.name.is_empty() { "(all files)".into() } else { shown(&share.name) };
         table.row(vec![
@@ -94,13 +127,18 @@ fn waiting(page: &WaitingShares) -> String {
     table.render()
 }
 
-fn describe(shares: &Shares) -> String {
+fn describe(access: &Access, base: &Url) -> String {
     let mut table = Table::new(&[]);
-    for share in &shares.shares {
+    for share in &access.shares.shares {
         let may = may(share.permission);
-        let whom = if share.group { format!("{} (a group)", share.username) } else { share.username.clone() };
+        let whom = if share.group { format!("{} (group)", share.username) } else { share.username.clone() };
         let said = if share.waits { "not accepted yet" } else { "" };
         table.row(vec![whom, may.to_owned(), shown(&share.path).into_owned(), said.to_owned()]);
+    }
+    for found in &access.links {
+        let expiry = found.expires_at.as_ref().map(|at| format!("expires {at}")).unwrap_or_default();
+        let path = found.path.clone().unwrap_or_default();
+        table.row(vec!["(public link)".to_owned(), link::access(found), path, link::url(found, base), expiry]);
     }
     table.render()
 }

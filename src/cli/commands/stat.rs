@@ -1,12 +1,13 @@
 use crate::error::CliError;
-use crate::remote::Remote;
+use crate::remote::{Remote, modified};
 use crate::session::Session;
 use crate::table::Table;
 use ringmaster_protocol::api::{Kind, PermissionName, ReplicaRole, Stat};
 
-/// Show all that is known about a file or a directory
+/// Show the metadata of files or directories
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Files or directories
     #[arg(required = true, value_name = "REMOTE")]
     files: Vec<Remote>,
 }
@@ -26,7 +27,7 @@ fn describe(stat: &Stat) -> String {
     line("path", format!("{}:{}", stat.owner, stat.path));
     line("kind", if stat.kind == Kind::File { "file" } else { "directory" }.to_owned());
     line("file id", stat.file_id.to_string());
-    line("you may", permission(stat.permission).to_owned());
+    line("permission", permission(stat.permission).to_owned());
     let content = [
         ("version", stat.version.map(|version| version.to_string())),
         ("size", stat.size.map(|size| format!("{size} bytes"))),
@@ -39,10 +40,13 @@ fn describe(stat: &Stat) -> String {
         }
     }
     line("created", stat.created_at.clone());
-    line("modified", stat.modified_at.clone());
+    line("modified", modified(stat).to_owned());
+    if stat.mtime.is_some() {
+        line("uploaded", stat.modified_at.clone());
+    }
     for replica in stat.replicas.iter().flatten() {
         let role = if replica.role == ReplicaRole::Primary { "primary" } else { "backup" };
-        let counts = if replica.counts { "" } else { ", does not count" };
+        let counts = if replica.counts { "" } else { ", not counted as a valid copy" };
         line("copy", format!("on file server {} ({role}{counts})", replica.server_id));
     }
     if let Some(lock) = &stat.lock {

@@ -68,7 +68,7 @@ impl Surveyed {
 
 pub(super) fn load(path: &Path) -> Result<DirectoryConfig, CliError> {
     DirectoryConfig::load(path, ringmaster_config::environment_of(Role::Directory), &[])
-        .map_err(|error| CliError::usage(format!("{} is not right:\n  {}", path.display(), error.lines().join("\n  "))))
+        .map_err(|error| CliError::usage(format!("{} is invalid:\n  {}", path.display(), error.lines().join("\n  "))))
 }
 
 /// The node of a configuration as a member of its cluster.

@@ -38,18 +38,25 @@ use ringmaster_protocol::problem::Code;
 use side::{Named, Side, What};
 use trees::{At, Pair, Step, Trees};
 
-/// Make one directory like another: from this machine to the cluster, back, or inside the cluster
+/// Synchronize a directory to, from or within the cluster
 ///
-/// What is in the cluster has a colon in front of its first slash, as with scp: :/PATH for your own tree, OWNER:/PATH for somebody
-/// else's, id:N. Everything else is on this machine; ./ in front makes that certain.
+/// A path in the cluster has a colon before its first slash, as with scp: :/PATH for your own files, OWNER:/PATH for
+/// another user's, or id:N. Any other path is local; prefix it with ./ if it contains a colon.
 ///
-/// All that is in FROM comes to be in TO. Files of the same size and time are passed over, and those that differ in their time
-/// alone are compared by their checksums. Links and devices are passed over. Break it off when you like: the same command goes on.
+/// Files with the same size and modification time are skipped. If only the time differs, checksums decide. Symbolic
+/// links and special files are skipped in FROM and never replaced or deleted in TO. Modes, owners and times before
+/// 1970 are not stored. If a run is interrupted, the same command resumes it.
+///
+/// On a file system that ignores case, a local file whose name differs only in case is overwritten only with --delete.
+/// Two remote names that it cannot tell apart are an error, and nothing is deleted.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Source directory
     from: Named,
+    /// Destination directory; created if it does not exist
     to: Named,
-    /// Delete what is in TO and not in FROM, at the end, where all else went well. In the cluster it goes to the trash
+    /// Delete entries of TO that are not in FROM, after all transfers have succeeded. Remote files go to the trash;
+    /// local files are deleted permanently
     #[arg(long)]
     delete: bool,
     /// Delete nothing, and fail, if --delete would remove more than N files and directories
@@ -58,19 +65,30 @@ pub(crate) struct Args {
     /// Do not ask before --delete empties TO because FROM is empty
     #[arg(short, long)]
     yes: bool,
-    /// Say what would be done, and do nothing
+    /// Show what would be done, without changing anything
     #[arg(short = 'n', long)]
     dry_run: bool,
     /// Skip entries with this name on both sides; with a slash, this path below FROM. Supports * ? [a-z] {a,b} and **/
+    ///
+    /// Excluded entries are not transferred, overwritten or deleted. A trailing slash is ignored. A path may also
+    /// start with FROM or TO, such as /mnt/photos/private. Patterns are case-sensitive and ignore Unicode
+    /// normalization.
+    ///
+    /// Commas, backslashes, quotes and spaces are literal. If a pattern such as `cache,private` would protect a file
+    /// in another program's syntax, sync refuses to delete that file or to overwrite it locally. Write [,] for a comma
+    /// in a name.
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<Exclude>,
-    /// Read exclude patterns from a file (- for standard input), one per line; lines that start with # are comments
+    /// Read exclude patterns from a file (- for standard input), one per line
+    ///
+    /// The file may have up to 1 MiB, in UTF-8 or UTF-16. Empty lines and lines that start with # or ; are ignored.
+    /// rsync's `- PATTERN` is accepted; include rules (`!PATTERN`, `+ PATTERN`) are refused.
     #[arg(long, value_name = "FILE")]
     exclude_from: Vec<PathBuf>,
-    /// Compare checksums also where size and time are the same
+    /// Compare checksums even if size and modification time match
     #[arg(short, long)]
     checksum: bool,
-    /// How many files are on their way at once
+    /// Number of files to transfer in parallel
     #[arg(long, value_name = "N", default_value = "4")]
     parallel: NonZeroU8,
 }
@@ -91,7 +109,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         sync.make(&at.to, "").await?;
     }
     progress.beside(sync.carry(&at, is_there, &mut summary)).await.map_err(|error| match args.delete {
-        true => error.hint("nothing was deleted: that waits until all else has gone well"),
+        true => error.hint("nothing was deleted: --delete runs only after all transfers have succeeded"),
         false => error,
     })?;
     // What was only to be made has nothing in it.
@@ -108,8 +126,10 @@ async fn open(args: &Args, directory: &Directory) -> Result<(At, bool), CliError
     let (from, source) = match &args.from {
         Named::Here(path) if path.is_dir() => (Side::Here(path.clone()), None),
         Named::Here(path) => {
-            return Err(CliError::refused(format!("{} is no directory of this machine", path.display()))
-                .hint("one in the cluster is written :/PATH; a single file is stored by: ringmaster put"));
+            return Err(CliError::refused(format!("{} is not a local directory", path.display())).hint(
+                "write a directory in the cluster as :/PATH; to upload a single file, use: ringmaster \
+                     put",
+            ));
         }
         Named::Cluster(remote) => {
             let stat = directory.stat(&remote.name()).await.map_err(|error| CliError::from(error).about(remote))?;
@@ -120,11 +140,13 @@ async fn open(args: &Args, directory: &Directory) -> Result<(At, bool), CliError
     let (to, is_there) = match &args.to {
         Named::Here(path) if source.is_none() => {
             let example = quote(format!(":{}", path.display()));
-            return Err(CliError::usage("both directories are on this machine")
-                .hint(format!("one in the cluster is written with a colon in front, such as {example}")));
+            return Err(CliError::usage("both directories are local")
+                .hint(format!("a path in the cluster starts with a colon, such as {example}")));
         }
         Named::Here(path) if path.exists() && !path.is_dir() => {
-            return Err(CliError::refused(format!("{} is no directory", path.display())).hint("choose another place"));
+            return Err(
+                CliError::refused(format!("{} is not a directory", path.display())).hint("choose another destination")
+            );
         }
         Named::Here(path) => (Side::Here(path.clone()), path.exists()),
         Named::Cluster(remote) => match directory.stat(&remote.name()).await.map_err(CliError::from) {
@@ -138,8 +160,9 @@ async fn open(args: &Args, directory: &Directory) -> Result<(At, bool), CliError
     if let (Some(source), Side::Cluster(one), Side::Cluster(other)) = (&source, &from, &to)
         && overlap(source, one, other)
     {
-        return Err(CliError::usage(format!("{one} and {other} are one in the other"))
-            .hint("choose two places of which neither is below the other"));
+        return Err(
+            CliError::usage(format!("{one} and {other} overlap")).hint("neither directory may contain the other")
+        );
     }
     Ok((At { from, to }, is_there))
 }
@@ -148,7 +171,8 @@ fn must_be_directory(stat: Stat, remote: &Remote) -> Result<Stat, CliError> {
     if stat.kind == Kind::Directory {
         return Ok(stat);
     }
-    Err(CliError::refused(format!("{remote} is a file")).hint("a single file is fetched by: ringmaster get"))
+    Err(CliError::refused(format!("{remote} is a file"))
+        .hint("sync works on directories; for a single file, use ringmaster get or put"))
 }
 
 /// Whether one of the two is the other, or in it.
@@ -181,8 +205,10 @@ impl Run<'_> {
     /// A reason not to overwrite the local file of a pair.
     fn objection(&self, pair: &Pair) -> Option<CliError> {
         if pair.is_respelled && !self.args.delete {
-            let error =
-                CliError::refused(format!("it would overwrite {}, the same name on this disk", shown(&pair.at.to)));
+            let error = CliError::refused(format!(
+                "it would overwrite {}, which this file system treats as the same name",
+                shown(&pair.at.to)
+            ));
             return Some(error.hint("move that file away, or use --delete to replace it"));
         }
         self.excludes.doubt(&pair.names)
@@ -256,7 +282,7 @@ impl Run<'_> {
                 match (&pair.from, &pair.to) {
                     (None, _) => {}
                     (Some(What::Other(kind)), _) => {
-                        Output::note(format_args!("passed over {}: it is {kind}", shown(&pair.at.from)));
+                        Output::note(format_args!("skipped {}: it is {kind}", shown(&pair.at.from)));
                     }
                     (Some(What::File { .. }), _) if pair.names.last().is_some_and(|name| is_on_its_way(name)) => {}
                     (Some(What::Directory), None) => {
@@ -305,5 +331,5 @@ fn in_the_way(pair: &Pair) -> CliError {
         Some(What::Other(kind)) => kind.to_string(),
         _ => "a file".to_owned(),
     };
-    CliError::refused(format!("{from} cannot go to {to}, which is {what}")).hint("move that away, and sync again")
+    CliError::refused(format!("cannot copy {from} to {to}, which is {what}")).hint("move it aside, then sync again")
 }

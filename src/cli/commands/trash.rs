@@ -9,12 +9,11 @@ use ringmaster_client::{Directory, Page};
 use ringmaster_domain::FilePath;
 use ringmaster_protocol::versions::{Emptied, RestoreTrashed, Trash};
 
-/// List what was deleted, bring it back, or give it up
+/// List, restore or permanently delete files in the trash
 ///
-/// What is deleted stays here for as long as the cluster's policy says, and counts as yours. What was deleted first comes
-/// first.
+/// Deleted files stay in the trash for the retention period, and count towards your quota. Without a subcommand, lists
+/// the trash, oldest deletion first.
 #[derive(Debug, clap::Args)]
-#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
     #[command(subcommand)]
     action: Option<Action>,
@@ -22,21 +21,34 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Put something back where it was, with its grants and all that was below it
+    /// List the trash (the default)
+    #[command(visible_alias = "ls")]
+    List,
+    /// Restore an entry to its original path, with its contents and shares
     Restore {
-        /// Its number, or the path that it had: of several with that path the one that was deleted last
+        /// ID or original path of the entry; a path selects its most recent deletion
         #[arg(value_name = "ID|PATH")]
         what: Trashed,
-        /// Put it there instead
+        /// Restore to this path instead
         #[arg(long, value_name = "PATH", value_parser = parse_path)]
         to: Option<FilePath>,
     },
-    /// Give up all that is in the trash, or one entry of it: nothing brings that back
+    /// Permanently delete everything in the trash, or one entry
     Empty {
-        /// Its number, or the path that it had: of several with that path the one that was deleted last
+        /// ID or original path of the entry; a path selects its most recent deletion
         #[arg(value_name = "ID|PATH")]
         what: Option<Trashed>,
-        /// Do not ask
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// Permanently delete one entry
+    #[command(visible_aliases = ["rm", "delete"])]
+    Remove {
+        /// ID or original path of the entry; a path selects its most recent deletion
+        #[arg(value_name = "ID|PATH")]
+        what: Trashed,
+        /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },
@@ -68,7 +80,7 @@ fn parse_path(text: &str) -> Result<FilePath, String> {
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
     match args.action {
-        None => list(&directory, session).await,
+        None | Some(Action::List) => list(&directory, session).await,
         Some(Action::Restore { what, to }) => {
             let file_id = what.find(&directory).await?;
             let restore = RestoreTrashed { file_id, to: to.map(|path| path.to_string()) };
@@ -77,6 +89,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
             Ok(())
         }
         Some(Action::Empty { what, yes }) => empty(&directory, session, what, yes).await,
+        Some(Action::Remove { what, yes }) => empty(&directory, session, Some(what), yes).await,
     }
 }
 
@@ -99,7 +112,7 @@ fn describe(page: &Trash, is_first: bool) -> String {
         return String::new();
     }
     let mut table = if is_first {
-        Table::with_titles(RIGHT, &["ID", "SIZE", "DELETED", "BY", "KEPT UNTIL", "PATH"])
+        Table::with_titles(RIGHT, &["ID", "SIZE", "DELETED", "BY", "EXPIRES", "PATH"])
     } else {
         Table::new(RIGHT)
     };
@@ -134,8 +147,10 @@ impl Trashed {
             }
         }
         found.ok_or_else(|| {
-            CliError::refused(format!("{path}: nothing in your trash had this path"))
-                .hint("`ringmaster trash` lists what is in it; what was in a directory comes back with the directory")
+            CliError::refused(format!("{path} is not in your trash")).hint(
+                "`ringmaster trash` lists its entries; to get a file of a deleted directory, restore the \
+                     directory",
+            )
         })
     }
 }
@@ -146,8 +161,8 @@ async fn empty(directory: &Directory, session: &Session, what: Option<Trashed>, 
         None => None,
     };
     if !yes {
-        let what = file_id.map_or_else(|| "all that is in the trash".to_owned(), |id| format!("id:{id}"));
-        confirm(format!("Give up {what}? Nothing brings it back. [y/N] ")).await?;
+        let what = file_id.map_or_else(|| "everything in the trash".to_owned(), |id| format!("id:{id}"));
+        confirm(format!("Permanently delete {what}? [y/N] ")).await?;
     }
     let mut removed = 0;
     loop {
@@ -159,8 +174,8 @@ async fn empty(directory: &Directory, session: &Session, what: Option<Trashed>, 
         }
     }
     session.out.done(&Emptied { removed, more: false }, |emptied| match emptied.removed {
-        1 => "1 entry is gone for good\n".to_owned(),
-        removed => format!("{removed} entries are gone for good\n"),
+        1 => "permanently deleted 1 entry\n".to_owned(),
+        removed => format!("permanently deleted {removed} entries\n"),
     });
     Ok(())
 }
@@ -168,7 +183,7 @@ async fn empty(directory: &Directory, session: &Session, what: Option<Trashed>, 
 /// Asks at the terminal.
 pub(super) async fn confirm(question: String) -> Result<(), CliError> {
     if !stdin().is_terminal() {
-        return Err(CliError::usage("there is no terminal to ask at").hint("use --yes where it is meant"));
+        return Err(CliError::usage("cannot ask for confirmation without a terminal").hint("use --yes to confirm"));
     }
     Output::note(question.trim_end());
     let reading = tokio::task::spawn_blocking(|| {
@@ -176,10 +191,10 @@ pub(super) async fn confirm(question: String) -> Result<(), CliError> {
         stdin().lock().read_line(&mut line).map(|_| line)
     });
     let line = reading.await.map_err(|error| CliError::refused(error.to_string()))?;
-    let line = line.map_err(|error| CliError::local("cannot read the answer", &error))?;
+    let line = line.map_err(|error| CliError::local("cannot read the confirmation", &error))?;
     match line.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(CliError::refused("nothing was done: it was not confirmed")),
+        _ => Err(CliError::refused("not confirmed: nothing was changed")),
     }
 }
 

@@ -8,12 +8,13 @@ use crate::remote::{Place, Remote};
 use crate::session::Session;
 use ringmaster_protocol::api::{Kind, Stat};
 
-/// Show a directory with all that is below it
+/// Show a directory and its contents as a tree
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Directory to show
     #[arg(default_value = "/")]
     path: Remote,
-    /// How far down: 1 for what is in PATH itself
+    /// Maximum depth; 1 shows only the entries of PATH
     #[arg(long, value_name = "N")]
     depth: Option<NonZeroUsize>,
 }

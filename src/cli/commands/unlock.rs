@@ -2,13 +2,13 @@ use crate::error::CliError;
 use crate::remote::Remote;
 use crate::session::Session;
 
-/// End a lock
+/// Release a lock
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// What `lock` printed
+    /// Lock token, as printed by `lock`
     #[arg(required_unless_present = "break_lock")]
     token: Option<String>,
-    /// End somebody else's lock on a file of yours; an admin may end any
+    /// Break another user's lock on a file that you own; admins can break any lock
     #[arg(long = "break", value_name = "REMOTE", conflicts_with = "token")]
     break_lock: Option<Remote>,
 }

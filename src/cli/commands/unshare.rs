@@ -3,12 +3,13 @@ use crate::remote::Remote;
 use crate::session::Session;
 use ringmaster_protocol::sharing::Unshare;
 
-/// Take back what `share` gave
+/// Stop sharing a file or a directory with a user or a group
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// The shared file or directory
     #[arg(value_name = "REMOTE")]
     file: Remote,
-    /// A user, or a group
+    /// User or group that loses access
     username: String,
 }
 

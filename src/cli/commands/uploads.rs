@@ -6,12 +6,11 @@ use ringmaster_client::Directory;
 use ringmaster_protocol::api::FileName;
 use ringmaster_protocol::uploads::{Finish, UploadInfo, Uploads};
 
-/// List the uploads that you have begun, make a file of one, or give it up
+/// List, finish or cancel incomplete uploads
 ///
-/// A large file is sent by an upload. One that breaks off is kept for a day after its last byte: the same `put` goes on with
-/// it. It counts as yours meanwhile.
+/// Large files are sent as resumable uploads. An interrupted upload is kept for a day after its last byte, and counts
+/// towards your quota. The same `put` command resumes it. Multipart uploads of other clients are listed too.
 #[derive(Debug, clap::Args)]
-#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
     #[command(subcommand)]
     action: Option<Action>,
@@ -19,18 +18,24 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Make a file of an upload that has all its bytes, and was refused as what it was begun for
+    /// List your incomplete uploads (the default)
+    #[command(visible_alias = "ls")]
+    List,
+    /// Store a fully transferred upload whose destination was refused
     Finish {
+        /// Upload ID, as shown by `uploads list`
         #[arg(value_name = "ID")]
         upload_id: String,
-        /// What it is to be, where that is another file
+        /// Store it at this path instead of the original destination
         remote: Option<Remote>,
-        /// The next version of the file that is there
+        /// Store it as a new version of the existing file
         #[arg(short, long, requires = "remote")]
         update: bool,
     },
-    /// Give an upload up, with what it has brought
+    /// Cancel an upload and discard its data
+    #[command(visible_aliases = ["remove", "delete", "cancel"])]
     Rm {
+        /// Upload ID, as shown by `uploads list`
         #[arg(value_name = "ID")]
         upload_id: String,
     },
@@ -39,7 +44,7 @@ enum Action {
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
     match args.action {
-        None => list(&directory, session).await,
+        None | Some(Action::List) => list(&directory, session).await,
         Some(Action::Finish { upload_id, remote, update }) => {
             let FileName { file_id, path, owner } = remote.map(|remote| remote.name()).unwrap_or_default();
             let finish = Finish { upload_id, file_id, path, owner, update, lock_token: None };
@@ -70,7 +75,7 @@ fn describe(page: &Uploads, is_first: bool) -> String {
         return String::new();
     }
     let mut table = if is_first {
-        Table::with_titles(RIGHT, &["ID", "BYTES", "OF", "KEPT UNTIL", "FOR"])
+        Table::with_titles(RIGHT, &["ID", "RECEIVED", "TOTAL", "EXPIRES", "DESTINATION"])
     } else {
         Table::new(RIGHT)
     };
@@ -89,7 +94,7 @@ fn describe(page: &Uploads, is_first: bool) -> String {
 fn purpose(upload: &UploadInfo) -> String {
     let owner = upload.owner.as_ref().map_or_else(String::new, |owner| format!("{owner}:"));
     if let Some(whole) = &upload.part_of {
-        return format!("a part of {whole}");
+        return format!("part of {whole}");
     }
     match (upload.file_id, &upload.path) {
         (Some(id), _) => format!("id:{id}"),

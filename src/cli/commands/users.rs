@@ -1,11 +1,15 @@
 use crate::error::CliError;
+use crate::output::Output;
 use crate::session::Session;
 use crate::table::{Table, human_size};
 use ringmaster_client::{Directory, Page};
+use ringmaster_platform::shell::quote;
 use ringmaster_protocol::accounts::{RemoveUser, SetUser, UserCode};
-use ringmaster_protocol::versions::{UserInfo, Users};
+use ringmaster_protocol::versions::UserInfo;
 
-/// List the accounts, with how much each has and may have, or change them
+/// List or manage user accounts (admins)
+///
+/// Without a subcommand, lists the accounts with their usage and quotas.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -14,22 +18,51 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Make an account; its user sets a password by the code that this prints (`ringmaster login NAME --code CODE`)
-    Add { username: String },
-    /// No session of the user holds from now on, and none is opened; files and shares stay
-    Disable { username: String },
-    /// Take that back
-    Enable { username: String },
-    /// Void the password, and print a code by which the user sets another one
-    Reset { username: String },
-    /// Make the account an admin's
-    Promote { username: String },
-    /// Take that back
-    Demote { username: String },
-    /// Remove the account; its files go to an heir, or into your trash
-    Remove {
+    /// List the accounts (the default)
+    #[command(visible_alias = "ls")]
+    List,
+    /// Show one account
+    Show {
+        /// Account name
         username: String,
-        /// Who gets the files, in a directory of that user's name
+    },
+    /// Create an account, and print a one-time code with which its user sets a password
+    #[command(visible_alias = "create")]
+    Add {
+        /// Account name
+        username: String,
+    },
+    /// End the sessions of an account and block its logins; files and shares are kept
+    Disable {
+        /// Account name
+        username: String,
+    },
+    /// Enable a disabled account
+    Enable {
+        /// Account name
+        username: String,
+    },
+    /// Invalidate the password, and print a one-time code with which the user sets a new one
+    Reset {
+        /// Account name
+        username: String,
+    },
+    /// Grant the admin role
+    Promote {
+        /// Account name
+        username: String,
+    },
+    /// Revoke the admin role
+    Demote {
+        /// Account name
+        username: String,
+    },
+    /// Delete an account; its files go to the --heir, or to your trash
+    #[command(visible_aliases = ["rm", "delete"])]
+    Remove {
+        /// Account name
+        username: String,
+        /// User who receives the files, in a directory named after the deleted account
         #[arg(long, value_name = "USERNAME")]
         heir: Option<String>,
     },
@@ -39,19 +72,23 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
     let set = |username: String, disabled: Option<bool>, admin: Option<bool>| SetUser { username, disabled, admin };
     let set = match args.command {
-        None => return list(&directory, session).await,
+        None | Some(Command::List) => return list(&directory, session).await,
+        Some(Command::Show { username }) => {
+            let user = directory.user(&username).await?;
+            session.out.answer(&user, |user| describe(std::slice::from_ref(user), true));
+            return Ok(());
+        }
         Some(Command::Add { username }) => {
-            session.out.answer(&directory.add_user(&username).await?, shown_code);
+            print_code(&directory.add_user(&username).await?, &directory, session).await;
             return Ok(());
         }
         Some(Command::Reset { username }) => {
-            session.out.answer(&directory.reset_user(&username).await?, shown_code);
+            print_code(&directory.reset_user(&username).await?, &directory, session).await;
             return Ok(());
         }
         Some(Command::Remove { username, heir }) => {
             directory.remove_user(&RemoveUser { username, heir }).await?;
-            let told =
-                "nobody acts as that user any more; `ringmaster users` shows it until everything is handed over\n";
+            let told = "the account is being deleted; `ringmaster users` lists it until its files are transferred\n";
             session.out.done(&serde_json::json!({}), |_| told.to_owned());
             return Ok(());
         }
@@ -65,8 +102,23 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     Ok(())
 }
 
-fn shown_code(code: &UserCode) -> String {
-    format!("{}\n", code.code)
+async fn print_code(code: &UserCode, directory: &Directory, session: &Session) {
+    session.out.answer(code, |code| format!("{}\n", code.code));
+    if session.out.shows_progress() {
+        let UserCode { username, code, expires_at } = code;
+        Output::note(format_args!(
+            "Send this one-time code to {username}. It expires at {expires_at}.\n\
+             To choose a password, they enter the code on the login page, or run:\n  {} login {} --code {code}",
+            command_for_others(directory).await,
+            quote(username)
+        ));
+    }
+}
+
+/// The start of a command line for a user who has no login yet. It cannot fail, because it follows a completed change.
+pub(super) async fn command_for_others(directory: &Directory) -> String {
+    let url = directory.public_url().await;
+    format!("ringmaster --url {}", url.map_or_else(|_| "URL".to_owned(), |url| url.origin().ascii_serialization()))
 }
 
 /// What is to be said of an account.
@@ -76,7 +128,7 @@ fn standing(user: &UserInfo) -> String {
         said.push("admin".to_owned());
     }
     match &user.heir {
-        Some(heir) => said.push(format!("is being removed, heir {heir}")),
+        Some(heir) => said.push(format!("being deleted, files go to {heir}")),
         None if user.disabled => said.push("disabled".to_owned()),
         None => {}
     }
@@ -88,7 +140,7 @@ async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> 
     loop {
         let is_first = page.cursor.is_none();
         let users = directory.users(&page).await?;
-        session.out.answer(&users, |users| describe(users, is_first));
+        session.out.answer(&users, |users| describe(&users.users, is_first));
         match users.next_cursor {
             Some(cursor) if !session.out.is_closed() => page.cursor = Some(cursor),
             _ => return Ok(()),
@@ -96,15 +148,15 @@ async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> 
     }
 }
 
-fn describe(page: &Users, is_first: bool) -> String {
+fn describe(users: &[UserInfo], is_first: bool) -> String {
     const RIGHT: &[bool] = &[true, false, true, true, true, true];
     let mut table = if is_first {
-        Table::with_titles(RIGHT, &["ID", "NAME", "BYTES", "OF", "FILES", "OF", "SINCE"])
+        Table::with_titles(RIGHT, &["ID", "NAME", "USED", "QUOTA", "FILES", "LIMIT", "CREATED"])
     } else {
         Table::new(RIGHT)
     };
-    let bound = |most: u64, shown: fn(u64) -> String| if most == 0 { "any".to_owned() } else { shown(most) };
-    for user in &page.users {
+    let bound = |most: u64, shown: fn(u64) -> String| if most == 0 { "none".to_owned() } else { shown(most) };
+    for user in users {
         let usage = &user.usage;
         table.row(vec![
             user.user_id.to_string(),

@@ -11,13 +11,13 @@ use ringmaster_backup::{ADVICE, Folder, Index, Named, Verified, verify_index};
 use ringmaster_domain::WallTime;
 use ringmaster_protocol::api;
 
-/// Check a backup, or the data directory of a directory node that does not run
+/// Verify a backup, or the data directory of a stopped directory node
 ///
-/// Of a backup every index and the bytes of every file are read and compared with their checksums. A file that is damaged
-/// or missing is named by its owner and path; the first hundred of each backup, with --json the first 10,000.
+/// For a backup, reads every index and all file data and compares them with their checksums. Damaged or missing files
+/// are listed by owner and path: the first 100 of each backup, or 10,000 with --json.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The folder of a backup, or a node's data_dir
+    /// Backup directory, or the data_dir of a directory node
     dir: PathBuf,
 }
 
@@ -65,7 +65,7 @@ async fn data_folder(args: Args, session: &Session) -> Result<(), CliError> {
         violations.into_iter().map(|broken| format!("{}: {}", broken.invariant, broken.detail)).collect();
     let report = Report { applied_index, state_sha256, rows, violations };
     session.out.answer(&report, |report| {
-        let applied = report.applied_index.map_or_else(|| "nothing".to_owned(), |index| index.to_string());
+        let applied = report.applied_index.map_or_else(|| "none".to_owned(), |index| index.to_string());
         let mut text = format!("applied: {applied}\nrows:    {}\nstate:   {}\n", report.rows, report.state_sha256);
         for broken in &report.violations {
             text.push_str(broken);
@@ -77,8 +77,10 @@ async fn data_folder(args: Args, session: &Session) -> Result<(), CliError> {
         return Ok(());
     }
     let found = report.violations.len();
-    Err(CliError::refused(format!("{found} broken invariants in {}", args.dir.display()))
-        .hint("remove this node (`ringmaster cluster remove`), move its data directory aside, add it under a new id, and report what is printed above"))
+    Err(CliError::refused(format!("{found} invariant violations in {}", args.dir.display())).hint(
+        "remove this node (`ringmaster cluster remove`), move its data directory aside, add it with a \
+             new ID, and report the output above as a bug",
+    ))
 }
 
 async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
@@ -116,14 +118,14 @@ async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
     if let Some(first) = first {
         let damaged: u64 = report.backups.iter().map(|backup| backup.verified.damaged_files).sum();
         let found = report.unusable.len() as u64 + damaged;
-        return Err(CliError::refused(format!("{found} faults in the backup, the first: {first}")).hint(ADVICE));
+        return Err(CliError::refused(format!("{found} errors in the backup; the first: {first}")).hint(ADVICE));
     }
     let broken: usize = report.backups.iter().map(|backup| backup.verified.violations.len()).sum();
     if broken == 0 {
         return Ok(());
     }
-    Err(CliError::refused(format!("{broken} broken invariants in the cluster that was backed up"))
-        .hint("the files can be read; report what is printed above"))
+    Err(CliError::refused(format!("{broken} invariant violations in the cluster that was backed up"))
+        .hint("the files are readable; report the output above as a bug"))
 }
 
 fn describe(report: &Backups) -> String {
@@ -131,14 +133,15 @@ fn describe(report: &Backups) -> String {
     for Dated { taken_at, verified: backup } in &report.backups {
         let Verified { applied_index, sha256, rows, extents, bytes, violations, faults, damaged_files, .. } = backup;
         let verdict = match damaged_files {
-            0 if backup.index_only => "index only, without those bytes".to_owned(),
-            0 => "all as they were written".to_owned(),
+            0 if backup.index_only => "index only, without file data".to_owned(),
+            0 => "intact".to_owned(),
             count => format!("{count} files or old versions damaged or missing"),
         };
         text.push_str(&format!(
-            "log entry {applied_index}: taken {taken_at}, {rows} rows, {extents} extents with {bytes} bytes, {verdict} ({sha256})\n"
+            "log entry {applied_index}: taken {taken_at}, {rows} rows, {extents} extents ({bytes} bytes), \
+             {verdict} ({sha256})\n"
         ));
-        let faults = lost::lines(faults, *damaged_files, "--json names them");
+        let faults = lost::lines(faults, *damaged_files, "--json lists them");
         for line in faults.chain(violations.iter().cloned()) {
             text.push_str(&format!("  {line}\n"));
         }

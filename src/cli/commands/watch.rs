@@ -22,9 +22,9 @@ const HOME: &str = "\x1b[H";
 const CLEAR_LINE: &str = "\x1b[K\n";
 const CLEAR_BELOW: &str = "\x1b[J";
 
-/// Show the file servers and the repairs as they are, until ctrl-C
+/// Show the file servers and repairs live, until Ctrl-C
 ///
-/// In a terminal a picture that is drawn anew each second; else a line for each change.
+/// On a terminal, the display is refreshed every second. Otherwise, one line is printed for each change.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {}
 

@@ -4,9 +4,9 @@ use crate::error::CliError;
 use crate::session::Session;
 use ringmaster_protocol::api::FileName;
 
-/// Print the name that you are logged in under
+/// Print the name of the logged-in user
 ///
-/// The cluster is asked: a session that has ended is no login.
+/// This contacts the cluster, so it fails if the session has expired.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {}
 

@@ -86,7 +86,7 @@ async fn an_exclusion_protects_its_files_or_is_refused() {
     shell.expect("cat here/file", 0, "mine");
 
     // Names that cannot be stored fail a run only if they are not excluded.
-    shell.expect(r"touch a/$'Icon\r' a/$'caf\xe9'; ringmaster sync a :/a", 2, "2 of them were not done");
+    shell.expect(r"touch a/$'Icon\r' a/$'caf\xe9'; ringmaster sync a :/a", 2, "2 items failed");
     shell.run(
         "for sides in 'a :/a' ':/a a'; do ringmaster sync $sides --delete --exclude 'Icon?' --exclude 'caf*'; done",
     );
@@ -103,7 +103,7 @@ async fn mass_deletions_are_limited_or_confirmed() {
         shell.expect(&format!("ringmaster sync {sides} --delete --max-delete 5 --dry-run"), 0, "would delete d/");
         shell.expect(&format!("echo n | script -qec 'ringmaster sync {sides} --delete' /dev/null"), 1, "[y/N]");
     }
-    shell.expect("ringmaster sync full :/full --delete --max-delete 0", 0, "sent 0 files (0), 3 were the same");
+    shell.expect("ringmaster sync full :/full --delete --max-delete 0", 0, "sent 0 files (0 B), 3 unchanged");
     shell.expect(
         "cp -r full two; echo y | script -qec 'ringmaster sync :/empty two --delete' /dev/null",
         0,
@@ -128,8 +128,8 @@ async fn notes_and_printed_commands_are_accurate() {
     let name = r#""/it's \$(touch ran).txt""#;
     shell.run(&format!("ringmaster put t/plain {name}"));
     let editor = r#"EDITOR='edit() { echo new >"$1"; false; }; edit'"#;
-    let output = shell.expect(&format!("{editor} ringmaster edit {name}"), 1, "to store it: ");
-    shell.run(output.split("to store it: ").nth(1).expect("a command"));
+    let output = shell.expect(&format!("{editor} ringmaster edit {name}"), 1, "to upload them: ");
+    shell.run(output.split("to upload them: ").nth(1).expect("a command"));
     assert_eq!(shell.run(&format!("test ! -e ran; ringmaster cat {name}")), "new\n");
 }
 
@@ -187,14 +187,14 @@ async fn a_disk_that_ignores_case_loses_no_files() {
     // One directory is renamed to a name that sorts later, and the other to one that sorts earlier.
     shell.run("mkdir -p p/{Trip,zoo}; touch p/{Trip,zoo}/{1,2}; ringmaster sync p :/p; ringmaster sync :/p stick/p");
     shell.run("ringmaster mv /p/Trip /p/trip; ringmaster mv /p/zoo /p/Zoo; ringmaster rm /p/trip/2 /p/Zoo/2");
-    shell.expect("ringmaster sync :/p stick/p --delete --exclude Trip/2", 0, "2 were the same, deleted 1");
+    shell.expect("ringmaster sync :/p stick/p --delete --exclude Trip/2", 0, "2 unchanged, deleted 1");
     assert_eq!(shell.run("cd stick/p; echo */*"), "Trip/1 Trip/2 zoo/1\n");
     shell.run("ringmaster get -rf /p stick");
 
     shell.run("mkdir m; echo upper >m/Makefile; echo lower >m/makefile; ringmaster sync m :/m; mkdir stick/get");
     for (command, folder) in [("sync :/m stick/m --delete", "stick/m"), ("get -rf /m stick/get", "stick/get/m")] {
         for _ in 0..2 {
-            shell.expect(&format!("ringmaster {command}"), 1, "treats it and another name as one");
+            shell.expect(&format!("ringmaster {command}"), 1, "treats it and another name as the same");
             shell.run(&format!("cd {folder}; cmp * ~/m/$(ls)"));
         }
     }

@@ -31,7 +31,7 @@ async fn it_writes_into_whatever_standard_output_is() {
     assert_eq!(desk.read("other"), b"mine bytesbytes");
     let mut command = desk.ringmaster(&["cat", "/a"]);
     command.stdout(Stdio::from(std::fs::File::options().write(true).open("/dev/full").expect("a device")));
-    super::finish(command).await.is(1, &["No space left on device", "hint: make room"]);
+    super::finish(command).await.is(1, &["No space left on device", "hint: free up space"]);
     let Some(null) = desk.device("null", "3") else { return };
     desk.sh("exec \"$R\" cat /a > null").await.is(0, &[]);
     assert!(is_device(&null));

@@ -72,7 +72,7 @@ async fn what_lies_in_a_folder_and_is_no_file_is_not_waited_for() {
 
     // In the place of a blob: damaged for those who read, and made anew by the next backup.
     instead(&blob, &pipe);
-    desk.run(&["verify", "b"]).await.is(1, &["1 faults", "it is a pipe, not a file"]);
+    desk.run(&["verify", "b"]).await.is(1, &["1 errors", "it is a pipe, not a file"]);
     let new = unused(1, 2).await;
     let refused = restore(&desk.at("b"), &new).await;
     assert!(refused.code == Some(1) && refused.err.contains("it is a pipe, not a file"), "{}", refused.err);
@@ -132,5 +132,5 @@ async fn a_full_disk_leaves_the_backups_before() {
     let script = "\"$R\" backup small >/dev/null || exit 7; \"$R\" put /proc/self/exe /big >/dev/null || exit 6; \
                   \"$R\" backup small; code=$?; \"$R\" verify small >&2 || exit 8; exit $code";
     let Some(ended) = desk.on_a_small_disk(2048, script).await else { return };
-    ended.is(1, &["No space left on device", "hint: make room", "all as they were written"]);
+    ended.is(1, &["No space left on device", "hint: free up space", ", intact ("]);
 }

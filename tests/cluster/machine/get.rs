@@ -13,7 +13,7 @@ async fn a_device_is_written_into() {
     let desk = Desk::new().await;
     desk.store("/a", "bytes").await;
     let (Some(null), Some(full)) = (desk.device("null", "3"), desk.device("full", "7")) else { return };
-    desk.run(&["get", "/a", "null"]).await.is(1, &["null exists", "-f"]);
+    desk.run(&["get", "/a", "null"]).await.is(1, &["null already exists", "-f"]);
     desk.link("to-null", "null");
     for name in ["null", "to-null", "./null"] {
         desk.run(&["get", "-f", "/a", name]).await.is(0, &[]);
@@ -21,7 +21,7 @@ async fn a_device_is_written_into() {
     }
     assert_eq!(mode(&null), 0o640);
     assert!(fs::symlink_metadata(desk.at("to-null")).expect("there").is_symlink());
-    desk.run(&["get", "-f", "/a", "full"]).await.is(1, &["No space left", "hint: make room"]);
+    desk.run(&["get", "-f", "/a", "full"]).await.is(1, &["No space left", "hint: free up space"]);
     assert!(is_device(&full));
     // The download's own standard output, as other programs take it.
     let ended = desk.run(&["get", "-f", "/a", "/dev/stdout"]).await;
@@ -36,7 +36,7 @@ async fn a_pipe_is_written_into_and_waits_for_its_reader() {
     let content = noise(3 << 20);
     desk.store("/a", content.clone()).await;
     let pipe = desk.pipe("pipe");
-    desk.run(&["get", "/a", "pipe"]).await.is(1, &["pipe exists"]);
+    desk.run(&["get", "/a", "pipe"]).await.is(1, &["pipe already exists"]);
     let reading = {
         let pipe = pipe.clone();
         // Not on the runtime's own threads, which it waits for: should nobody write, this never ends.
@@ -47,7 +47,7 @@ async fn a_pipe_is_written_into_and_waits_for_its_reader() {
     assert!(is_pipe(&pipe));
     // A reader that goes has not all of it, and the command says so.
     let ended = desk.sh("head -c 10 pipe >/dev/null & \"$R\" get -f /a pipe; code=$?; wait; exit $code").await;
-    ended.is(1, &["Broken pipe", "hint: whoever read from it has gone"]);
+    ended.is(1, &["Broken pipe", "hint: the program that was reading the pipe has exited"]);
     assert!(is_pipe(&pipe));
     desk.is_tidy();
 }
@@ -63,13 +63,13 @@ async fn where_nothing_can_be_stored_it_says_so() {
     desk.link("about", "round");
     desk.write("file", "mine");
     for name in ["socket", "to-socket"] {
-        desk.run(&["get", "-f", "/a", name]).await.is(1, &["is a socket", "hint: name a file"]);
+        desk.run(&["get", "-f", "/a", name]).await.is(1, &["is a socket", "hint: give the path of a file"]);
     }
     for name in ["dangling", "round"] {
-        desk.run(&["get", "-f", "/a", name]).await.is(1, &["is a link that leads nowhere", "hint: remove the link"]);
+        desk.run(&["get", "-f", "/a", name]).await.is(1, &["is a broken symbolic link", "hint: remove the link"]);
         desk.run(&["get", "/a", name]).await.is(1, &["link"]);
     }
-    desk.run(&["get", "-f", "/a", "new/"]).await.is(1, &["there is no directory new/"]);
+    desk.run(&["get", "-f", "/a", "new/"]).await.is(1, &["the directory new/ does not exist"]);
     desk.run(&["get", "-f", "/a", "file/x"]).await.is(1, &["file/x"]);
     desk.run(&["get", "/a", "-"]).await.is(2, &["ringmaster cat"]);
     assert!(fs::symlink_metadata(desk.at("socket")).expect("there").file_type().is_socket());
@@ -86,7 +86,7 @@ async fn a_link_stays_and_what_it_leads_to_is_replaced() {
     fs::set_permissions(&real, fs::Permissions::from_mode(0o600)).expect("set");
     desk.link("elsewhere/second", "real");
     desk.link("first", "elsewhere/second");
-    desk.run(&["get", "/a", "first"]).await.is(1, &["first exists"]);
+    desk.run(&["get", "/a", "first"]).await.is(1, &["first already exists"]);
     assert_eq!(desk.read("elsewhere/real"), b"old");
     desk.run(&["get", "-f", "/a", "first"]).await.is(0, &[]);
     for link in ["first", "elsewhere/second"] {
@@ -179,8 +179,10 @@ async fn a_file_keeps_its_owner_or_is_not_replaced() {
         command.args(["get", "-f", "/a", name]).uid(65534).gid(65534);
         command
     };
-    let said =
-        ["file belongs to user 1234 and group 1235", "hint: write into it as it is: ringmaster cat REMOTE > LOCAL"];
+    let said = [
+        "cannot preserve the owner of file (user 1234, group 1235)",
+        "hint: to write to it in place, run: ringmaster cat REMOTE > LOCAL",
+    ];
     finish(get("file")).await.is(1, &said);
     let found = fs::metadata(&file).expect("there");
     assert_eq!((found.uid(), desk.read("file")), (1234, b"old".to_vec()));
@@ -195,7 +197,7 @@ async fn other_names_of_a_file_keep_the_old_bytes() {
     desk.store("/a", "bytes").await;
     desk.write("one", "old");
     fs::hard_link(desk.at("one"), desk.at("two")).expect("linked");
-    desk.run(&["get", "-f", "/a", "one"]).await.is(0, &["note: one had 1 other names (hard links)"]);
+    desk.run(&["get", "-f", "/a", "one"]).await.is(0, &["note: other hard links to one (1) keep the old content"]);
     assert_eq!((desk.read("one"), desk.read("two")), (b"bytes".to_vec(), b"old".to_vec()));
 }
 
@@ -213,12 +215,12 @@ async fn a_tree_stays_in_its_folder() {
     let pipe = desk.pipe("t/pipe");
     let ended = desk.run(&["get", "-r", "-f", "/t", "."]).await;
     let said = [
-        "t/d is a link, and a tree is not fetched through it",
-        "t/a is a link, and",
-        "t/pipe is a pipe, and",
-        "t/file is a file, and",
-        "hint: move it away",
-        "4 of them were not done",
+        "t/d is a link, which a recursive download does not follow",
+        "t/a is a link, which",
+        "t/pipe is a pipe, which",
+        "t/file is a file, which",
+        "hint: move it aside",
+        "4 items failed",
     ];
     ended.is(1, &said);
     assert_eq!(ended.out, b"./t/z\n", "the rest of it is fetched");
@@ -238,16 +240,16 @@ async fn a_full_disk_leaves_what_was_there() {
     desk.store("/big", noise(2 << 20)).await;
     let script = "printf old > small/x; \"$R\" get -f /big small/x; code=$?; ls -A small; cat small/x; exit $code";
     let Some(ended) = desk.on_a_small_disk(1024, script).await else { return };
-    ended.is(1, &["No space left on device", "hint: make room on that disk, or choose another one"]);
+    ended.is(1, &["No space left on device", "hint: free up space on that disk, or choose another one"]);
     assert_eq!(String::from_utf8_lossy(&ended.out), "x\nold");
     if is_root() {
         // A disk that cannot be written, and one file of it that can.
         let script = "printf old > small/x; mount -o remount,ro small; \"$R\" get -f /big small/x; exit $?";
         let Some(ended) = desk.on_a_small_disk(1024, script).await else { return };
-        ended.is(1, &["Read-only file system", "hint: choose a place that can be written"]);
+        ended.is(1, &["Read-only file system", "hint: choose a writable location"]);
         let script = "printf old > small/x; : > bound; mount --bind small/x bound; \"$R\" get -f /big bound; exit $?";
         let Some(ended) = desk.on_a_small_disk(8192, script).await else { return };
-        ended.is(1, &["busy", "hint: write into it as it is: ringmaster cat REMOTE > LOCAL"]);
+        ended.is(1, &["busy", "hint: to write to it in place, run: ringmaster cat REMOTE > LOCAL"]);
     }
     desk.is_tidy();
 }

@@ -78,7 +78,7 @@ async fn what_is_no_file_is_refused_before_anything_is_asked() {
     desk.login().await.is(1, &["it is a device, not a file"]);
     desk.cleared();
     desk.link(FILE, "nothing/there");
-    desk.login().await.is(1, &["is a link that leads nowhere"]);
+    desk.login().await.is(1, &["is a broken symbolic link"]);
     desk.cleared();
     fs::create_dir(&file).expect("made");
     desk.login().await.is(1, &["it is a directory, not a file"]);
@@ -99,6 +99,6 @@ async fn a_full_disk_keeps_the_login_before() {
          {login}; code=$?; cmp before small/ringmaster/credentials.json || exit 8; ls -A small/ringmaster; exit $code"
     );
     let Some(ended) = desk.on_a_small_disk(64, &script).await else { return };
-    ended.is(1, &["No space left on device", "hint: make room"]);
+    ended.is(1, &["No space left on device", "hint: free up space"]);
     assert_eq!(String::from_utf8_lossy(&ended.out), "credentials.json\nlock\n");
 }

@@ -94,7 +94,7 @@ async fn a_block_device_is_stored_and_written_as_a_whole() {
         let exclusive = rustix::fs::OFlags::EXCL.bits().cast_signed();
         let held = fs::File::options().read(true).custom_flags(exclusive).open(&device);
         let _held = held.expect("nobody else has it");
-        desk.run(&["get", "-f", "/other", &device]).await.is(1, &["busy", "hint: end what uses it first"]);
+        desk.run(&["get", "-f", "/other", &device]).await.is(1, &["busy", "hint: stop the program that uses it"]);
     }
     desk.run(&["get", "-f", "/other", &device]).await.is(0, &[]);
     let mut start = vec![0; 1 << 20];
@@ -152,7 +152,7 @@ async fn links_holes_and_second_names_are_stored_as_files() {
     desk.run(&["put", "t", "/x"]).await.is(2, &["use -r"]);
 
     let ended = desk.run(&["put", "-r", "t", "/t"]).await;
-    ended.is(0, &["passed over t/link: it is a link", "passed over t/pipe: it is a pipe", "passed over t/socket"]);
+    ended.is(0, &["skipped t/link: it is a link", "skipped t/pipe: it is a pipe", "skipped t/socket"]);
     let listed = desk.cluster.get(0, "/list?path=/t").await.1;
     let mut names: Vec<&str> =
         listed["files"].as_array().expect("files").iter().filter_map(|stat| stat["path"].as_str()).collect();
@@ -182,7 +182,7 @@ async fn what_may_not_be_read_is_told_and_the_rest_stored() {
         command.uid(65534).gid(65534);
     }
     command.args(["put", "-r", "t", "/t"]);
-    finish(command).await.is(1, &["cannot read t/shut: Permission denied", "1 of them was not done"]);
+    finish(command).await.is(1, &["cannot read t/shut: Permission denied", "1 item failed"]);
     assert!(desk.is_stored("/t/open").await && !desk.is_stored("/t/shut").await);
 }
 
@@ -227,7 +227,7 @@ async fn what_is_damaged_on_its_way_is_noticed() {
     for put in [&["put", "content", "/a"][..], &["put", "/dev/stdin", "/a"]] {
         let mut command = desk.ringmaster(put);
         command.env("RINGMASTER_URL", &url).stdin(fs::File::open(desk.at("content")).expect("there"));
-        finish(command).await.is(1, &["do not have the digest", "hint: do it again"]);
+        finish(command).await.is(1, &["do not have the digest", "hint: try again"]);
         assert!(!desk.is_stored("/a").await, "nothing is stored");
     }
     // More than what is read twice.

@@ -14,12 +14,12 @@ async fn what_is_no_file_is_neither_sent_nor_deleted() {
     desk.link("t/out", desk.at("secret"));
     desk.pipe("t/pipe");
     let ended = desk.run(&["sync", "t", ":/t"]).await;
-    ended.is(0, &["passed over t/link: it is a link", "passed over t/out", "passed over t/pipe: it is a pipe"]);
-    assert_eq!(String::from_utf8_lossy(&ended.out), "sent a\nsent 1 files (5), 0 were the same, deleted 0\n");
+    ended.is(0, &["skipped t/link: it is a link", "skipped t/out", "skipped t/pipe: it is a pipe"]);
+    assert_eq!(String::from_utf8_lossy(&ended.out), "sent a\nsent 1 file (5 B), 0 unchanged, deleted 0\n");
 
     // Nothing of that is in the cluster, and it stays all the same.
     let ended = desk.run(&["sync", ":/t", "t", "--delete"]).await;
-    ended.is(0, &["left t/link alone", "left t/out alone", "left t/pipe alone"]);
+    ended.is(0, &["not deleting t/link", "not deleting t/out", "not deleting t/pipe"]);
     assert!(is_pipe(&desk.at("t/pipe")) && desk.at("secret/b").exists());
     desk.is_tidy();
 }
@@ -36,7 +36,7 @@ async fn nothing_is_written_through_what_is_no_file() {
     desk.link("t/a", desk.at("mine"));
     desk.link("t/d", desk.at("elsewhere"));
     let ended = desk.run(&["sync", ":/t", "t", "--delete"]).await;
-    ended.is(1, &["cannot go to t/a, which is a link", "cannot go to t/d, which is a link", "nothing was deleted"]);
+    ended.is(1, &["to t/a, which is a link", "to t/d, which is a link", "nothing was deleted"]);
     assert_eq!(
         (desk.read("mine"), desk.read("elsewhere/b"), desk.read("t/c")),
         (b"mine".into(), b"mine".into(), b"new".into())

@@ -43,7 +43,8 @@ impl Content {
     /// The identity of a partial download, or `None` if it is not to be resumed.
     fn resume_key(&self) -> Option<String> {
         let etag = self.etag.as_ref().filter(|_| self.size >= MIN_RESUMABLE_BYTES)?;
-        // A power cut can leave holes in a partial file. Without a digest to find them, it is trusted until the next boot.
+        // A power cut can leave holes in a partial file. Without a digest to find them, it is trusted until
+        // the next boot. Only Linux has a boot id, so elsewhere such a download starts again.
         let proof = self.sha256.clone().or_else(|| std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok())?;
         Some(format!("{etag} {} {proof}", self.size))
     }

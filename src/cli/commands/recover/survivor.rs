@@ -176,7 +176,7 @@ fn standing(dir: &Path) -> Result<Standing, CliError> {
             .hint("keep it as it is, and name the data_dir of a directory node or the folder of `ringmaster serve`"));
     }
     recovery::standing(dir)?.ok_or_else(|| {
-        CliError::refused(format!("{shown} holds no directory node: it has no node.json"))
+        CliError::refused(format!("{shown} contains no directory node: it has no node.json"))
             .hint("check the path, and that its disk is mounted")
             .hint("if no node has survived, restore a backup: ringmaster restore BACKUP --index-only --config FILE")
     })

@@ -76,8 +76,8 @@ pub(super) async fn run(
     progress.begin(format!("reading {}", backup.display()), 0);
     let index = Arc::new(blocking(move || Index::open(&backup)).await?);
     folder.belongs(&index.head)?;
-    let cluster_id =
-        ClusterId::parse(&index.head.cluster_id).ok_or_else(|| CliError::refused("the index names no cluster"))?;
+    let cluster_id = ClusterId::parse(&index.head.cluster_id)
+        .ok_or_else(|| CliError::refused("the index has no valid cluster ID"))?;
     let servers = query::servers(&*index).map_err(anyhow::Error::from)?;
     let dir = target.config.node.data_dir.clone();
     let standing = recovery::standing(&dir)?;
@@ -115,16 +115,16 @@ fn occupied(dir: &Path, found: Option<ClusterId>, wanted: ClusterId) -> CliError
         Some(found) if found == wanted => CliError::refused(format!("{shown} still holds an index of this cluster"))
             .hint(format!("it may be newer than the backup: see `ringmaster cluster recover {shown}`")),
         Some(found) => {
-            CliError::refused(format!("the backup is of another cluster ({wanted}) than {shown}, which holds {found}"))
-                .hint("a node that starts without its index founds a new cluster")
+            CliError::refused(format!("the backup is from another cluster ({wanted}); {shown} holds {found}"))
+                .hint("a node that starts without its index creates a new cluster")
         }
-        None => CliError::refused(format!("{shown} belongs to a node that waits for a cluster")),
+        None => CliError::refused(format!("{shown} belongs to a node that is waiting to join a cluster")),
     };
     error.hint("nothing was changed; to restore the backup here, stop the node and move that folder aside")
 }
 
 fn foreign(evidence: &str) -> CliError {
-    CliError::refused(format!("the backup is of another cluster: {evidence}"))
+    CliError::refused(format!("the backup is from another cluster: {evidence}"))
         .hint("nothing was changed; give the configuration and the secret of the cluster that was backed up")
 }
 
@@ -145,7 +145,7 @@ async fn restore(
     let local = survey::local_file_server(path).and_then(|(_, stamp)| stamp.cluster_id);
     let mut owners = surveyed.iter().filter_map(|server| server.cluster_id).chain(local);
     if let Some(other) = owners.find(|owner| *owner != cluster_id) {
-        return Err(foreign(&format!("it is of {cluster_id}, and a file server belongs to {other}")));
+        return Err(foreign(&format!("it is from {cluster_id}, but a file server belongs to {other}")));
     }
     if rewrapped.is_some() && !surveyed.iter().any(|server| server.cluster_id.is_some()) {
         return Err(foreign("it has another secret, and none of its file servers accepts the current one")
@@ -172,7 +172,7 @@ fn data_key(index: &Index, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Opti
     let wrapped = query::data_key(index).map_err(anyhow::Error::from)?;
     let Some(wrapped) = wrapped.filter(|wrapped| unwrap(ring, wrapped).is_none()) else { return Ok(None) };
     let key = old.and_then(|old| unwrap(old, &wrapped)).ok_or_else(|| {
-        foreign("this node's cluster secret does not open it")
+        foreign("this node's cluster secret does not decrypt it")
             .hint("if the secret was changed since the backup, give the earlier one with --old-secret-file")
     })?;
     Ok(Some(wrap(ring.first(), &key, SharedClock::system().random())))
@@ -244,12 +244,9 @@ fn describe(report: &Report) -> String {
     text.extend(report.warnings.iter().map(|warning| format!("warning: {warning}\n")));
     if comparison.compared_servers > 0 {
         text += &format!("files without a copy: {}\n", comparison.missing_files);
-        let missing = lost::lines(&comparison.missing, comparison.missing_files, "--json names them");
+        let missing = lost::lines(&comparison.missing, comparison.missing_files, "--json lists them");
         text.extend(missing.map(|line| format!("  {line}\n")));
-        text += &format!(
-            "copies that no file names: {}, with {} bytes\n",
-            comparison.unnamed_copies, comparison.unnamed_bytes
-        );
+        text += &format!("unreferenced copies: {} ({} bytes)\n", comparison.unnamed_copies, comparison.unnamed_bytes);
     }
     text.extend(comparison.unreachable.iter().map(|(id, why)| format!("file server {id} was not compared: {why}\n")));
     if !comparison.unreachable.is_empty() {

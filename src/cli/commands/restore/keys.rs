@@ -44,7 +44,7 @@ impl Secrets {
     pub(super) fn new(status: &Status, index: &Index, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Self, CliError> {
         let new = status.data_key.as_ref().and_then(DataKey::read).and_then(|wrapped| unwrap(ring, &wrapped));
         let new = new.ok_or_else(|| {
-            CliError::refused("the new cluster has no data key that its secret opens").hint("try again in a moment")
+            CliError::refused("the new cluster has no data key that this secret decrypts").hint("try again in a moment")
         })?;
         let wrapped = query::data_key(index).map_err(anyhow::Error::from)?;
         let old = wrapped.and_then(|wrapped| old.into_iter().chain([ring]).find_map(|ring| unwrap(ring, &wrapped)));

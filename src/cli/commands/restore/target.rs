@@ -15,7 +15,7 @@ pub(super) async fn members(session: &Session, ring: &KeyRing, given: Vec<Url>) 
     }
     let found = session.anonymous()?.member_url(ring.first()).await?;
     found.map(|url| vec![url]).ok_or_else(|| {
-        CliError::refused("the node at --url has another cluster secret, or is of an older release")
+        CliError::refused("the node at --url has a different cluster secret, or runs an older release")
             .hint("give the new cluster's secret, or name the nodes' peer URLs with --members")
     })
 }

@@ -152,7 +152,7 @@ impl Carrier<'_> {
         match download.save(to, Named::ByCluster, here.is_some(), modified).await {
             Ok(content) => Ok(Some(content.size)),
             Err(error) if error.is(Code::VersionConflict) => {
-                Err(error.without_hints().hint("it was changed meanwhile: sync again"))
+                Err(error.without_hints().hint("the file changed during the sync: run it again"))
             }
             Err(error) if here.is_none() => Err(blame_collision(error, to).await),
             Err(error) => Err(error),

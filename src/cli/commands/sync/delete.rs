@@ -53,7 +53,7 @@ impl LeftOver<'_> {
                     (Some(_), _) | (None, None) => continue,
                     (None, Some(What::Other(kind))) => {
                         if self.reports {
-                            Output::note(format_args!("left {} alone: it is {kind}", shown(&at.to)));
+                            Output::note(format_args!("not deleting {}: it is {kind}", shown(&at.to)));
                         }
                         self.trees.keep();
                         continue;

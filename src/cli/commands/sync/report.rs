@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::side::Side;
 use super::trees::At;
-use crate::table::human_size;
+use crate::table::{counted, human_size};
 use ringmaster_protocol::shown::shown;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -37,8 +37,8 @@ impl Action {
             (Self::Fetch, true) => "would fetch",
             (Self::Copy, false) => "copied",
             (Self::Copy, true) => "would copy",
-            (Self::Make, false) => "made",
-            (Self::Make, true) => "would make",
+            (Self::Make, false) => "created",
+            (Self::Make, true) => "would create",
             (Self::Delete, false) => "deleted",
             (Self::Delete, true) => "would delete",
         }
@@ -99,8 +99,9 @@ impl fmt::Display for Summary {
         let Self { files, same, deleted, .. } = self;
         writeln!(
             f,
-            "{} {files} files ({}), {same} were the same, {} {deleted}",
+            "{} {} ({}), {same} unchanged, {} {deleted}",
             word(self.action),
+            counted(*files, "file", "files"),
             human_size(self.bytes),
             word(Action::Delete)
         )

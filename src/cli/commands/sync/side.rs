@@ -45,7 +45,7 @@ impl FromStr for Named {
         if first.starts_with("id:") || (first.ends_with(':') && text.contains('/')) {
             return text.parse().map(Self::Cluster);
         }
-        Err(format!("for the cluster write :/PATH or OWNER:/PATH, for this machine {}", quote(format!("./{text}"))))
+        Err(format!("write :/PATH or OWNER:/PATH for the cluster, or {} for a local path", quote(format!("./{text}"))))
     }
 }
 
@@ -135,7 +135,7 @@ fn of_folder(folder: PathBuf) -> impl Stream<Item = Result<Entry, CliError>> {
 fn stored(stat: Stat) -> Result<Entry, CliError> {
     let place = Place::of(&stat)?;
     let name =
-        place.last().ok_or_else(|| CliError::refused("the node named the root as an entry: ask another node"))?;
+        place.last().ok_or_else(|| CliError::refused("the server listed the root as an entry: try another node"))?;
     let what = if stat.kind == Kind::Directory { What::Directory } else { What::Stored(Box::new(stat)) };
     Ok(Entry { name: name.to_owned(), what })
 }
