@@ -20,23 +20,23 @@ async fn the_examples_of_the_page_work_as_they_are_written() {
     let mut cluster = Cluster::prepare(&Setup::new(3, 2));
     cluster.start_all();
     cluster.wait_ready().await;
-    cluster.admin = cluster.user("ann").await;
+    cluster.admin = cluster.user("admin").await;
     cluster.wait_for_servers(2).await;
 
     let page = page("use/http-api.md");
-    let mut script: String = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    // What was done above, and where this cluster is: a follower answers, and sends uploads on.
-    let first = script.lines().find(|line| line.contains("/signup")).expect("the page signs up").to_owned();
-    assert!(first.contains("\"ann\"") && script.contains(PASSWORD), "ann signs up first: {first}");
-    script = script.replace(&first, "").replace("http://127.0.0.1:3041", cluster.url(cluster.follower().await));
-    script = script.replace("127.0.0.1:4041", &cluster.nodes[0].ports[1].address());
+    let script: String = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    // `shown.rs` runs the examples against `serve`. Here they go to a follower, which redirects uploads.
+    let script = script
+        .replace("http://127.0.0.1:7400", cluster.url(cluster.follower().await))
+        .replace("127.0.0.1:7402", &cluster.nodes[0].ports[1].address())
+        .replace("~/drive", &cluster.dir.path().display().to_string());
     assert!(script.matches("curl").count() > 10, "the examples were not found: {script}");
     let here = tempfile::TempDir::new().expect("a directory");
     let mut bash = Command::new("bash");
     bash.args(["-euxo", "pipefail", "-c", &script]).current_dir(here.path());
     let binary = std::path::Path::new(env!("CARGO_BIN_EXE_ringmaster")).parent().expect("a folder").display();
     bash.env("PATH", format!("{binary}:{}", std::env::var("PATH").unwrap_or_default()));
-    bash.env("RINGMASTER_CLUSTER_DIR", cluster.dir.path()).env("no_proxy", "*");
+    bash.env("RINGMASTER_PASSWORD", PASSWORD).env("no_proxy", "*");
     let output = bash.output().expect("bash runs");
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stdout));
@@ -143,7 +143,7 @@ async fn who_may_call_and_how_it_is_answered_is_as_the_document_says() {
         let security = &operation.told["security"][0];
         if security.is_null() {
             let names_one =
-                ["/login", "/link/{link}"].contains(&operation.path.as_str()) || operation.path.starts_with("/oidc/");
+                operation.path == "/login" || ["/link/", "/oidc/"].iter().any(|it| operation.path.starts_with(it));
             assert!(without < 400 || names_one, "{name} is open to anyone: {without}");
             continue;
         }

@@ -99,10 +99,15 @@ fn page(name: &str) -> String {
 }
 
 #[test]
-fn every_command_of_the_http_page_runs() {
-    let desk = Desk::new();
-    desk.run("up", "scripts/cluster up --no-build");
-    desk.run("http-api.md", &commands(&page("docs/use/http-api.md"), &[]));
+fn the_local_cluster_starts_and_stores_a_file() {
+    let commands = "scripts/cluster up --no-build
+        eval \"$(scripts/cluster env)\"
+        export RINGMASTER_PASSWORD='correct horse battery'
+        ringmaster signup ann --secret-file \"$RINGMASTER_CLUSTER_DIR/cluster.secret\"
+        ringmaster login ann
+        echo hello | ringmaster put - /a
+        test \"$(ringmaster cat /a)\" = hello";
+    Desk::new().run("up", commands);
 }
 
 /// A `ringmaster serve` that is killed when dropped.
@@ -115,7 +120,7 @@ impl Drop for Server {
 }
 
 #[test]
-fn the_tour_of_the_command_line_runs_against_serve() {
+fn the_examples_of_the_command_line_and_http_pages_run_against_serve() {
     let (desk, ports) = (Desk::new(), Port::take_all(&[0, 1, 2, 3, 100, 103]));
     let mut serve = Command::new(ringmaster_harness::this_release());
     serve.args(["--json", "serve", "--port", &ports[0].number().to_string()]).arg(desk.home.path().join("drive"));
@@ -127,4 +132,10 @@ fn the_tour_of_the_command_line_runs_against_serve() {
     let tour = commands(&page("docs/use/cli.md"), &["Tour"]);
     assert!(tour.lines().count() > 30, "the tour was not found");
     desk.run("cli.md", &[READER, &login, &tour].concat());
+
+    let examples = commands(&page("docs/use/http-api.md"), &[])
+        .replace("127.0.0.1:7400", &ports[0].address())
+        .replace("127.0.0.1:7402", &ports[2].address())
+        .replace("~/drive", &desk.home.path().join("drive").display().to_string());
+    desk.run("http-api.md", &[login, examples].concat());
 }

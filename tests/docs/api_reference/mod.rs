@@ -92,7 +92,7 @@ fn page_and_document_agree_on_who_may_call_and_under_a_key() {
             wrong.push(format!("{:?}: {:?} on the page, {scheme:?} in the document", row.call, row.who));
         }
         let refused = operation["responses"]["403"]["description"].as_str().unwrap_or_default();
-        if (row.who == "admin") != refused.contains("no admin") {
+        if (row.who == "admin") != refused.contains("not an admin") {
             wrong.push(format!("{:?}: {:?} on the page, and 403 is {refused:?}", row.call, row.who));
         }
         let parameters = operation["parameters"].as_array().cloned().unwrap_or_default();

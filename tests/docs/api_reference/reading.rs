@@ -47,7 +47,7 @@ pub(crate) struct Row {
 pub(crate) fn page() -> Vec<Row> {
     let page = source("docs/use/http-api.md");
     let (open, internal) = page
-        .split_once("\n## Calls between the parts of a cluster\n")
+        .split_once("\n## Internal calls\n")
         .expect("the page has the calls between the parts");
     let mut rows = Vec::new();
     for (text, is_internal) in [(open, false), (internal, true)] {

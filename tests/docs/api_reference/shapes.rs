@@ -6,6 +6,7 @@ use ringmaster::protocol::{accounts, api, groups, keys, properties, retention, s
 use super::schema::Shapes;
 
 mod cluster;
+mod links;
 
 const TIME: &str = "2026-11-23T05:00:00.000Z";
 
@@ -26,6 +27,7 @@ pub(crate) fn check(shapes: &mut Shapes<'_>) {
     of_uploads(shapes);
     of_locks(shapes);
     cluster::check(shapes);
+    links::check(shapes);
 }
 
 fn of_accounts(shapes: &mut Shapes<'_>) {
@@ -51,7 +53,10 @@ fn of_accounts(shapes: &mut Shapes<'_>) {
     };
     shapes.answer("AuditEntry", &entry, &accounts::AuditEntry { by: None, ..entry.clone() });
     let audit = accounts::Audit { entries: vec![entry], next: Some(1) };
-    shapes.answer("Audit", &audit, &accounts::Audit { entries: Vec::new(), next: None });
+    let report = |audit| ringmaster_protocol::accounts::AuditReport::new(audit, [(text(), text())].into());
+    shapes.answer("Audit", &report(audit), &report(accounts::Audit { entries: Vec::new(), next: None }));
+    let endpoints = ringmaster_protocol::accounts::Endpoints::new;
+    shapes.answer("Endpoints", &endpoints(Some(text())), &endpoints(None));
     let session = accounts::SessionInfo {
         session_id: text(),
         created_at: time(),

@@ -103,7 +103,8 @@ fn of_servers(shapes: &mut Shapes<'_>) {
     let ring = |servers| {
         admin::RingStatus::new(api::Ring { copies: 2, order: vec![1], servers }, 1, vec![machine.clone()], vec![text()])
     };
-    shapes.answer("Ring", &ring(vec![server]), &ring(Vec::new()));
+    let report = |status| ringmaster_protocol::admin::RingReport::new(status, [("1".to_owned(), 1)].into());
+    shapes.answer("Ring", &report(ring(vec![server])), &report(ring(Vec::new())));
     shapes.words::<api::ServerState>("ServerState");
 }
 
