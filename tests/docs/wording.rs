@@ -84,7 +84,8 @@ fn text_for_users_has_no_retired_terms() {
     let mut check = |name: &str, text: &str| {
         wrong.extend(retired_terms(text).into_iter().map(|term| format!("{name}: {term}")));
     };
-    for name in pages().into_iter().chain(["docs/openapi.json", "src/api/web/page/words/en.js"].map(String::from)) {
+    let labels = files("src/api/web/page/words", ".js");
+    for name in pages().into_iter().chain(labels).chain(["docs/openapi.json".to_owned()]) {
         check(&name, &page(&name));
     }
     for name in files("src", ".rs").into_iter().filter(|name| is_product_code(name)) {
