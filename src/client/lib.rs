@@ -15,6 +15,7 @@ mod download;
 mod error;
 mod groups;
 mod known_cluster;
+mod links;
 mod liveness;
 mod member_url;
 mod members;

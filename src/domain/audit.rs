@@ -138,7 +138,10 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
             let bound = make.bound_to.as_ref().map(|file| format!(" {}", named(file))).unwrap_or_default();
             let terms = make.terms.as_ref().map_or_else(String::new, |terms| {
                 let password = if terms.password_hash.is_some() { " password" } else { "" };
-                password.to_owned() + &terms.downloads.map(|most| format!(" downloads={most}")).unwrap_or_default()
+                let downloads = terms.downloads.map(|most| format!(" downloads={most}"));
+                let uploads =
+                    terms.uploads.map(|it| format!(" upload-only files={} bytes={}", it.max_files, it.max_bytes));
+                password.to_owned() + &downloads.or(uploads).unwrap_or_default()
             });
             of(make.user, "key.make", make.access_key.to_string(), format!("{may}{bound}{terms}"))
         }

@@ -40,6 +40,15 @@ choice! {
             password: Option<String> = 5,
             downloads: Option<u32> = 6,
         } = 6,
+        /// As for a key.
+        UploadLink {
+            name: String = 1,
+            folder: Option<FileRef> = 2,
+            expires_at: Option<WallTime> = 3,
+            password: Option<String> = 4,
+            max_files: u32 = 5,
+            max_bytes: u64 = 6,
+        } = 7,
     }
 }
 

@@ -18,6 +18,8 @@ pub struct Scope {
     /// its user does.
     pub bound_to: Option<FileId>,
     pub permission: Permission,
+    /// The key is an upload link: it creates files in `bound_to` within the link's limits, and changes nothing else.
+    pub upload_only: bool,
 }
 
 impl Scope {

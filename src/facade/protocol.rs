@@ -83,6 +83,12 @@ pub mod keys {
     pub use ringmaster_protocol::keys::{KeyInfo, Keys, LinkQuery, MadeKey, MakeKey, Visit, key_of, link_of};
 }
 
+pub mod links {
+    pub use ringmaster_protocol::links::{
+        GivenShare, GivenShares, LinkInfo, LinkKind, Links, MakeUploadLink, UploadLimits, UploadReceipt,
+    };
+}
+
 pub mod problem {
     pub use ringmaster_protocol::problem::{Code, MEDIA_TYPE, Problem};
 }

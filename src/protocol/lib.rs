@@ -17,6 +17,7 @@ pub mod inventory;
 pub mod join;
 pub mod key_ring;
 pub mod keys;
+pub mod links;
 pub mod member_url;
 pub mod node_proof;
 pub mod problem;

@@ -52,6 +52,7 @@ const BODIES: &[(&str, Reader)] = readers! {
     "LogIn": accounts::LogIn,
     "MakeInvite": accounts::MakeInvite,
     "MakeKey": keys::MakeKey,
+    "MakeUploadLink": crate::links::MakeUploadLink,
     "Mkdir": api::Mkdir,
     "Move": api::Move,
     "PolicyChange": admin::PolicyChange,

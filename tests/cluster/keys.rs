@@ -189,7 +189,7 @@ async fn a_link_opens_one_file_or_folder_without_an_account() {
         let (status, page) = follow(node, &folder).await;
         let page = String::from_utf8(page).expect("text");
         assert!(status == 200 && page.contains("a&lt;b&gt;.txt") && page.contains("?path=/deep\""), "{page}");
-        assert!(!page.contains("private") && !page.contains("bob"), "{page}");
+        assert!(!page.contains("private") && page.contains("Shared by bob"), "{page}");
     }
     assert_eq!(follow(1, &format!("{folder}?path=/deep/c.txt")).await, (200, b"bytes".to_vec()));
     assert!(follow(1, &format!("{folder}?path=/deep")).await.1.starts_with(b"<!doctype html>"));

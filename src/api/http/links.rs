@@ -1,13 +1,15 @@
-//! `/link/…`: a file or a folder by its url alone, for whoever has it.
+//! `/link/…`: public links, for visitors without an account.
 //!
-//! A link is an access key in a url. So it reads what it is bound to for as long as it holds and its maker may read that, at any
-//! node, and is listed and revoked as keys are.
+//! A link is an access key in a URL. It works at any node, for as long as the key is valid and its creator has access to the
+//! item. A browser gets a page; every other client gets the bytes of a file from the same URL.
 //!
-//! One that asks for a password, or counts its downloads, opens a page first. A `POST` from there gives the browser a pass for an
-//! hour, as a cookie for this link alone, and sends it on to the file. So a chat that looks at what a url is uses nothing up,
-//! and a download that breaks off goes on.
+//! A link with a password or a download limit first shows a form, and no preview. Posting the form sets a cookie that admits
+//! the visitor to this link for an hour. So a chat program that fetches the URL uses up no download, and an interrupted
+//! download can resume.
 
+mod natural;
 mod pages;
+pub(super) mod upload;
 
 use std::sync::Arc;
 
@@ -15,6 +17,7 @@ use axum::extract::{Path, Request, State};
 use axum::http::{Extensions, HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use percent_encoding::utf8_percent_encode;
+use serde::Deserialize;
 
 use super::App;
 use super::read::content;
@@ -27,13 +30,24 @@ use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::accounts::{Link, no_link};
 use ringmaster_directory::service::caller::{Caller, Proof, SecretKey};
 use ringmaster_directory::service::files::{Paging, path_ref};
+use ringmaster_domain::query::{MAX_PAGE, Page};
+use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::FileRef;
 use ringmaster_protocol::keys::{LinkQuery, Visit, key_of};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::visit::{COOKIE, LIFETIME_MS};
 
-/// Entries of one page.
-const PAGE: usize = 500;
+/// A folder page shows up to 5,000 entries. The directory lists by bytes, so a larger folder is sorted page by page.
+const LISTINGS_PER_PAGE: usize = 5;
+
+const DOWNLOAD_LIMIT_REACHED: &str = "this link has reached its download limit: ask the sender for a new one";
+
+#[derive(Deserialize)]
+pub(crate) struct Format {
+    /// Send the bytes of a file to a browser too.
+    #[serde(default)]
+    raw: bool,
+}
 
 pub(crate) async fn open(
     State(node): State<App>,
@@ -42,9 +56,10 @@ pub(crate) async fn open(
     headers: HeaderMap,
     extensions: Extensions,
     Query(asked): Query<LinkQuery>,
+    Query(format): Query<Format>,
 ) -> Response {
     let is_person = is_person(&headers);
-    let followed = follow(&node, &link, (method, headers), &extensions, asked).await;
+    let followed = follow(&node, &link, (method, headers), &extensions, (asked, format.raw)).await;
     told(followed.unwrap_or_else(|error| refused(error, is_person, false)))
 }
 
@@ -56,6 +71,14 @@ pub(crate) async fn visit(State(node): State<App>, Path(link): Path<String>, req
 
 fn is_person(headers: &HeaderMap) -> bool {
     headers.get(header::ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"))
+}
+
+/// Whether a browser loads the URL in a tab. `text/html` alone does not tell: Java's HTTP client sends it by default.
+fn is_navigation(headers: &HeaderMap) -> bool {
+    let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
+    is_person(headers)
+        && accept.contains("application/xhtml+xml")
+        && headers.get("sec-fetch-dest").is_none_or(|destination| destination == "document")
 }
 
 /// What somebody goes on to is told nothing of the link.
@@ -76,64 +99,96 @@ async fn follow(
     link: &str,
     (method, headers): (Method, HeaderMap),
     extensions: &Extensions,
-    asked: LinkQuery,
+    (asked, raw): (LinkQuery, bool),
 ) -> ApiResult<Response> {
     let caller = visitor(node, link, extensions)?;
-    let Link { top, terms, .. } = caller.link(cookie(&headers, COOKIE)).await?;
-    let mut stat = caller.stat(FileRef::Id(top)).await?;
+    let Link { top, sender, terms, uploads, has_password, .. } = caller.link(cookie(&headers, COOKIE)).await?;
+    let mut stat = caller.stat(FileRef::Id(top)).await.map_err(as_no_link)?;
     if let Some(terms) = terms {
         if !terms.is_open() {
-            return Err(no_link());
+            return Err(ApiError::new(Code::NotFound, DOWNLOAD_LIMIT_REACHED));
         }
         if !is_person(&headers) {
-            let detail = "this link asks for a password, or counts its downloads: open it in a browser, or have \
-                          `curl -L -b '' -d password=… -o FILE URL` fetch it";
+            let detail = "this link has a password or a download limit: open it in a browser, or run \
+                          `curl -L -b '' -d password=… -o FILE URL`";
             return Err(ApiError::new(Code::Forbidden, detail));
         }
         let visitor = format!("{:032x}", node.clock.random_u128());
-        return Ok(pages::page(pages::gate(&stat, &terms, &visitor)));
+        return Ok(pages::page(pages::gate(&stat, &sender, &terms, &visitor)));
     }
-    let depth = stat.path.components().len();
+    if let Some(limits) = uploads {
+        if asked != LinkQuery::default() || raw {
+            return Err(ApiError::new(Code::Forbidden, "this link accepts uploads only"));
+        }
+        return Ok(pages::page(pages::upload(&stat, &sender, &limits, has_password)));
+    }
+    let shared = pages::Shared { sender: &sender, depth: stat.path.components().len() };
     if let Some(inside) = asked.path.as_deref().filter(|path| *path != "/") {
         let path = format!("{}/{}", stat.path.to_string().trim_end_matches('/'), inside.trim_start_matches('/'));
         stat = caller.stat(FileRef::Path(path_ref(&path, Some(&stat.owner))?)).await?;
     }
     if stat.content.is_some() {
+        if asked.download.is_none() && !raw && is_navigation(&headers) {
+            return Ok(pages::page(pages::file(&stat, shared)));
+        }
         let mut response = content(&caller, FileRef::Id(stat.file_id), None, method, headers).await?;
         let kept_as = match &asked.download {
             Some(name) => attachment(name)?,
             None => disposition("inline", name_of(&stat))?,
         };
         response.headers_mut().insert(header::CONTENT_DISPOSITION, kept_as);
+        response.headers_mut().append(header::VARY, HeaderValue::from_static("accept, sec-fetch-dest"));
         return Ok(response);
     }
     if asked.download.is_some() {
         return archive(caller, &stat, None, asked.download).await;
     }
-    let page = caller.list(FileRef::Id(stat.file_id), Paging { cursor: asked.cursor, limit: PAGE }).await?;
-    Ok(pages::page(pages::folder(&stat, depth, &page)))
+    let page = sorted_page(&caller, &stat, asked.cursor).await?;
+    Ok(pages::page(pages::folder(&stat, shared, &page)))
+}
+
+/// An item in the trash, or one that the link's creator can no longer read, looks like a revoked link.
+fn as_no_link(error: ApiError) -> ApiError {
+    if error.code == Code::NotFound { no_link() } else { error }
+}
+
+/// The entries of one HTML page: folders first, then in natural order.
+async fn sorted_page(caller: &Caller, folder: &Stat, cursor: Option<String>) -> ApiResult<Page> {
+    let mut page = Page { stats: Vec::new(), next: cursor };
+    for _ in 0..LISTINGS_PER_PAGE {
+        let part =
+            caller.list(FileRef::Id(folder.file_id), Paging { cursor: page.next.take(), limit: MAX_PAGE }).await?;
+        page.stats.extend(part.stats);
+        page.next = part.next;
+        if page.next.is_none() {
+            break;
+        }
+    }
+    page.stats.sort_by_cached_key(|entry| (entry.content.is_some(), natural::key(name_of(entry))));
+    Ok(page)
 }
 
 async fn let_in(node: &App, link: &str, request: Request) -> ApiResult<Response> {
     let caller = visitor(node, link, request.extensions())?;
     let shown = cookie(request.headers(), COOKIE).map(str::to_owned);
-    let mut visit = Visit::default();
+    let (mut visit, mut wants_page) = (Visit::default(), false);
     let body = read_bounded(node, request, STRANGERS_BYTES).await?;
     for (name, value) in url::form_urlencoded::parse(body.bytes()) {
         match &*name {
             "password" => visit.password = Some(value.into_owned()),
             "visitor" => visit.visitor = Some(value.into_owned()),
+            "then" => wants_page = value == "page",
             _ => {}
         }
     }
     drop(body);
     let found = caller.link(shown.as_deref()).await?;
     let pass = caller.visit(&found, visit).await?;
-    let stat = caller.stat(FileRef::Id(found.top)).await?;
-    // A folder is looked at first.
-    let on = match &stat.content {
-        Some(_) => format!("/link/{link}?download={}", utf8_percent_encode(name_of(&stat), PLAIN)),
-        None => format!("/link/{link}"),
+    let stat = caller.stat(FileRef::Id(found.top)).await.map_err(as_no_link)?;
+    let on = if stat.content.is_some() && !wants_page {
+        format!("/link/{link}?download={}", utf8_percent_encode(name_of(&stat), PLAIN))
+    } else {
+        format!("/link/{link}")
     };
     let mut response = StatusCode::SEE_OTHER.into_response();
     let headers = response.headers_mut();

@@ -8,10 +8,12 @@ use super::entries::listing;
 use super::request::{Json, Keyed, Query, file_ref, paging};
 use super::view;
 use crate::error::HttpResult;
+use ringmaster_directory::error::ApiError;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::{FileId, Permission, query};
 use ringmaster_protocol::accounts::LeaveShare;
-use ringmaster_protocol::api::{FileName, Listing};
+use ringmaster_protocol::api::{FileName, Kind, Listing};
+use ringmaster_protocol::links::{GivenShare, GivenShares};
 use ringmaster_protocol::sharing::{
     AnswerShare, Granted, Share, ShareInfo, SharePermission, Shares, Unshare, WaitingShare, WaitingShares,
 };
@@ -33,6 +35,23 @@ pub(crate) async fn shares(caller: Caller, Query(name): Query<FileName>) -> Http
         waits: share.waits,
     };
     Ok(Body(Shares { shares: caller.shares(file_ref(&name)?).await?.into_iter().map(shown).collect() }))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct GivenQuery {
+    cursor: Option<String>,
+}
+
+/// The files and directories that the caller has shared.
+pub(crate) async fn given(caller: Caller, Query(asked): Query<GivenQuery>) -> HttpResult<Body<GivenShares>> {
+    let from = asked.cursor.map_or(Ok(0), |cursor| cursor.parse::<u64>());
+    let from = from.map_err(|_| ApiError::invalid("the cursor is not valid: list from the beginning"))?;
+    let page = caller.given_shares(FileId(from)).await?;
+    let shown = |share: query::GivenShare| {
+        let kind = if share.is_directory { Kind::Directory } else { Kind::File };
+        GivenShare::new(share.file_id.0, share.path.to_string(), kind, share.with)
+    };
+    Ok(Body(GivenShares::new(page.shares.into_iter().map(shown).collect(), page.next.map(|id| id.0.to_string()))))
 }
 
 /// What others have shared with the caller.

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::error::ApiError;
-use ringmaster_domain::UserId;
+use ringmaster_domain::{AccessKey, UserId};
 use ringmaster_protocol::problem::Code;
 use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Gauge, Metrics};
 
@@ -76,6 +76,26 @@ struct Of {
 /// What a node has in hand, by class.
 pub struct Shedding {
     classes: Vec<(Class, Arc<Limit>)>,
+    /// The number of uploads in progress, for each upload link that has any.
+    link_uploads: Mutex<HashMap<AccessKey, u32>>,
+}
+
+/// Uploads in progress through one link at one node: two for each of four visitors' pages.
+const MAX_LINK_UPLOADS: u32 = 8;
+
+/// One upload in progress through a link.
+pub(crate) struct LinkUploadSlot<'a> {
+    counts: &'a Mutex<HashMap<AccessKey, u32>>,
+    link: AccessKey,
+}
+
+impl Drop for LinkUploadSlot<'_> {
+    fn drop(&mut self) {
+        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(count) = counts.remove(&self.link).filter(|count| *count > 1) {
+            counts.insert(self.link, count - 1);
+        }
+    }
 }
 
 struct Limit {
@@ -126,8 +146,8 @@ impl Limit {
         let own = now.users.entry(user).or_default();
         if *own >= free.div_ceil(self.class.left_to_others()) {
             let detail = format!(
-                "you have as many {} in hand as this node leaves to one user, and nothing was done: try again in a second, or \
-                 use another node",
+                "you have reached this node's per-user limit on concurrent {}, and nothing was done: try again in a \
+                 second, or use another node",
                 self.class.name()
             );
             return Err(ApiError::new(Code::Overloaded, detail));
@@ -141,8 +161,8 @@ impl Limit {
         if now.all >= self.most {
             self.shed.inc();
             let detail = format!(
-                "this node has as many {} in hand as it takes, and nothing was done: try again in a second, or use another \
-                 node",
+                "this node has reached its limit on concurrent {}, and nothing was done: try again in a second, or use \
+                 another node",
                 self.class.name()
             );
             return Err(ApiError::new(Code::Overloaded, detail));
@@ -218,18 +238,32 @@ impl Drop for InFlightRequest {
 
 impl Shedding {
     pub(crate) fn new(rules: &ringmaster_config::Shedding, metrics: &Metrics) -> Self {
-        let shown: Family<Of, Gauge> =
-            metrics.gauges("ringmaster_requests_in_hand", "Requests that are not answered yet, by class");
+        let shown: Family<Of, Gauge> = metrics.gauges("ringmaster_requests_in_hand", "Requests in flight, by class");
         let shed: Family<Of, Counter> = metrics.counters(
             "ringmaster_requests_shed_total",
-            "Requests that were refused because as many of their class, or of their user's, were in hand as may be",
+            "Requests rejected because their class or their user had reached the limit on requests in flight",
         );
         let limit = |class: Class| {
             let of = Of { class: class.name() };
             let (shown, shed) = (shown.get_or_create(&of).clone(), shed.get_or_create(&of).clone());
             (class, Arc::new(Limit { class, most: class.most(rules), now: Mutex::default(), shown, shed }))
         };
-        Self { classes: Class::LIMITED.into_iter().map(limit).collect() }
+        Self { classes: Class::LIMITED.into_iter().map(limit).collect(), link_uploads: Mutex::default() }
+    }
+
+    /// Counts an upload through a link until the result is dropped.
+    ///
+    /// # Errors
+    /// When the link has [`MAX_LINK_UPLOADS`] in progress at this node.
+    pub(crate) fn begin_link_upload(&self, link: AccessKey) -> Result<LinkUploadSlot<'_>, ApiError> {
+        let mut counts = self.link_uploads.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = counts.entry(link).or_default();
+        if *count >= MAX_LINK_UPLOADS {
+            let detail = format!("this link accepts {MAX_LINK_UPLOADS} uploads at a time: try again in a moment");
+            return Err(ApiError::new(Code::TooManyRequests, detail));
+        }
+        *count += 1;
+        Ok(LinkUploadSlot { counts: &self.link_uploads, link })
     }
 
     /// A place for one more. What is not limited needs none. Where half of the places are taken `user` finds out whose the

@@ -24,7 +24,7 @@ impl Change<'_> {
         extent: Extent,
     ) -> Result<(), Stop> {
         let taken = tables::content(self.store, id)?.is_some();
-        require(!taken, RejectionKind::StaleReceipt, "a content of this id is there: use a fresh blob id")?;
+        require(!taken, RejectionKind::StaleReceipt, "content with this id already exists: use a new blob id")?;
         self.enlist(id.start(), &extent)?;
         let content = Content { made_for, refs: 1, state: ContentState::Sealed, layout: Layout::One(extent), part_of };
         Ok(tables::put_content(self.store, id, &content)?)
@@ -34,7 +34,7 @@ impl Change<'_> {
     pub(crate) fn name_content(&mut self, id: ContentId) -> Result<Content, Stop> {
         let mut content = tables::known_content(self.store, id)?;
         if content.is_dead() {
-            return Err(astray(format!("content {id} is named and dead")));
+            return Err(astray(format!("content {id} is referenced but marked as deleted")));
         }
         content.refs = content.refs.saturating_add(1);
         tables::put_content(self.store, id, &content)?;

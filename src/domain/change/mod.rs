@@ -17,6 +17,7 @@ mod restored;
 mod servers;
 mod sessions;
 mod sweeps;
+mod upload_link;
 mod uploads;
 mod versions;
 

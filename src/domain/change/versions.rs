@@ -43,6 +43,7 @@ impl Change<'_> {
         let reached = match found {
             Found::Nothing(spot) => {
                 let first = file(Version(1));
+                self.count_link_upload(first.size)?;
                 self.use_room(spot.owner, first.size, 1)?;
                 let mut entry = self.create(&spot, EntryKind::File(Box::new(File::new(first))))?;
                 if let Some(new) = locked {
@@ -55,7 +56,7 @@ impl Change<'_> {
         let retained = self.retained(&reached)?;
         let Reached { mut entry, path, access, above, .. } = reached;
         let Some(mut known) = entry.file().cloned() else {
-            return Err(astray(format!("entry {} is no file", entry.file_id)));
+            return Err(astray(format!("entry {} is not a file", entry.file_id)));
         };
         let next = file(known.current.version.next());
         self.supersede(&mut entry, &mut known, next, &retained, Self::use_room)?;
@@ -78,7 +79,7 @@ impl Change<'_> {
         break_locks: bool,
     ) -> Result<Outcome, Stop> {
         let (Some(from), Some(mut to)) = (source.entry.file().cloned(), destination.entry.file().cloned()) else {
-            return Err(astray(format!("entry {} is moved into a version, and is no file", source.entry.file_id)));
+            return Err(astray(format!("entry {} is moved into a version but is not a file", source.entry.file_id)));
         };
         let next = FileVersion { version: to.current.version.next(), made_by: user, ..from.current.clone() };
         self.name_content(next.content_id)?;

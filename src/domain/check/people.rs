@@ -43,14 +43,14 @@ fn accounts(report: &mut Report<'_>) -> Result<(), Fault> {
     report.each(Table::Usernames, |report, store, key, value| {
         let id = UserId(Number::from_bytes(value)?.0);
         let holds = tables::user(store, id)?.is_some_and(|user| user.username.as_bytes() == key);
-        report.expect("usernames_lead_to_their_users", holds, || format!("a username leads to {id}"));
+        report.expect("usernames_lead_to_their_users", holds, || format!("a username refers to {id}"));
         Ok(())
     })?;
     report.each(Table::Identities, |report, store, key, value| {
         let id = UserId(Number::from_bytes(value)?.0);
         let identity = tables::user(store, id)?.and_then(|user| user.identity);
         let holds = identity.is_some_and(|identity| keys::identity(&identity) == key);
-        report.expect("identities_lead_to_their_users", holds, || format!("an identity leads to {id}"));
+        report.expect("identities_lead_to_their_users", holds, || format!("an identity refers to {id}"));
         Ok(())
     })?;
     report.each(Table::Tokens, |report, store, key, value| {
@@ -104,7 +104,10 @@ fn program_keys(report: &mut Report<'_>) -> Result<(), Fault> {
         let listed = store.get(Table::AccessKeysByUser, &keys::access_key_by_user(row.user, key))?.is_some();
         report.expect("access_keys_are_known_by_user", listed, || format!("key {key} of user {}", row.user));
         let counted = row.terms.as_ref().is_none_or(|terms| {
-            row.permission == Permission::Read && terms.downloads.is_none_or(|most| terms.downloaded <= most)
+            let permission = if terms.uploads.is_some() { Permission::Write } else { Permission::Read };
+            row.permission == permission
+                && terms.downloads.is_none_or(|most| terms.downloaded <= most)
+                && terms.uploads.is_none_or(|used| used.files <= used.max_files && used.bytes <= used.max_bytes)
         });
         report.expect("links_are_followed_as_often_as_they_say", counted, || format!("key {key} of user {}", row.user));
         let ends = match row.expires_at {

@@ -24,7 +24,7 @@ impl Act for CountDownload {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let (row, _) = rules::standing_key(change.store, self.access_key, change.now)?;
         let open = row.terms.clone().filter(LinkTerms::is_open);
-        let detail = "this link has no downloads left: ask whoever gave it to you for another";
+        let detail = "this link has reached its download limit: ask the sender for a new one";
         let terms = open.ok_or_else(|| reject(RejectionKind::NotFound, detail))?;
         let terms = Some(LinkTerms { downloaded: terms.downloaded.saturating_add(1), ..terms });
         tables::put_program_key(change.store, self.access_key, &ProgramKey { terms, ..row })?;

@@ -37,19 +37,23 @@ impl Act for MakeKey {
         rules::account(change.store, self.user)?;
         rules::check_key(&self.name, &self.sealed)?;
         rules::check_key_ttl(self.ttl_ms)?;
-        let is_link = self.bound_to.is_some() && self.permission == Permission::Read;
-        rules::check_link_terms(self.terms.as_ref(), is_link)?;
+        rules::check_link_terms(self.terms.as_ref(), self.bound_to.is_some(), self.permission)?;
         let taken = tables::program_key(change.store, self.access_key)?.is_some();
-        require(!taken, RejectionKind::AlreadyExists, "there is such an access key: make another")?;
+        require(!taken, RejectionKind::AlreadyExists, "this access key already exists: create another")?;
         let few = tables::keys_of(change.store, self.user, rules::MAX_KEYS)?.len() < rules::MAX_KEYS;
-        let detail =
-            "you have 128 access keys and links, as many as one user may: revoke some, `ringmaster key ls` shows them";
+        let detail = "you have reached the limit of 128 access keys and links: revoke one first";
         require(few, RejectionKind::TooManyRequests, detail)?;
         let mut bound_to = None;
         if let Some(file) = &self.bound_to {
-            let mut entry = rules::reach(change.store, self.user, file)?.entry;
-            change.keep(&mut entry)?;
-            bound_to = Some(entry.file_id);
+            let mut reached = rules::reach(change.store, self.user, file)?;
+            if self.terms.as_ref().is_some_and(|terms| terms.uploads.is_some()) {
+                let detail = "an upload link needs a directory, and this is a file";
+                require(reached.entry.is_directory(), RejectionKind::InvalidRequest, detail)?;
+                let detail = "an upload link needs write access to the directory: ask its owner for write permission";
+                require(reached.may_write(), RejectionKind::Forbidden, detail)?;
+            }
+            change.keep(&mut reached.entry)?;
+            bound_to = Some(reached.entry.file_id);
         }
         let row = ProgramKey {
             user: self.user,

@@ -96,7 +96,7 @@ macro_rules! commands {
 
             fn read_choice(fields: &mut Fields<'_>) -> Result<Self, Fault> {
                 let unknown = || {
-                    Fault("a command that this program does not know: run the version that wrote it, or a newer one".to_owned())
+                    Fault("a command that this release does not know: run the release that wrote it, or a newer one".to_owned())
                 };
                 match fields.peek() {
                     $($(#[$meta])* Some($tag) => {

@@ -12,8 +12,7 @@ use crate::stop::{Stop, reject, require};
 use crate::tables::{self, Counter, MAX_RETENTIONS};
 use crate::terms::{MAX_RESTORED, RestoredRow};
 use crate::{
-    AccessKey, ClusterTime, Fence, FileId, GroupId, Outcome, Permission, ReadStore, RejectionKind, Sha256, UserId,
-    Version, rules,
+    AccessKey, ClusterTime, Fence, FileId, GroupId, Outcome, ReadStore, RejectionKind, Sha256, UserId, Version, rules,
 };
 
 record! {
@@ -39,7 +38,7 @@ impl Act for Restore {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let mut restore = change.admit_backup(&self.backup)?;
         let bounded = self.rows.len() <= MAX_RESTORED;
-        require(bounded, RejectionKind::InvalidRequest, "too many rows at once: send 200 at most")?;
+        require(bounded, RejectionKind::InvalidRequest, "too many rows in one request: send at most 200")?;
         for row in &self.rows {
             let piece = restored::piece(row.table, &row.key, &row.value).map_err(restored::unreadable)?;
             put(change, piece, self.taken_at, &mut restore)?;
@@ -83,7 +82,7 @@ fn put(change: &mut Change<'_>, piece: Piece, taken_at: ClusterTime, restore: &m
             Ok(tables::put_last_fence(change.store, last)?)
         }
         Piece::Content(..) | Piece::Left => {
-            let detail = "a row was sent that a restore does not take over as it is: use this release's `restore`";
+            let detail = "this kind of row cannot be restored directly: use `ringmaster restore` of this release";
             Err(reject(RejectionKind::InvalidRequest, detail))
         }
     }
@@ -112,7 +111,7 @@ fn put_version(
     taken_at: ClusterTime,
     restore: &mut rows::Restore,
 ) -> Result<(), Stop> {
-    let early = || restored::unfit("an old version comes before its file");
+    let early = || restored::unfit("an old version precedes its file");
     let mut entry = tables::entry(change.store, id)?.ok_or_else(early)?;
     let EntryKind::File(file) = &mut entry.kind else { return Err(restored::unfit("a directory has a version")) };
     restored::check_version(&old, file)?;
@@ -141,7 +140,11 @@ fn put_trashed(
         return Ok(());
     }
     let known = tables::binned_at(change.store, owner, id)? == Some(deleted_at);
-    require(known, RejectionKind::InvalidRequest, "the trash names an entry that is not in it: verify the backup")?;
+    require(
+        known,
+        RejectionKind::InvalidRequest,
+        "a trash record refers to an entry outside the trash: verify the backup",
+    )?;
     row.until = change.restored_until(row.until, taken_at);
     tables::put_trashed(change.store, owner, deleted_at, id, &row)?;
     restore.trash = restore.trash.saturating_add(1);
@@ -154,7 +157,7 @@ fn put_property(
     property: Property,
     restore: &mut rows::Restore,
 ) -> Result<(), Stop> {
-    let early = || restored::unfit("a property comes before its entry");
+    let early = || restored::unfit("a property precedes its entry");
     let mut entry = tables::entry(change.store, id)?.ok_or_else(early)?;
     rules::check_property_name(&property.name)?;
     if tables::property(change.store, id, &property.name)?.is_some() {
@@ -176,7 +179,7 @@ fn put_retention(
         return Ok(());
     }
     let few = restore.retentions < MAX_RETENTIONS as u64;
-    require(few, RejectionKind::InvalidRequest, "the backup has too many directories with a retention: verify it")?;
+    require(few, RejectionKind::InvalidRequest, "the backup has too many retention settings: verify the backup")?;
     tables::put_retention(change.store, directory, row)?;
     restore.retentions = restore.retentions.saturating_add(1);
     Ok(())
@@ -195,7 +198,7 @@ fn put_user(
     check_new(change.store, &user.username, GroupId(user.user_id.0))?;
     if let Some(identity) = &user.identity {
         let taken = tables::identified(change.store, identity)?.is_some();
-        require(!taken, RejectionKind::InvalidRequest, "the backup has an identity twice: verify the backup")?;
+        require(!taken, RejectionKind::InvalidRequest, "the backup has a duplicate identity: verify the backup")?;
     }
     let root = tables::entry(change.store, user.root)?;
     restored::check_root(user, root.as_ref())?;
@@ -210,7 +213,7 @@ fn put_user(
 /// Whoever something can be shared with has a name and a number of the own.
 fn check_new(store: &dyn ReadStore, name: &str, id: GroupId) -> Result<(), Stop> {
     let taken = tables::user_id(store, name)?.is_some() || tables::group_id(store, name)?.is_some();
-    require(!taken, RejectionKind::InvalidRequest, "the backup has a username twice: verify the backup")?;
+    require(!taken, RejectionKind::InvalidRequest, "the backup has a duplicate username: verify the backup")?;
     let given = tables::user(store, id.grantee())?.is_some() || tables::group(store, id)?.is_some();
     require(!given, RejectionKind::InvalidRequest, "the backup has a group with the id of a user: verify the backup")
 }
@@ -222,11 +225,11 @@ fn put_group(change: &mut Change<'_>, id: GroupId, group: &Group, restore: &mut 
     }
     check_new(change.store, &group.name, id)?;
     let few = restore.groups < rules::MAX_GROUPS as u64;
-    require(few, RejectionKind::InvalidRequest, "the backup has more groups than a cluster may have: verify it")?;
+    require(few, RejectionKind::InvalidRequest, "the backup exceeds the limit on groups: verify the backup")?;
     for member in &group.members {
-        let early = || reject(RejectionKind::InvalidRequest, "a group comes before its members: verify the backup");
+        let early = || reject(RejectionKind::InvalidRequest, "a group precedes its members: verify the backup");
         let user = tables::user(change.store, member.user)?.ok_or_else(early)?;
-        let detail = "somebody is in a group by the word of no issuer: verify the backup";
+        let detail = "a user without a linked identity has a group from an identity provider: verify the backup";
         require(!member.by_issuer || user.identity.is_some(), RejectionKind::InvalidRequest, detail)?;
         change.note_group(id, member.user)?;
     }
@@ -244,15 +247,17 @@ fn put_key(
     restore: &mut rows::Restore,
 ) -> Result<(), Stop> {
     rules::check_key(&row.name, &row.sealed)?;
-    let is_link = row.bound_to.is_some() && row.permission == Permission::Read;
-    rules::check_link_terms(row.terms.as_ref(), is_link)?;
+    rules::check_link_terms(row.terms.as_ref(), row.bound_to.is_some(), row.permission)?;
+    let is_known = !rules::scope_of(key, &row).upload_only || tables::schema(change.store)? >= Some(Schema::SECOND);
+    let detail = "the backup contains an upload link: upgrade all directory nodes first";
+    require(is_known, RejectionKind::InvalidRequest, detail)?;
     if tables::program_key(change.store, key)?.is_some() {
         return Ok(());
     }
     let known = tables::user(change.store, row.user)?.is_some();
-    require(known, RejectionKind::InvalidRequest, "an access key comes before its user: verify the backup")?;
+    require(known, RejectionKind::InvalidRequest, "an access key precedes its user: verify the backup")?;
     let few = tables::keys_of(change.store, row.user, rules::MAX_KEYS)?.len() < rules::MAX_KEYS;
-    require(few, RejectionKind::InvalidRequest, "the backup has too many access keys of one user: verify it")?;
+    require(few, RejectionKind::InvalidRequest, "the backup has too many access keys for one user: verify the backup")?;
     row.expires_at = row.expires_at.map(|until| change.restored_until(until, taken_at));
     tables::put_program_key(change.store, key, &row)?;
     restore.keys = restore.keys.saturating_add(1);

@@ -108,6 +108,8 @@ fn all() -> Vec<(&'static str, Asked)> {
     let (name, password) = ("link".to_owned(), Some(password.clone()));
     let (bound_to, permission, downloads) = (Some(by_id()), Permission::Read, Some(3));
     all.push(("key.link", Asked::Key { name, bound_to, permission, expires_at: None, password, downloads }));
+    let (name, folder, expires_at, password) = ("link".to_owned(), Some(by_id()), Some(WallTime(5)), code("secret"));
+    all.push(("key.upload_link", Asked::UploadLink { name, folder, expires_at, password, max_files: 2, max_bytes: 3 }));
     all.push(("signup.invited", signup(None, code("abcde"))));
     all
 }

@@ -104,8 +104,9 @@ fn room(store: &dyn ReadStore, found: &Found, bytes: u64) -> Result<u64, Stop> {
             (usage, 0)
         }
     };
+    let of_link = rules::upload_link_room(store, bytes)?.map_or(u64::MAX, |limits| limits.free_bytes());
     rules::check_room(&usage, &policy, bytes, files)?;
-    Ok(rules::room(&usage, &policy))
+    Ok(rules::room(&usage, &policy).min(of_link))
 }
 
 /// Whether a user may read or write a file now; asked by services that guard something of their own with it.
@@ -140,7 +141,8 @@ pub fn access(
 
 fn may_change(store: &dyn ReadStore, user: UserId, reached: &Reached, lock: Option<&LockProof>) -> Result<(), Stop> {
     if !reached.may_write() {
-        return Err(reject(RejectionKind::Forbidden, "the user may only read this: the owner can give a write grant"));
+        let detail = "the user has read-only access: the owner can grant write permission";
+        return Err(reject(RejectionKind::Forbidden, detail));
     }
     rules::check_lock(store, user, reached, Tokens { relied: lock, shown: &[] })
 }

@@ -52,7 +52,7 @@ fn given(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Vec<Shar
     require(
         reached.is_owner(),
         RejectionKind::Forbidden,
-        "only its owner sees whom this is shared with: ask the owner, whom /stat names",
+        "only the owner can see who has access to this file or directory",
     )?;
     let mut names = Describer::new(store);
     let mut found = Vec::new();
@@ -81,6 +81,58 @@ fn share(
     };
     let (permission, waits) = (grant.permission, grant.waits);
     Ok(Some(ShareStat { username, group, permission, file_id, path: path.clone(), waits }))
+}
+
+/// An entry that its owner has shared.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GivenShare {
+    pub file_id: FileId,
+    pub path: FilePath,
+    pub is_directory: bool,
+    /// The names of the users and groups, at most 64.
+    pub with: Vec<String>,
+}
+
+/// A page of [`given_shares`]. It may be empty and still have a successor.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GivenPage {
+    pub shares: Vec<GivenShare>,
+    /// The `from` of the next page.
+    pub next: Option<FileId>,
+}
+
+/// The entries that a user has shared, by id, from `from` on. Grants are not indexed by owner, so the pages together visit
+/// every shared entry of the cluster, some 3,000 each.
+///
+/// # Errors
+/// When the storage fails.
+pub fn given_shares(store: &dyn ReadStore, user: UserId, from: FileId) -> Asked<GivenPage> {
+    settle(given_page(&Budget::new(store), user, from))
+}
+
+fn given_page(store: &Budget<'_>, user: UserId, mut from: FileId) -> Result<GivenPage, Stop> {
+    rules::account(store, user)?;
+    let (mut names, mut page) = (Describer::new(store), GivenPage::default());
+    while let Some(file_id) = tables::next_shared(store, from)?.filter(|id| id.0 < u64::MAX) {
+        if store.is_spent() {
+            page.next = Some(file_id);
+            break;
+        }
+        from = FileId(file_id.0 + 1);
+        if tables::entry(store, file_id)?.is_none_or(|entry| entry.owner != user) {
+            continue;
+        }
+        // An entry in the trash keeps its grants, and nobody reaches it.
+        let Ok(reached) = settle(rules::trace(store, user, file_id))? else { continue };
+        let mut with = Vec::new();
+        for grantee in tables::grantees(store, file_id, LOOK)? {
+            with.extend(share(store, &mut names, grantee, file_id, &reached.path)?.map(|share| share.username));
+        }
+        page.shares.push(GivenShare { file_id, is_directory: reached.entry.is_directory(), path: reached.path, with });
+    }
+    Ok(page)
 }
 
 /// What waits until a user has accepted it, by its ids; a thousand at most.

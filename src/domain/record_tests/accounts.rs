@@ -100,8 +100,12 @@ pub(super) fn rows(golden: &mut Golden) {
         terms: None,
     };
     golden.add("row.access_key", &key);
-    let terms = LinkTerms { password_hash: Some("$argon2id$".to_owned()), downloads: Some(3), downloaded: 1 };
+    let terms =
+        LinkTerms { password_hash: Some("$argon2id$".to_owned()), downloads: Some(3), downloaded: 1, uploads: None };
     golden.add("row.access_key.link", &ProgramKey { terms: Some(terms), ..key.clone() });
+    let uploads = Some(crate::rows::UploadTerms { max_files: 4, max_bytes: 5, files: 1, bytes: 2 });
+    let terms = Some(LinkTerms { uploads, ..LinkTerms::default() });
+    golden.add("row.access_key.upload_link", &ProgramKey { terms, permission: Permission::Write, ..key.clone() });
     let (expires_at, wall_expires_at) = (None, None);
     let bare = ProgramKey { bound_to: None, expires_at, wall_expires_at, wall_seen_at: None, ..key };
     golden.add("row.access_key.bare", &bare);

@@ -86,6 +86,42 @@ record! {
         pub downloads: Option<u32> = 2,
         /// How many of them are used up.
         pub downloaded: u32 = 3,
+        /// Present for an upload link, whose visitors add files to its directory and read nothing.
+        pub uploads: Option<UploadTerms> = 4 since crate::Schema::SECOND,
+    }
+}
+
+record! {
+    /// The limits of an upload link and their use. Deleting an uploaded file does not lower the counts.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+    pub struct UploadTerms as "limits of an upload link" {
+        pub max_files: u32 = 1,
+        /// The total size of all files, in bytes.
+        pub max_bytes: u64 = 2,
+        /// The number of files received so far.
+        pub files: u32 = 3,
+        /// Their total size.
+        pub bytes: u64 = 4,
+    }
+}
+
+impl UploadTerms {
+    /// How many more bytes the link accepts.
+    pub const fn free_bytes(&self) -> u64 {
+        self.max_bytes.saturating_sub(self.bytes)
+    }
+
+    /// Why the link refuses one more file of `size` bytes, if it does.
+    pub fn refusal(&self, size: u64) -> Option<String> {
+        let advice = "ask the person who sent you the link for a new one";
+        if self.files >= self.max_files {
+            return Some(format!("this upload link has reached its file limit ({}): {advice}", self.max_files));
+        }
+        let (free, most) = (self.free_bytes(), self.max_bytes);
+        (size > free).then(|| match free {
+            0 => format!("this upload link has reached its size limit ({most} bytes): {advice}"),
+            _ => format!("the file exceeds the size limit of this upload link ({free} bytes are left): {advice}"),
+        })
     }
 }
 

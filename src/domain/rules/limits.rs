@@ -6,8 +6,11 @@ use crate::rows::{Identity, LinkTerms};
 use crate::stop::{Stop, require};
 use crate::tables::MAX_COPIES;
 use crate::terms::{EXTENT_UNIT, MAX_COPIES_LISTED, NewContent, NewExtent, Policy, Receipt};
-use crate::{CopyAt, RejectionKind};
+use crate::{CopyAt, Permission, RejectionKind};
 
+/// The highest limits that an upload link can have. Both are exact in a JSON number.
+const MAX_LINK_FILES: u32 = 1_000_000;
+const MAX_LINK_BYTES: u64 = 1_000_000_000_000_000;
 const MAX_NAME_BYTES: usize = 64;
 /// An argon2id hash in PHC form has about a hundred bytes.
 const MAX_PASSWORD_HASH_BYTES: usize = 512;
@@ -56,7 +59,7 @@ pub(crate) fn check_username(username: &str) -> Result<(), Stop> {
     require(
         is_name(username),
         RejectionKind::InvalidRequest,
-        "a username is 1 to 64 of a-z, 0-9, dot, dash and underscore, and starts with a letter or a digit",
+        "a username must have 1 to 64 characters (a-z, 0-9, dot, dash, underscore) and start with a letter or a digit",
     )
 }
 
@@ -64,7 +67,7 @@ pub(crate) fn check_password_hash(hash: &str) -> Result<(), Stop> {
     require(
         (1..=MAX_PASSWORD_HASH_BYTES).contains(&hash.len()),
         RejectionKind::InvalidRequest,
-        "the password's hash is empty or too long: choose another password",
+        "the password hash is empty or too long: choose another password",
     )
 }
 
@@ -72,80 +75,98 @@ pub(crate) fn check_password_hash(hash: &str) -> Result<(), Stop> {
 pub(crate) fn check_identity(identity: &Identity) -> Result<(), Stop> {
     let plain = |text: &str, most: usize| (1..=most).contains(&text.len()) && !text.chars().any(char::is_control);
     let valid = plain(&identity.issuer, MAX_ISSUER_BYTES) && plain(&identity.subject, MAX_SUBJECT_BYTES);
-    let detail = "an identity has an issuer of 1 to 512 bytes and a subject of 1 to 255, without control characters";
+    let detail =
+        "an identity needs an issuer of 1 to 512 bytes and a subject of 1 to 255 bytes, without control characters";
     require(valid, RejectionKind::InvalidRequest, detail)
 }
 
 /// For how long a one-time code holds.
 pub(crate) fn check_code_ttl(ttl_ms: u64) -> Result<(), Stop> {
     let bounded = (60_000..=30 * 24 * 60 * 60 * 1000).contains(&ttl_ms);
-    require(bounded, RejectionKind::InvalidRequest, "a one-time code holds from one minute to 30 days")
+    require(bounded, RejectionKind::InvalidRequest, "a one-time code must be valid for 1 minute to 30 days")
 }
 
 /// What an access key is called, and its secret.
 pub(crate) fn check_key(name: &str, sealed: &[u8]) -> Result<(), Stop> {
     let named = (1..=MAX_KEY_NAME_BYTES).contains(&name.len()) && !name.chars().any(char::is_control);
-    let detail = "an access key's name has 1 to 64 bytes and no control characters: say what the key is for";
+    let detail = "the name of an access key or link must have 1 to 64 bytes and no control characters";
     require(named, RejectionKind::InvalidRequest, detail)?;
     let sealed = (1..=MAX_SEALED_BYTES).contains(&sealed.len());
-    require(sealed, RejectionKind::InvalidRequest, "an access key has a sealed secret of at most 256 bytes")
+    require(sealed, RejectionKind::InvalidRequest, "an access key's encrypted secret must have 1 to 256 bytes")
 }
 
 /// For how long an access key holds.
 pub(crate) fn check_key_ttl(ttl_ms: Option<u64>) -> Result<(), Stop> {
     let bounded = ttl_ms.is_none_or(|ttl_ms| (60_000..=MAX_POLICY_MS).contains(&ttl_ms));
-    let detail =
-        "an access key holds for one minute to ten years, or until it is revoked: say another expires_at, or none";
+    let detail = "an access key or link must expire in 1 minute to 10 years, or have no expiry";
     require(bounded, RejectionKind::InvalidRequest, detail)
 }
 
-/// What a link asks for. A key that does more than a link has no such terms, because its other doors ask for nothing.
-pub(crate) fn check_link_terms(terms: Option<&LinkTerms>, is_link: bool) -> Result<(), Stop> {
+/// The terms of a link. A key with terms works only as a link, because the other APIs do not check them.
+pub(crate) fn check_link_terms(terms: Option<&LinkTerms>, is_bound: bool, permission: Permission) -> Result<(), Stop> {
     let Some(terms) = terms else { return Ok(()) };
-    let detail =
-        "a password and a number of downloads are for links: bind the key to a file or a directory, and let it read";
-    require(is_link, RejectionKind::InvalidRequest, detail)?;
+    let invalid = RejectionKind::InvalidRequest;
+    if let Some(uploads) = &terms.uploads {
+        let is_upload_link = is_bound && permission == Permission::Write && terms.downloads.is_none();
+        require(
+            is_upload_link,
+            invalid,
+            "an upload link needs a directory and write permission, and has no downloads",
+        )?;
+        let in_range = (1..=MAX_LINK_FILES).contains(&uploads.max_files) && uploads.files <= uploads.max_files;
+        require(in_range, invalid, "the file limit of an upload link must be 1 to 1,000,000")?;
+        let in_range = (1..=MAX_LINK_BYTES).contains(&uploads.max_bytes) && uploads.bytes <= uploads.max_bytes;
+        require(in_range, invalid, "the size limit of an upload link must be 1 byte to 1 PB")?;
+    } else {
+        let detail = "a password and a download limit apply only to links: restrict the key to a file or directory, with \
+                      read permission";
+        require(is_bound && permission == Permission::Read, invalid, detail)?;
+    }
     terms.password_hash.as_deref().map_or(Ok(()), check_password_hash)?;
     let counted = terms.downloads.is_none_or(|most| (1..=MAX_DOWNLOADS).contains(&most));
-    require(counted, RejectionKind::InvalidRequest, "a link has 1 to 1,000,000 downloads, or any number: say another")
+    require(counted, invalid, "the download limit of a link must be 1 to 1,000,000, or absent")
 }
 
 /// Where a session was opened from, and by what.
 pub(crate) fn check_origin(from: &str, agent: &str) -> Result<(), Stop> {
     let plain = |text: &str, most: usize| text.len() <= most && !text.chars().any(char::is_control);
-    let detail = "a session's address or agent is too long, or has control characters";
+    let detail = "the session's address or user agent is too long or contains control characters";
     require(plain(from, MAX_FROM_BYTES) && plain(agent, MAX_AGENT_BYTES), RejectionKind::InvalidRequest, detail)
 }
 
 pub(crate) fn check_policy(policy: &Policy) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
-    require((1..=u32::from(MAX_COPIES)).contains(&policy.copies), invalid, "copies is 1 to 5")?;
+    require((1..=u32::from(MAX_COPIES)).contains(&policy.copies), invalid, "copies must be 1 to 5")?;
     let in_range = policy.min_copies.is_none_or(|copies| (1..=u32::from(MAX_COPIES)).contains(&copies));
-    require(in_range, invalid, "min_copies is 1 to 5")?;
+    require(in_range, invalid, "min_copies must be 1 to 5")?;
     let garbage = [policy.garbage_linger_ms, policy.garbage_grace_ms, policy.quarantine_ms()];
     let bounded = garbage.iter().all(|ms| *ms <= MAX_POLICY_MS);
-    require(bounded, invalid, "garbage linger, grace and quarantine are at most ten years")?;
+    require(bounded, invalid, "garbage linger, grace and quarantine periods must be at most 10 years")?;
     // A policy from before there were extents has none.
     let sized = policy.extent_bytes == 0 || (MIN_EXTENT_BYTES..=MAX_EXTENT_BYTES).contains(&policy.extent_bytes);
     let even = policy.extent_bytes.is_multiple_of(EXTENT_UNIT);
-    require(sized && even, invalid, "extent_bytes is 4 MiB to 1 GiB, and a multiple of 64; 0 for 64 MiB")?;
+    require(sized && even, invalid, "extent_bytes must be 4 MiB to 1 GiB and a multiple of 64, or 0 for 64 MiB")?;
     let part = policy.part_min_bytes <= MAX_EXTENT_BYTES;
-    require(part, invalid, "part_min_bytes is 1 byte to 1 GiB; 0 for 5 MiB")?;
+    require(part, invalid, "part_min_bytes must be 1 byte to 1 GiB, or 0 for 5 MiB")?;
     let audited = policy.kept_audit_ms() <= MAX_POLICY_MS && policy.kept_audit_bytes() <= MAX_AUDIT_BYTES;
-    require(audited, invalid, "audit_ms is at most ten years, and audit_bytes at most 16 GiB")?;
+    require(audited, invalid, "audit_ms must be at most 10 years, and audit_bytes at most 16 GiB")?;
     check_kept(policy.versions_keep, policy.versions_ms, policy.trash_ms)?;
     let lasting = [policy.operation_ttl_ms, policy.session_ttl_ms, policy.receipt_ttl_ms];
     let bounded = lasting.iter().all(|ms| (1000..=MAX_POLICY_MS).contains(ms));
-    require(policy.rebalance_percent <= 1000, invalid, "rebalance_percent is 0, for never, to 1000")?;
-    require(bounded, invalid, "operations, sessions and receipts hold from one second to ten years")
+    require(policy.rebalance_percent <= 1000, invalid, "rebalance_percent must be 0 (never) to 1000")?;
+    require(
+        bounded,
+        invalid,
+        "the lifetimes of idempotency records, sessions and receipts must be 1 second to 10 years",
+    )
 }
 
 /// How much may be kept, and for how long.
 pub(super) fn check_kept(versions: u32, versions_ms: u64, trash_ms: u64) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
-    require(versions <= MAX_VERSIONS, invalid, "versions_keep is 0, for none, to 100000: choose a number between")?;
+    require(versions <= MAX_VERSIONS, invalid, "versions_keep must be 0 (no old versions) to 100000")?;
     let bounded = [versions_ms, trash_ms].iter().all(|ms| *ms <= MAX_POLICY_MS);
-    require(bounded, invalid, "versions_ms and trash_ms are 0, for not at all, to ten years: choose a time between")
+    require(bounded, invalid, "versions_ms and trash_ms must be 0 (no retention) to 10 years")
 }
 
 /// What no receipt can mend.
@@ -157,22 +178,18 @@ pub(crate) fn check_content(new: &NewContent) -> Result<(), Stop> {
 }
 
 pub(crate) fn check_size(size: u64) -> Result<(), Stop> {
-    require(
-        size <= MAX_FILE_BYTES,
-        RejectionKind::InvalidRequest,
-        "the file is too large: store at most 256 TiB in one",
-    )
+    require(size <= MAX_FILE_BYTES, RejectionKind::InvalidRequest, "the file is too large: the maximum size is 256 TiB")
 }
 
 /// A state of SHA-256 has eight words, a count, and a block that is not full.
 pub(crate) fn check_hash_state(state: &[u8]) -> Result<(), Stop> {
-    require((1..=256).contains(&state.len()), RejectionKind::InvalidRequest, "the hash has no state to go on from")
+    require((1..=256).contains(&state.len()), RejectionKind::InvalidRequest, "the hash state must have 1 to 256 bytes")
 }
 
 /// The shape of an extent that an upload adds. An empty one is a file without bytes.
 pub(crate) fn check_extent(new: &NewExtent) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
-    require(new.size <= MAX_EXTENT_BYTES, invalid, "an extent has at most 1 GiB")?;
+    require(new.size <= MAX_EXTENT_BYTES, invalid, "an extent must be at most 1 GiB")?;
     check_receipts(&new.receipts)
 }
 
@@ -182,7 +199,7 @@ fn check_receipts(receipts: &[Receipt]) -> Result<(), Stop> {
     require(
         counted && servers.len() == receipts.len(),
         RejectionKind::InvalidRequest,
-        "a commit names 1 to 5 copies, each on another file server",
+        "a commit must list 1 to 5 copies, each on a different file server",
     )
 }
 
@@ -197,5 +214,5 @@ pub(crate) fn check_content_type(content_type: &str) -> Result<(), Stop> {
 
 pub(crate) fn check_copies(copies: &[CopyAt]) -> Result<(), Stop> {
     let bounded = (1..=MAX_COPIES_LISTED).contains(&copies.len());
-    require(bounded, RejectionKind::InvalidRequest, "one command names 1 to 250 copies")
+    require(bounded, RejectionKind::InvalidRequest, "a command must list 1 to 250 copies")
 }

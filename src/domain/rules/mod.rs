@@ -17,6 +17,7 @@ mod retention;
 mod scope;
 mod share;
 mod spot;
+mod upload_link;
 mod uploads;
 
 pub(crate) use accounts::{
@@ -49,6 +50,7 @@ pub(crate) use retention::{Retained, check_more_retention, check_retention, reta
 pub(crate) use scope::{check_by_key, scope_of, standing_key, standing_session};
 pub(crate) use share::{Grantee, shareable, user_called};
 pub(crate) use spot::{Found, Spot, check_absent, check_depth, directory_there, look, place, place_at, spot, spot_in};
+pub(crate) use upload_link::upload_link_room;
 pub(crate) use uploads::{is_in_reach, known_stream, known_upload};
 
 use super::rows::FIRST_FILE_ID;
@@ -72,7 +74,7 @@ pub(crate) fn allow_update(
 ) -> Result<Reached, Stop> {
     let reached = reach(store, user, file)?;
     if reached.entry.is_directory() {
-        return Err(reject(RejectionKind::InvalidRequest, "this is a directory: name a file below it"));
+        return Err(reject(RejectionKind::InvalidRequest, "this is a directory: specify a file inside it"));
     }
     check_update(store, user, &reached, precondition, tokens)?;
     Ok(reached)
@@ -89,7 +91,7 @@ pub(crate) fn check_update(
     require(
         reached.may_write(),
         RejectionKind::Forbidden,
-        "you may only read this file: ask its owner for a write grant",
+        "you have read-only access to this file: ask its owner for write permission",
     )?;
     check_lock(store, user, reached, tokens)?;
     check_precondition(&reached.entry, precondition)

@@ -41,7 +41,7 @@ pub(crate) fn check_depth(path: &FilePath, entry: &Entry) -> Result<Span, Stop> 
     require(
         components <= MAX_COMPONENTS && bytes <= MAX_PATH_BYTES,
         RejectionKind::InvalidPath,
-        "paths below this directory would become too long or too deep: choose a shorter path",
+        "paths inside this directory would become too long or too deep: choose a shorter path",
     )?;
     Ok(below)
 }
@@ -58,7 +58,7 @@ impl Found {
         match self {
             Self::Nothing(spot) => Ok(spot),
             Self::Entry(_) => {
-                let detail = "this path is taken: choose another, or use /update for a file";
+                let detail = "a file or directory with this name already exists: choose another name";
                 Err(reject(RejectionKind::AlreadyExists, detail))
             }
         }
@@ -83,7 +83,7 @@ pub(crate) fn spot_in(store: &dyn ReadStore, owner: &User, at: &PathRef) -> Resu
     look_in(store, owner.user_id, owner, at)?.free()
 }
 
-/// Where a file may come: where nothing is, or, as `replace` has it, in the place of the file that is there.
+/// The place for a file: a free path, or the existing file if `replace` allows that. An upload link always gets a free name.
 pub(crate) fn place(
     store: &dyn ReadStore,
     user: UserId,
@@ -91,7 +91,11 @@ pub(crate) fn place(
     replace: Option<&Replace>,
     shown: &[LockProof],
 ) -> Result<Found, Stop> {
-    place_at(store, user, look(store, user, at)?, replace, shown)
+    let found = match store.scope().filter(|scope| scope.upload_only) {
+        Some(scope) => Found::Nothing(super::upload_link::free_spot(store, scope, at)?),
+        None => look(store, user, at)?,
+    };
+    place_at(store, user, found, replace, shown)
 }
 
 /// The same where somebody has looked.
@@ -119,17 +123,15 @@ pub(crate) fn place_at(
 }
 
 pub(crate) fn directory_there() -> Stop {
-    let detail = "a directory is at this path: choose another, or delete it first";
+    let detail = "a directory with this name already exists: choose another name, or delete the directory first";
     reject(RejectionKind::AlreadyExists, detail)
 }
 
 /// Whoever says what is there means it, also where nothing is.
 pub(crate) fn check_absent(replace: &Replace) -> Result<(), Stop> {
-    let detail =
-        "nothing is at this path, and If-Match names a version: look again, and leave If-Match out for a new file";
+    let detail = "the request expects a version, but the file does not exist: omit the condition to create the file";
     require(replace.precondition.is_none(), RejectionKind::VersionConflict, detail)?;
-    let detail =
-        "nothing is at this path any more, and the lock ended with it: look again, and send no token for a new file";
+    let detail = "the file no longer exists, and its lock was released: omit the lock token to create the file";
     require(replace.lock.is_none(), RejectionKind::Locked, detail)
 }
 
@@ -158,13 +160,13 @@ fn look_in(store: &dyn ReadStore, user: UserId, owner: &User, at: &PathRef) -> R
     let access = access_through(store, user, owner.user_id, &above)?.ok_or_else(not_found)?;
     let nearest = tables::known_entry(store, id)?;
     if !nearest.is_directory() {
-        let detail = "a file stands where this path needs a directory: choose another path, or move the file away";
+        let detail = "a component of the path is a file, not a directory: choose another path, or move that file";
         return Err(reject(RejectionKind::AlreadyExists, detail));
     }
     require(
         access >= Access::Write,
         RejectionKind::Forbidden,
-        "you may only read this directory: ask its owner for a write grant",
+        "you have read-only access to this directory: ask its owner for write permission",
     )?;
     Ok(Found::Nothing(Spot { owner: owner.user_id, path: at.path.clone(), nearest, above, access }))
 }

@@ -108,6 +108,12 @@ pub(crate) fn grants_of(store: &dyn ReadStore, user: UserId, from: FileId, limit
         .collect()
 }
 
+/// The entry with the lowest id, from `from` on, that has a grant of its own.
+pub(crate) fn next_shared(store: &dyn ReadStore, from: FileId) -> Result<Option<FileId>, Fault> {
+    let rows = store.scan(Table::GrantsByFile, &keys::grant_by_file(from, UserId(0)), None, 1)?;
+    rows.first().map(|(key, _)| Ok(FileId(keys::read_pair(key, Table::GrantsByFile)?.0))).transpose()
+}
+
 /// At most `limit` of the users whom an entry itself was shared with.
 pub(crate) fn grantees(store: &dyn ReadStore, file: FileId, limit: usize) -> Result<Vec<UserId>, Fault> {
     let rows = stretch(store, Table::GrantsByFile, &keys::entry(file), &[], limit)?;

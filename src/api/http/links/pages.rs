@@ -1,4 +1,7 @@
-//! The pages of links: without a script, and without a word of whose the files are.
+//! The HTML pages of links. Scripts only add previews of text and PDF files, and the upload form.
+//!
+//! A file's bytes never become part of a page: images and media are loaded by elements that run no script, text is inserted as
+//! text, and a PDF is handed to the browser's viewer under that type.
 
 use std::fmt::Write as _;
 
@@ -10,15 +13,41 @@ use crate::http::tickets::PLAIN;
 use crate::http::view;
 use crate::http::zip::name_of;
 use crate::markup::escaped;
-use ringmaster_domain::WallTime;
+use crate::media_type;
 use ringmaster_domain::query::Page;
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::rows::LinkTerms;
+use ringmaster_domain::rows::{LinkTerms, UploadTerms};
 use ringmaster_protocol::shown::shown;
 
-/// Its style, its form, and nothing else.
-const POLICY: &str =
-    "default-src 'none'; style-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
+const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; media-src 'self'; \
+                      connect-src 'self'; frame-src blob:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
+
+/// The largest image or PDF that is loaded without being asked for. The browser holds all of it in memory.
+const MAX_PREVIEW_BYTES: u64 = 50_000_000;
+
+/// What the pages of a download link have in common.
+#[derive(Clone, Copy)]
+pub(super) struct Shared<'a> {
+    pub(super) sender: &'a str,
+    /// The number of components in the path of the link's item. Visitors never see these.
+    pub(super) depth: usize,
+}
+
+impl Shared<'_> {
+    /// The path of an entry within the link, percent-encoded. Empty for the link's own item.
+    fn path_of(self, stat: &Stat) -> String {
+        let names = stat.path.components().iter().skip(self.depth);
+        names.map(|name| format!("/{}", utf8_percent_encode(name, PLAIN))).collect()
+    }
+
+    /// A hyperlink to the folder that contains an entry, if that is within the link.
+    fn parent_of(self, stat: &Stat) -> String {
+        let path = self.path_of(stat);
+        path.rsplit_once('/').map_or_else(String::new, |(parent, _)| {
+            format!("<a href=\"?path={}\">Parent folder</a>", if parent.is_empty() { "/" } else { parent })
+        })
+    }
+}
 
 pub(super) fn page(text: String) -> Response {
     let mut response = Html(text).into_response();
@@ -30,91 +59,174 @@ pub(super) fn page(text: String) -> Response {
 
 pub(super) fn refusal(detail: &str, again: bool) -> String {
     let back = if again { "<nav><a href=\"?\">Try again</a></nav>" } else { "" };
-    document("Ringmaster", &format!("<p>{}</p>{back}", escaped(detail)))
+    document("Cannot open this link", &format!("{}{back}", sentence(detail)))
 }
 
-/// What comes before a link that asks for something. Who has no password is not told what it opens.
-pub(super) fn gate(stat: &Stat, terms: &LinkTerms, visitor: &str) -> String {
+/// The form in front of a link with a password or a download limit. Without the password it reveals nothing of the link.
+pub(super) fn gate(stat: &Stat, sender: &str, terms: &LinkTerms, visitor: &str) -> String {
     let mut fields = format!("<input type=\"hidden\" name=\"visitor\" value=\"{visitor}\">");
-    let (title, label) = if terms.password_hash.is_some() {
+    let (title, about, label) = if terms.password_hash.is_some() {
         fields.push_str(
             "<label class=\"field\"><span>Password</span>\
              <input type=\"password\" name=\"password\" autocomplete=\"off\" required autofocus></label>",
         );
-        ("Ringmaster".to_owned(), "Open")
+        ("Protected link".to_owned(), String::new(), "Open")
     } else {
-        (title_of(stat), if stat.content.is_some() { "Download" } else { "Open" })
+        (title_of(stat), about(stat, sender), if stat.content.is_some() { "Download" } else { "Open" })
     };
-    let about = match &stat.content {
-        Some(content) if terms.password_hash.is_none() => format!("<p>{}</p>", size(content.size)),
-        _ => String::new(),
+    let note = if let Some(most) = terms.downloads {
+        let left = most.saturating_sub(terms.downloaded);
+        format!("<p class=\"about\">Downloads left: {left} of {most}. Choosing {label} uses one.</p>")
+    } else {
+        // Nothing is used up, so the visitor may look before downloading.
+        fields.push_str("<input type=\"hidden\" name=\"then\" value=\"page\">");
+        String::new()
     };
-    document(&title, &format!("{about}<form method=\"post\">{fields}<button class=\"main\">{label}</button></form>"))
+    let form = format!("<form method=\"post\">{fields}<button class=\"main\">{label}</button></form>");
+    document(&title, &format!("{about}{form}{note}"))
 }
 
-/// The name of an entry. A whole tree is called as its owner is.
+/// The landing page of a file.
+pub(super) fn file(stat: &Stat, shared: Shared<'_>) -> String {
+    let (title, path) = (title_of(stat), shared.path_of(stat));
+    let url = if path.is_empty() { "?".to_owned() } else { format!("?path={path}&amp;") };
+    let download = utf8_percent_encode(name_of(stat), PLAIN);
+    let body = format!(
+        "{}<nav><a class=\"button\" href=\"{url}download={download}\">Download</a>{}</nav>{}",
+        about(stat, shared.sender),
+        shared.parent_of(stat),
+        preview(stat, &title, &format!("{url}raw=true")),
+    );
+    document(&title, &body)
+}
+
+/// `title` and `source` are escaped.
+fn preview(stat: &Stat, title: &str, source: &str) -> String {
+    let bytes = stat.content.as_ref().map_or(0, |content| content.size);
+    let media_type = media_type::of(stat).unwrap_or_default().to_ascii_lowercase();
+    let essence = media_type.split(';').next().unwrap_or_default().trim();
+    let by_script = |kind: &str| format!("<div data-{kind}=\"{source}\"></div>");
+    let is_small = bytes <= MAX_PREVIEW_BYTES;
+    let element = match essence.split_once('/').filter(|_| bytes > 0) {
+        Some(("image", _)) if is_small => format!("<img src=\"{source}\" alt=\"{title}\">"),
+        Some((tag @ ("video" | "audio"), _)) => {
+            format!("<{tag} src=\"{source}\" controls preload=\"metadata\" aria-label=\"{title}\"></{tag}>")
+        }
+        Some(("application", "pdf")) if is_small => by_script("pdf"),
+        Some(("text", _) | ("application", "json" | "xml" | "javascript" | "yaml" | "toml")) => by_script("text"),
+        _ => return "<p class=\"about\">No preview is available for this file.</p>".to_owned(),
+    };
+    format!("<div class=\"public-preview\">{element}</div>{}", script("preview"))
+}
+
+/// The entries of a folder.
+pub(super) fn folder(stat: &Stat, shared: Shared<'_>, page: &Page) -> String {
+    let mut rows = String::new();
+    for entry in &page.stats {
+        let size = entry.content.as_ref().map_or_else(String::new, |content| size(content.size));
+        let slash = if entry.content.is_some() { "" } else { "/" };
+        // Writing to a string does not fail.
+        let _ = write!(
+            rows,
+            "<li><a href=\"?path={}\">{}{slash}</a><span>{size}</span><time>{}</time></li>",
+            shared.path_of(entry),
+            written(name_of(entry)),
+            day(entry)
+        );
+    }
+    let (here, name) = (shared.path_of(stat), utf8_percent_encode(name_of(stat), PLAIN));
+    let mut ways = format!("<a class=\"button\" href=\"?path={here}&amp;download={name}.zip\">Download all</a>");
+    ways.push_str(&shared.parent_of(stat));
+    if let Some(next) = &page.next {
+        let _ = write!(ways, "<a href=\"?path={here}&amp;cursor={}\">Next page</a>", utf8_percent_encode(next, PLAIN));
+    }
+    let list = if rows.is_empty() && page.next.is_none() {
+        "<p class=\"about\">This folder is empty.</p>".to_owned()
+    } else {
+        format!("<ul class=\"entries\">{rows}</ul>")
+    };
+    document(&title_of(stat), &format!("{}<nav>{ways}</nav>{list}", about(stat, shared.sender)))
+}
+
+/// The page of an upload link. It shows the folder's name and nothing of its contents.
+pub(super) fn upload(stat: &Stat, sender: &str, limits: &UploadTerms, has_password: bool) -> String {
+    let command = if has_password {
+        "curl -c cookies -d password=PASSWORD <var>URL</var><br>curl -b cookies -T FILE <var>URL</var>/"
+    } else {
+        "curl -T FILE <var>URL</var>/"
+    };
+    let title = format!("Upload to {}", title_of(stat));
+    let about =
+        format!("<p class=\"about\">Requested by {}. You cannot see the files in this folder.</p>", written(sender));
+    let body = match limits.refusal(1) {
+        Some(detail) => sentence(&detail),
+        None => format!(
+            "<label class=\"public-drop\"><strong>Drop files here, or choose files</strong>\
+             <small>Limits of this link: {} {}, {} in total</small><input type=\"file\" multiple></label>\
+             <noscript><p>Uploading from this page needs JavaScript.</p></noscript>\
+             <p role=\"status\"></p><ul class=\"sent\" aria-label=\"Uploads\"></ul>\
+             <details><summary>Upload from the command line</summary><code>{command}</code></details>{}",
+            limits.max_files,
+            if limits.max_files == 1 { "file" } else { "files" },
+            size(limits.max_bytes),
+            script("upload"),
+        ),
+    };
+    document(&title, &format!("{about}{body}"))
+}
+
+fn script(name: &str) -> String {
+    format!("<script type=\"module\" src=\"/web/link/{name}.js\"></script>")
+}
+
+/// The sender, and the size of a file.
+fn about(stat: &Stat, sender: &str) -> String {
+    let size = stat.content.as_ref().map_or_else(String::new, |content| format!("{} · ", size(content.size)));
+    format!("<p class=\"about\">{size}Shared by {}</p>", written(sender))
+}
+
+/// An error's detail as a paragraph.
+fn sentence(detail: &str) -> String {
+    let mut letters = detail.chars();
+    let text: String = letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect();
+    format!("<p class=\"message\">{}.</p>", escaped(&text))
+}
+
+/// The escaped name of an entry. A user's root directory has the user's name.
 fn title_of(stat: &Stat) -> String {
     let name = name_of(stat);
     written(if name.is_empty() { &stat.owner } else { name })
 }
 
-/// A name as it stands on a page.
+/// A name as HTML text, with invisible characters written out.
 fn written(name: &str) -> String {
     escaped(&shown(name)).into_owned()
-}
-
-/// What is in a folder. `depth` is how deep the top of the link is in its owner's tree.
-pub(super) fn folder(stat: &Stat, depth: usize, page: &Page) -> String {
-    let name = title_of(stat);
-    let inside = |stat: &Stat| {
-        let names = &stat.path.components()[depth.min(stat.path.components().len())..];
-        names.iter().map(|name| format!("/{}", utf8_percent_encode(name, PLAIN))).collect::<String>()
-    };
-    let here = inside(stat);
-    let mut rows = String::new();
-    for entry in &page.stats {
-        let size = entry.content.as_ref().map_or_else(String::new, |content| size(content.size));
-        let slash = if entry.content.is_some() { "" } else { "/" };
-        // Writing to a text does not fail.
-        let _ = write!(
-            rows,
-            "<li><a href=\"?path={}\">{}{slash}</a><span>{size}</span><time>{}</time></li>",
-            inside(entry),
-            written(name_of(entry)),
-            day(entry.modified_at)
-        );
-    }
-    let mut ways = format!(
-        "<a href=\"?path={here}&amp;download={}.zip\">Download all</a>",
-        utf8_percent_encode(name_of(stat), PLAIN)
-    );
-    if stat.path.components().len() > depth {
-        let above = here.rsplit_once('/').map(|(above, _)| above).filter(|above| !above.is_empty());
-        let _ = write!(ways, "<a href=\"?path={}\">One level up</a>", above.unwrap_or("/"));
-    }
-    if let Some(next) = &page.next {
-        let _ = write!(ways, "<a href=\"?path={here}&amp;cursor={}\">More</a>", utf8_percent_encode(next, PLAIN));
-    }
-    document(&name, &format!("<nav>{ways}</nav><ul>{rows}</ul>"))
 }
 
 /// `title` is escaped.
 fn document(title: &str, body: &str) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width\">\n<meta name=\"robots\" content=\"noindex\">\n\
-         <title>{title}</title>\n<link rel=\"stylesheet\" href=\"/web/style/base.css\">\n\
-         <link rel=\"stylesheet\" href=\"/web/style/link.css\">\n<main class=\"linked\">\n<h1>{title}</h1>\n{body}\n</main>\n"
+         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
+         <meta name=\"robots\" content=\"noindex\">\n<title>{title}</title>\n\
+         <link rel=\"icon\" href=\"/web/app/ring.svg\">\n<link rel=\"stylesheet\" href=\"/web/style/base.css\">\n\
+         <link rel=\"stylesheet\" href=\"/web/style/link.css\">\n\
+         <main class=\"linked\">\n<h1>{title}</h1>\n{body}\n</main>\n"
     )
 }
 
-/// In decimal units, as the page of the node's own users has them.
+/// In decimal units with at most one decimal place, as in the web interface.
 fn size(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["B", "kB", "MB", "GB", "TB", "PB"];
     let unit = (bytes.max(1).ilog10() / 3).min(5);
-    format!("{} {}", bytes / 1000_u64.pow(unit), UNITS[unit as usize])
+    let tenths = u128::from(bytes) * 10 / 1000_u128.pow(unit);
+    let fraction =
+        if tenths < 1000 && !tenths.is_multiple_of(10) { format!(".{}", tenths % 10) } else { String::new() };
+    format!("{}{fraction} {}", tenths / 10, UNITS[unit as usize])
 }
 
-fn day(at: WallTime) -> String {
-    view::time(at).split('T').next().unwrap_or_default().to_owned()
+/// The file's own modification date if its client sent one, otherwise the date of its upload.
+fn day(stat: &Stat) -> String {
+    let own = stat.content.as_ref().and_then(|content| content.attributes.as_ref()?.mtime);
+    view::time(own.unwrap_or(stat.modified_at)).split('T').next().unwrap_or_default().to_owned()
 }

@@ -4,9 +4,9 @@ use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use crate::service::logins::Standing;
 use ringmaster_domain::query::{self, KeyStat};
-use ringmaster_domain::rows::LinkTerms;
+use ringmaster_domain::rows::{LinkTerms, UploadTerms};
 use ringmaster_domain::terms::FileRef;
-use ringmaster_domain::{AccessKey, Asked, Outcome, Permission, WallTime, command};
+use ringmaster_domain::{AccessKey, Asked, Outcome, Permission, Schema, WallTime, command};
 use ringmaster_protocol::sealed::seal;
 
 /// Of the mac that a secret key is made of, so many bytes: 160 bits.
@@ -24,9 +24,11 @@ pub struct NewKey {
     /// What its link asks for beside the url.
     pub password: Option<String>,
     pub downloads: Option<u32>,
+    /// The limits of an upload link.
+    pub uploads: Option<UploadTerms>,
 }
 
-/// A key, at the only time that its secret is shown.
+/// A new key with its secret.
 pub struct MadeKey {
     pub access_key: AccessKey,
     pub secret_key: String,
@@ -45,24 +47,37 @@ impl Caller {
         let half = |of: &str| node.data_key().mac(of, &[&user.0.to_be_bytes(), name.id.as_bytes()]);
         let access_key = AccessKey(u128::from_be_bytes(*half("access key").first_chunk().unwrap_or(&[0; 16])));
         let secret_key = hex::encode(&half("secret key")[..SECRET_BYTES]);
-        let NewKey { name: called, bound_to, permission, expires_at, password, downloads } = new;
+        let NewKey { name: called, bound_to, permission, expires_at, password, downloads, uploads } = new;
         if password.as_ref().is_some_and(String::is_empty) {
-            return Err(ApiError::invalid("the password is empty: leave it out for a link without one"));
+            return Err(ApiError::invalid("the password is empty: omit it for a link without a password"));
         }
-        let asked = Asked::Key {
-            name: called.clone(),
-            bound_to: bound_to.clone(),
-            permission,
-            expires_at,
-            password: password.clone(),
-            downloads,
+        if uploads.is_some() && self.read(|store, _| query::schema(store)).await? < Some(Schema::SECOND) {
+            return Err(ApiError::invalid("upload links are not available until all directory nodes are upgraded"));
+        }
+        let asked = match uploads {
+            Some(UploadTerms { max_files, max_bytes, .. }) => Asked::UploadLink {
+                name: called.clone(),
+                folder: bound_to.clone(),
+                expires_at,
+                password: password.clone(),
+                max_files,
+                max_bytes,
+            },
+            None => Asked::Key {
+                name: called.clone(),
+                bound_to: bound_to.clone(),
+                permission,
+                expires_at,
+                password: password.clone(),
+                downloads,
+            },
         };
         let operation = Some(name.operation(node, user, &asked));
         let password_hash = match password {
             Some(password) => Some(node.passwords.hash(password, node.clock.random(), Standing::Known).await?),
             None => None,
         };
-        let has_terms = password_hash.is_some() || downloads.is_some();
+        let has_terms = password_hash.is_some() || downloads.is_some() || uploads.is_some();
         let make = command::MakeKey {
             user,
             access_key,
@@ -71,7 +86,7 @@ impl Caller {
             permission,
             sealed: seal(&node.data_key(), access_key, &secret_key, node.clock.random()),
             ttl_ms: expires_at.map(|end| end.0.saturating_sub(node.clock.agreed_ms())),
-            terms: has_terms.then_some(LinkTerms { password_hash, downloads, downloaded: 0 }),
+            terms: has_terms.then_some(LinkTerms { password_hash, downloads, downloaded: 0, uploads }),
         };
         match node.propose(actor.proposal(operation, make)).await? {
             Outcome::Key { access_key, expires_at } => Ok(MadeKey { access_key, secret_key, expires_at }),

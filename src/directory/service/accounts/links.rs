@@ -1,4 +1,4 @@
-//! Links: whoever has the url reads one file or folder, and may first have to know a password, or be one of so many.
+//! Public links: listing them for their creator, and admitting visitors by password and download limit.
 
 use std::time::Instant;
 
@@ -6,24 +6,73 @@ use super::block;
 use super::signup::NOBODY;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::{Caller, OperationName};
-use ringmaster_domain::query::StandingKey;
-use ringmaster_domain::rows::LinkTerms;
+use ringmaster_domain::query::{KeyStat, StandingKey};
+use ringmaster_domain::response::Stat;
+use ringmaster_domain::rows::{LinkTerms, UploadTerms};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{AccessKey, Asked, Command, FileId, Permission, Proposal, command};
-use ringmaster_protocol::keys::Visit;
+use ringmaster_protocol::keys::{Visit, link_of};
 use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::sealed::unseal;
 use ringmaster_protocol::visit::{is_pass, pass};
 
-/// A link that holds.
+/// A valid link, as one visitor finds it.
 pub struct Link {
-    /// What it opens.
+    /// Its file or directory.
     pub top: FileId,
-    /// What the visitor has to meet first.
+    /// The username of its creator.
+    pub sender: String,
+    /// The password and download limit, unless the link has neither or the visitor has passed them.
     pub terms: Option<LinkTerms>,
-    key: AccessKey,
+    /// Present for an upload link. Its visitor must be shown nothing of the directory but the name.
+    pub uploads: Option<UploadTerms>,
+    pub has_password: bool,
+    pub(super) key: AccessKey,
+}
+
+/// A link as its creator sees it.
+pub struct OwnLink {
+    pub key: KeyStat,
+    /// The last segment of its URL; `None` if the secret cannot be decrypted.
+    pub secret: Option<String>,
+}
+
+/// Whether a key can be used in a URL. A key that can change existing files, or that reaches all of a user's, cannot.
+fn is_link(bound_to: Option<FileId>, permission: Permission, terms: Option<&LinkTerms>) -> bool {
+    bound_to.is_some() && (permission == Permission::Read || terms.is_some_and(|terms| terms.uploads.is_some()))
+}
+
+/// Whether a link is to `item`, or is a download link to a directory above it.
+fn leads_to(link: &KeyStat, item: &Stat) -> bool {
+    let is_above = link
+        .place
+        .as_ref()
+        .is_some_and(|(owner, path)| *owner == item.owner && item.path.components().starts_with(path.components()));
+    link.row.bound_to == Some(item.file_id) || (is_above && link.row.permission == Permission::Read)
 }
 
 impl Caller {
+    /// The caller's links, the newest first; with `of`, those to that item and those that expose it.
+    ///
+    /// Showing the secrets again grants nothing, because a login session can create an equal link at any time.
+    ///
+    /// # Errors
+    /// For an access key, and when `of` does not exist.
+    pub async fn links(&self, of: Option<FileRef>) -> ApiResult<Vec<OwnLink>> {
+        let mut keys = self.keys().await?;
+        keys.retain(|KeyStat { row, .. }| is_link(row.bound_to, row.permission, row.terms.as_ref()));
+        if let Some(file) = of {
+            let item = self.stat(file).await?;
+            keys.retain(|key| leads_to(key, &item));
+        }
+        let data_key = self.node().data_key();
+        let with_secret = |key: KeyStat| {
+            let secret = unseal(&data_key, key.access_key, &key.row.sealed);
+            OwnLink { secret: secret.map(|secret| link_of(key.access_key, &secret)), key }
+        };
+        Ok(keys.into_iter().map(with_secret).collect())
+    }
+
     /// The link that the caller follows. `shown` is the pass of who has met its terms before.
     ///
     /// # Errors
@@ -33,12 +82,14 @@ impl Caller {
             Err(error) if error.code == Code::Unauthenticated => return Err(no_link()),
             standing => standing?,
         };
-        // A key that does more is no link: nobody is to put one into a url.
-        let reads = standing.filter(|key| key.scope.permission == Permission::Read);
-        let Some(StandingKey { scope, terms, .. }) = reads else { return Err(no_link()) };
+        let link = standing.filter(|key| is_link(key.scope.bound_to, key.scope.permission, key.terms.as_ref()));
+        let Some(StandingKey { scope, terms, username, .. }) = link else { return Err(no_link()) };
         let (node, top) = (self.node(), scope.bound_to.ok_or_else(no_link)?);
         let is_let_in = shown.is_some_and(|shown| is_pass(&node.data_key(), scope.key, shown, node.clock.agreed_ms()));
-        Ok(Link { top, terms: terms.filter(|_| !is_let_in), key: scope.key })
+        let uploads = terms.as_ref().and_then(|terms| terms.uploads);
+        let has_password = terms.as_ref().is_some_and(|terms| terms.password_hash.is_some());
+        let terms = terms.filter(|terms| !is_let_in && (has_password || terms.downloads.is_some()));
+        Ok(Link { top, sender: username, terms, uploads, has_password, key: scope.key })
     }
 
     /// Lets a visitor in who meets the link's terms, for an hour: answers with the pass. One who has it already is not counted
@@ -58,7 +109,7 @@ impl Caller {
                 node.passwords.is_right(visit.password.unwrap_or_default(), Some(hash.clone()), guess.whose()).await?;
             guess.ends(right, Instant::now());
             if !right {
-                let detail = "this is not the link's password: ask whoever gave you the link";
+                let detail = "the password is incorrect: ask the person who sent you the link";
                 return Err(ApiError::new(Code::Forbidden, detail));
             }
         }
@@ -74,5 +125,5 @@ impl Caller {
 
 /// The same words whatever is wrong with it.
 pub fn no_link() -> ApiError {
-    ApiError::new(Code::NotFound, "this link has ended, or never was one: ask whoever gave it to you for another")
+    ApiError::new(Code::NotFound, "this link is invalid, has expired or was revoked: ask the sender for a new one")
 }

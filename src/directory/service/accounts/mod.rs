@@ -12,15 +12,17 @@ mod password;
 mod reset;
 mod sessions;
 mod signup;
+mod upload_links;
 mod users;
 
-pub use keys::NewKey;
-pub use links::{Link, no_link};
+pub use keys::{MadeKey, NewKey};
+pub use links::{Link, OwnLink, no_link};
 pub use login::{Opened, log_in};
 pub use oidc::{Back, Shown, begin_sign_in, end_sign_in, entrance, log_in_by_issuer};
 pub use reset::reset_admin;
 pub use sessions::{Ended, no_session};
 pub use signup::sign_up;
+pub use upload_links::LinkUpload;
 pub use users::OneTimeCode;
 
 use super::caller::Connection;

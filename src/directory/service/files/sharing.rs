@@ -27,6 +27,14 @@ impl Caller {
         Ok(self.read_many(move |store, who| query::shares(store, who.user, &file)).await??)
     }
 
+    /// A page of the entries that the caller has shared, by id, from `from` on.
+    ///
+    /// # Errors
+    /// For an access key.
+    pub async fn given_shares(&self, from: FileId) -> ApiResult<query::GivenPage> {
+        Ok(self.read_many(move |store, who| query::given_shares(store, who.user, from)).await??)
+    }
+
     /// What others have shared with the caller.
     ///
     /// # Errors

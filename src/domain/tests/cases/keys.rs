@@ -26,11 +26,11 @@ impl Cluster {
         self.must(make(ADA, key, bound_to.map(file), permission).into());
     }
 
-    fn by(&mut self, key: AccessKey, command: impl Into<Command>) -> CommandResult {
+    pub(crate) fn by(&mut self, key: AccessKey, command: impl Into<Command>) -> CommandResult {
         self.propose(Proposal { operation: None, key: Some(key), session: None, command: command.into() })
     }
 
-    fn refused_by(&mut self, key: AccessKey, command: impl Into<Command>) -> RejectionKind {
+    pub(crate) fn refused_by(&mut self, key: AccessKey, command: impl Into<Command>) -> RejectionKind {
         self.by(key, command).expect_err("it is refused").kind
     }
 

@@ -32,6 +32,7 @@ mod signups;
 mod store;
 mod sweeps;
 mod tree;
+mod upload_links;
 mod uploads;
 mod usage;
 mod versions;

@@ -2,7 +2,7 @@
 
 mod places;
 
-use ringmaster_domain::rows::{FolderMetadata, LinkTerms, Rotation, SweepKind, WrappedKey};
+use ringmaster_domain::rows::{FolderMetadata, LinkTerms, Rotation, SweepKind, UploadTerms, WrappedKey};
 use ringmaster_domain::safe_mode::SafeModeReason;
 use ringmaster_domain::terms::{NewContent, NewPiece, RestoredRow};
 use ringmaster_domain::{
@@ -290,7 +290,13 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
             permission: s.permission(),
             sealed: bytes(s),
             ttl_ms: s.maybe(Source::ttl),
-            terms: s.one_in(4).then(|| LinkTerms { downloads: Some(s.small()), ..LinkTerms::default() }),
+            terms: s.one_in(4).then(|| match s.small() {
+                most if most % 2 == 1 => LinkTerms { downloads: Some(most), ..LinkTerms::default() },
+                max_files => {
+                    let uploads = Some(UploadTerms { max_files, max_bytes: 1 << 20, files: 0, bytes: 0 });
+                    LinkTerms { uploads, ..LinkTerms::default() }
+                }
+            }),
         }
         .into(),
         70 => command::RevokeKey { user: s.user(), access_key: s.access_key() }.into(),

@@ -269,7 +269,7 @@ impl Stage {
         check(&self.counting).expect("no fault");
         self.ask_as(s, &self.counting, viewer);
         let (key, bound_to, permission) = (s.access_key(), s.maybe(Source::file), s.permission());
-        let scope = Scope { key, user: viewer, bound_to, permission };
+        let scope = Scope { key, user: viewer, bound_to, permission, upload_only: false };
         self.ask_as(s, &Scoped::new(&self.counting, scope), viewer);
         query::access_key(&self.counting, key, ClusterTime(self.now)).expect("no fault");
         query::access_keys(&self.counting, viewer, ClusterTime(self.now)).expect("no fault");

@@ -1,6 +1,7 @@
 /** Who has access to a file or a directory, and giving it to somebody. */
 import { nameOf } from '../base/format.js';
 import { useAnswer } from '../base/poll.js';
+import { useStore } from '../base/store.js';
 import { say } from '../base/words.js';
 import { get, post } from '../calls/call.js';
 import { Dialog } from '../parts/Dialog.js';
@@ -8,7 +9,9 @@ import { Failure, Field, Form } from '../parts/Form.js';
 import { Icon } from '../parts/Icon.js';
 import { attempt } from '../parts/Notes.js';
 import { html, useState } from '../base/preact.js';
+import { LinkList } from './LinkList.js';
 import { LinkMaker } from './LinkMaker.js';
+import { linksOf, loadGivenShares, loadLinks, ownLinks } from './given.js';
 
 export function ShareDialog({ entry, close }) {
   const { value, error, again } = useAnswer((signal) => get('/share', { file_id: entry.file_id }, { signal }), [entry.file_id]);
@@ -20,7 +23,9 @@ export function ShareDialog({ entry, close }) {
   const done = () => {
     setTurn(turn + 1);
     again();
+    attempt(loadGivenShares);
   };
+  const links = linksOf(useStore(ownLinks) ?? [], entry);
   return html`
     <${Dialog} title=${say('share.title', { name: nameOf(entry.path) || say('files') })} close=${close} kind="sharing">
       <${Form} key=${turn} label=${say('share')} work=${give} done=${done}>
@@ -35,6 +40,8 @@ export function ShareDialog({ entry, close }) {
       <//>
       <${Failure} error=${error} />
       <${Access} entry=${entry} shares=${value?.shares} again=${again} />
+      <h3>${say('links')}</h3>
+      <${LinkList} links=${links} item=${entry} />
       <${LinkMaker} entry=${entry} />
     <//>
   `;
@@ -42,12 +49,18 @@ export function ShareDialog({ entry, close }) {
 
 /** The list of those who have access, the owner first. */
 export function Access({ entry, shares, again }) {
+  // An item is called private only by a fresh list of links.
+  const { value: checked, error } = useAnswer(() => loadLinks().then(() => entry.file_id), [entry.file_id]);
+  const known = useStore(ownLinks);
+  const kinds = [...new Set(linksOf(known ?? [], entry).map((link) => link.kind))];
+  const isPrivate = shares?.length === 0 && known && checked === entry.file_id && kinds.length === 0;
   const change = (share, permission) =>
     attempt(async () => {
       const who = { file_id: entry.file_id, username: share.username };
       if (permission === 'none') await post('/unshare', who);
       else await post('/share', { ...who, permission });
       again();
+      await loadGivenShares();
     });
   return html`
     <ul class="access" aria-label=${say('share.access')}>
@@ -65,7 +78,9 @@ export function Access({ entry, shares, again }) {
           </li>
         `;
       })}
-      ${shares?.length === 0 && html`<li class="nothing"><${Icon} name="lock" size="16" /> ${say('share.nobody')}</li>`}
+      ${kinds.map((kind) => html`<li key=${kind}><span class="who">${say('links.anyone')}</span><span class="what">${say(`links.kind.${kind}`)}</span></li>`)}
+      ${isPrivate && html`<li class="nothing"><${Icon} name="lock" size="16" /> ${say('share.nobody')}</li>`}
     </ul>
+    <${Failure} error=${error} />
   `;
 }

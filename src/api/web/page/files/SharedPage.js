@@ -1,4 +1,4 @@
-/** What others have shared with the reader, by who did. */
+/** The items that others have shared with the user, by owner, and those that the user has shared. */
 import { bytes, nameOf, when } from '../base/format.js';
 import { linkTo, route, go } from '../base/route.js';
 import { useStore } from '../base/store.js';
@@ -10,6 +10,7 @@ import { Icon, drawingOf } from '../parts/Icon.js';
 import { openMenu } from '../parts/Menu.js';
 import { attempt, tell } from '../parts/Notes.js';
 import { html } from '../base/preact.js';
+import { SharedByMe } from './SharedByMe.js';
 import { Viewer } from './Viewer.js';
 import { Waiting } from './Waiting.js';
 import { chooseCopy, fetchAll } from './actions.js';
@@ -32,7 +33,7 @@ export function SharedPage() {
       <h1 class="title">${say('shared')}</h1>
       <${Failure} error=${error} />
       <${Waiting} answered=${again} />
-      ${entries?.length === 0 && html`<div class="empty"><p>${say('shared.empty')}</p></div>`}
+      ${entries?.length === 0 && html`<section class="group"><h2>${say('withMe')}</h2><p class="nothing">${say('shared.empty')}</p></section>`}
       ${owners.map((owner) => html`
         <section key=${owner} class="group">
           <h2>${say('shared.from', { name: owner })}</h2>
@@ -41,6 +42,7 @@ export function SharedPage() {
           </ul>
         </section>
       `)}
+      <${SharedByMe} />
     </section>
     ${viewed && html`<${Viewer} file=${viewed} files=${[viewed]} close=${() => go('#/shared')} />`}
   `;

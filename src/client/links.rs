@@ -1,0 +1,32 @@
+//! Public links. [`Directory::make_key`] creates download links, and [`Directory::revoke_key`] revokes both kinds.
+
+use super::directory::Directory;
+use super::error::ClientError;
+use super::request::Request;
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::keys::MadeKey;
+use ringmaster_protocol::links::{Links, MakeUploadLink};
+
+impl Directory {
+    /// The caller's links with their URLs. With `of`, the links to that item and the download links above it.
+    ///
+    /// # Errors
+    /// `forbidden` for an access key; `not_found` if `of` does not exist.
+    pub async fn links(&self, of: Option<&FileName>) -> Result<Links, ClientError> {
+        let request = Request::get("/links");
+        self.call_json(&match of {
+            Some(file) => request.file(file),
+            None => request,
+        })
+        .await
+    }
+
+    /// Creates a link through which visitors add files to a directory.
+    ///
+    /// # Errors
+    /// `forbidden` for an access key or a read-only directory; `invalid_request` for a file, for a limit out of range, and
+    /// while the cluster is being upgraded.
+    pub async fn make_upload_link(&self, make: &MakeUploadLink) -> Result<MadeKey, ClientError> {
+        self.call_json(&Request::change("/links/upload", self.next_key(), make)?).await
+    }
+}

@@ -1,0 +1,75 @@
+//! Uploads through a link. The state machine chooses the name and enforces the limits on files and bytes; this module bounds
+//! concurrency, and keeps errors from telling the visitor anything about the directory or its owner.
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _};
+
+use super::links::{Link, no_link};
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use crate::service::files::{Length, Storing, Target, path_ref};
+use ringmaster_domain::Sha256;
+use ringmaster_protocol::problem::Code;
+
+/// A visitor's media type is not trusted. Readers infer the type of such a file from its name.
+const MEDIA_TYPE: &str = "application/octet-stream";
+
+/// What is known of a visitor's file before its bytes arrive.
+pub struct LinkUpload<'a> {
+    pub name: &'a str,
+    pub length: Option<u64>,
+    pub digest: Option<Sha256>,
+}
+
+impl Caller {
+    /// Stores a new file in the directory of an upload link, and returns its size.
+    ///
+    /// # Errors
+    /// When the link is no upload link or still needs its password, when a limit is reached, and as for [`Self::store`].
+    pub async fn upload_by_link<S>(&self, link: &Link, upload: LinkUpload<'_>, body: &mut S) -> ApiResult<u64>
+    where
+        S: Stream<Item = Result<Bytes, String>> + Unpin + Send,
+    {
+        if link.uploads.is_none() {
+            return Err(ApiError::new(Code::Forbidden, "this link does not accept uploads"));
+        }
+        if link.terms.is_some() {
+            return Err(ApiError::new(Code::Forbidden, "this link needs a password: open the link and enter it first"));
+        }
+        let at = path_ref(&format!("/{}", upload.name), None)?;
+        if at.path.components().len() != 1 {
+            return Err(ApiError::new(Code::InvalidPath, "a file name must not be empty or contain a slash"));
+        }
+        let _in_progress = self.node().shedding.begin_link_upload(link.key)?;
+        let length = upload.length.map_or(Length::Unknown, Length::Known);
+        let storing = Storing { target: Target::New(at), length, digest: upload.digest };
+        let mut received = 0_u64;
+        let stored = {
+            let mut counted = body.map(|frame: Result<Bytes, String>| {
+                received += frame.as_ref().map_or(0, |bytes| bytes.len() as u64);
+                frame
+            });
+            self.store(storing, MEDIA_TYPE.to_owned(), &mut counted).await
+        };
+        match stored {
+            Ok(stat) => Ok(stat.content.map_or(0, |content| content.size)),
+            Err(error) => Err(self.for_visitor(error, upload.length.unwrap_or(received)).await),
+        }
+    }
+
+    /// Replaces the messages that could name a path, a user or the owner's free space. The file has at least `size` bytes.
+    async fn for_visitor(&self, error: ApiError, size: u64) -> ApiError {
+        let detail = match error.code {
+            Code::Unauthenticated | Code::Forbidden | Code::NotFound => return no_link(),
+            Code::Locked => "the folder does not accept files at the moment: try again later".to_owned(),
+            Code::QuotaExceeded => match self.link(None).await {
+                Ok(link) => link.uploads.and_then(|limits| limits.refusal(size)).unwrap_or_else(|| {
+                    "the recipient's storage quota is exceeded: tell the person who sent you the link".to_owned()
+                }),
+                Err(error) => return error,
+            },
+            _ => return error,
+        };
+        ApiError::new(error.code, detail)
+    }
+}

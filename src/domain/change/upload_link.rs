@@ -1,0 +1,19 @@
+//! The counts of an upload link.
+
+use super::Change;
+use crate::rows::UploadTerms;
+use crate::stop::{Stop, astray};
+use crate::{rules, tables};
+
+impl Change<'_> {
+    /// Counts a new file of `size` bytes against the limits of the request's upload link, if it came through one.
+    pub(super) fn count_link_upload(&mut self, size: u64) -> Result<(), Stop> {
+        let key = self.store.scope().map(|scope| scope.key);
+        let Some((key, limits)) = key.zip(rules::upload_link_room(self.store, size)?) else { return Ok(()) };
+        let mut row = tables::program_key(self.store, key)?.ok_or_else(|| astray(format!("key {key} has no row")))?;
+        // Both sums are within the limits.
+        let counted = UploadTerms { files: limits.files + 1, bytes: limits.bytes + size, ..limits };
+        row.terms.get_or_insert_default().uploads = Some(counted);
+        Ok(tables::put_program_key(self.store, key, &row)?)
+    }
+}
