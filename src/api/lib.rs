@@ -8,6 +8,7 @@ mod error;
 pub(crate) mod headers;
 pub mod http;
 mod markup;
+mod media_type;
 pub mod members;
 mod s3;
 mod web;

@@ -4,6 +4,7 @@ use super::xml::{DAV, Name};
 use crate::headers::condition::ETag;
 use crate::headers::dates::http_date;
 use crate::markup::escaped;
+use crate::media_type;
 use ringmaster_directory::error::ApiResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::WallTime;
@@ -73,7 +74,7 @@ pub(super) fn value(name: &str, stat: &Stat, space: Option<&Space>) -> Option<St
     match name {
         "creationdate" => Some(ringmaster_protocol::api::time(stat.created_at)),
         "getcontentlength" => Some(content?.size.to_string()),
-        "getcontenttype" => Some(escaped(&content?.content_type).into_owned()),
+        "getcontenttype" => Some(escaped(media_type::of(stat)?).into_owned()),
         "getetag" => {
             let etag = ETag { file_id: stat.file_id, version: content?.version };
             Some(escaped(&etag.to_string()).into_owned())

@@ -13,6 +13,7 @@ use crate::error::{HttpError, HttpResult};
 use crate::headers::condition::{ETag, Verdict, range_applies};
 use crate::headers::dates;
 use crate::headers::range::{Wanted, content_range, unsatisfied_range, wanted};
+use crate::media_type;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::response::{ContentStat, Stat};
@@ -21,6 +22,9 @@ use ringmaster_domain::{Version, WallTime};
 use ringmaster_protocol::api::FileName;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::versions::ReadName;
+
+/// A cache must revalidate before each use, so that a revoked permission takes effect at once.
+pub(super) const CACHE_CONTROL: &str = "private, no-cache, no-transform";
 
 pub(crate) async fn read(
     Reader(caller): Reader,
@@ -90,7 +94,7 @@ impl Asked {
             Verdict::Failed => {
                 return Err(ApiError::new(
                     Code::VersionConflict,
-                    "the file is at another version than If-Match names, or was changed since If-Unmodified-Since: read it again",
+                    "the file has changed and does not satisfy If-Match or If-Unmodified-Since: read it again",
                 ));
             }
         }
@@ -105,7 +109,7 @@ impl Asked {
                 Wanted::Part(range) => (StatusCode::PARTIAL_CONTENT, range),
                 Wanted::Unsatisfiable => return Ok((outside(size), NONE)),
             };
-        let head = head(status, (modified, content, etag), &range)?;
+        let head = head(status, (modified, content, etag), media_type::of(stat).unwrap_or_default(), &range)?;
         Ok((head, if self.method == Method::HEAD { NONE } else { range }))
     }
 }
@@ -113,12 +117,13 @@ impl Asked {
 fn head(
     status: StatusCode,
     (modified, content, etag): (WallTime, &ContentStat, ETag),
+    media_type: &str,
     range: &Range<u64>,
 ) -> ApiResult<Response> {
     let value = |text: String| HeaderValue::from_str(&text).map_err(ApiError::internal);
     let mut response = status.into_response();
     let headers = response.headers_mut();
-    let content_type = HeaderValue::from_str(&content.content_type);
+    let content_type = HeaderValue::from_str(media_type);
     headers.insert(header::CONTENT_TYPE, content_type.unwrap_or(HeaderValue::from_static("application/octet-stream")));
     headers.insert(header::CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
     headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
@@ -128,10 +133,10 @@ fn head(
         let digest = base64::engine::general_purpose::STANDARD.encode(sha256.0);
         headers.insert("repr-digest", value(format!("sha-256=:{digest}:"))?);
     }
-    // A user's file is shown by a browser as what it says it is and nothing more: it runs no script in this origin.
+    // Whether its type is declared or inferred, a user's file runs no script in this origin.
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("private, no-cache, no-transform"));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(CACHE_CONTROL));
     if status == StatusCode::PARTIAL_CONTENT {
         headers.insert(header::CONTENT_RANGE, value(content_range(range, content.size))?);
     }
@@ -140,7 +145,7 @@ fn head(
 
 fn outside(size: u64) -> Response {
     let error =
-        ApiError::new(Code::RangeNotSatisfiable, format!("the file has {size} bytes: ask for a range inside it"));
+        ApiError::new(Code::RangeNotSatisfiable, format!("the file has {size} bytes: request a range within it"));
     let mut response = HttpError(error).into_response();
     if let Ok(value) = HeaderValue::from_str(&unsatisfied_range(size)) {
         response.headers_mut().insert(header::CONTENT_RANGE, value);

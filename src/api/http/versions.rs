@@ -8,6 +8,7 @@ use super::conditional::expected;
 use super::request::{Json, Keyed, LockHeader, Query, file_ref, paging, path};
 use super::view;
 use crate::error::HttpResult;
+use crate::media_type;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query;
 use ringmaster_domain::{FileId, Version};
@@ -34,12 +35,14 @@ pub(crate) struct TrashQuery {
 pub(crate) async fn versions(caller: Caller, Query(asked): Query<VersionsQuery>) -> HttpResult<Body<Versions>> {
     let page = paging(asked.cursor, asked.limit)?;
     let file = file_ref(&FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner })?;
-    let page = caller.versions(file, page).await?;
+    let page = caller.versions(file.clone(), page).await?;
+    let path = caller.stat(file).await?.path;
+    let name = path.components().last().map_or("", String::as_str);
     let row = |version: query::VersionStat| VersionInfo {
         version: version.version.0,
         size: version.size,
         sha256: version.sha256.map(|sha256| sha256.to_string()),
-        content_type: version.content_type,
+        content_type: media_type::for_name(name, &version.content_type).to_owned(),
         made_by: version.made_by,
         made_at: view::time(version.made_at),
         kept_until: version.kept_until.map(view::time),

@@ -1,5 +1,6 @@
 //! From the domain's answers to the wire's JSON.
 
+use crate::media_type;
 use ringmaster_domain::response::{Access, ContentStat, LockStat, Stat};
 use ringmaster_domain::{Depth, Permission, WallTime};
 use ringmaster_protocol::api;
@@ -33,7 +34,7 @@ pub(crate) fn listed(stat: &Stat) -> api::Stat {
         version: content.map(|content| content.version.0),
         size: content.map(|content| content.size),
         sha256: content.and_then(|content| content.sha256).map(|sha256| sha256.to_string()),
-        content_type: content.map(|content| content.content_type.clone()),
+        content_type: media_type::of(stat).map(str::to_owned),
         created_at: time(stat.created_at),
         modified_at: time(stat.modified_at),
         mtime: content.and_then(|content| content.attributes.as_ref()?.mtime).map(time),

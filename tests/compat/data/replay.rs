@@ -49,7 +49,9 @@ impl<'a> Session<'a> {
         let mut found = Vec::new();
         for check in checks {
             let actual = self.respond(check).await;
-            differences(&format!("{} {}: ", check.method, check.path), &check.expect, &actual, &mut found);
+            let mut expected = check.expect.clone();
+            infer_text_types(&mut expected, &check.path);
+            differences(&format!("{} {}: ", check.method, check.path), &expected, &actual, &mut found);
         }
         assert!(found.is_empty(), "the data of release {} reads differently:\n{}", release.commit, found.join("\n"));
     }
@@ -101,6 +103,20 @@ async fn send(request: RequestBuilder) -> Response {
     })
     .await;
     last.expect("at least one attempt")
+}
+
+/// Corrects a recorded response: a `.txt` file that was stored without a media type is reported as `text/plain`.
+/// `request` names the file for objects that have no path of their own, such as versions.
+fn infer_text_types(expected: &mut Value, request: &str) {
+    let is_text = expected["path"].as_str().unwrap_or(request).ends_with(".txt");
+    if is_text && expected["content_type"] == "application/octet-stream" {
+        expected["content_type"] = json!("text/plain");
+    }
+    match expected {
+        Value::Object(fields) => fields.values_mut().for_each(|field| infer_text_types(field, request)),
+        Value::Array(items) => items.iter_mut().for_each(|item| infer_text_types(item, request)),
+        _ => {}
+    }
 }
 
 /// Collects the places where `actual` lacks or changes a part of `expected`. Additional object fields are allowed.
