@@ -147,6 +147,20 @@ impl Directory {
         self.call_json(&Request::get("/list").file(directory).page(page)).await
     }
 
+    /// One page of the entries at any depth below `directory` whose names contain `text`, ignoring case and Unicode
+    /// normalization. A page may be empty and still have a next one.
+    ///
+    /// # Errors
+    /// As for [`Self::list`], and when `text` is empty or longer than 1,024 bytes.
+    pub async fn search(
+        &self,
+        directory: &api::FileName,
+        text: &str,
+        page: &Page,
+    ) -> Result<api::Listing, ClientError> {
+        self.call_json(&Request::get("/search").file(directory).query("q", text).page(page)).await
+    }
+
     /// A directory's children, fetched page by page as they are taken.
     pub fn list_entries(&self, name: api::FileName) -> impl Stream<Item = Result<api::Stat, ClientError>> + use<> {
         let directory = self.clone();

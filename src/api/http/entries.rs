@@ -8,8 +8,9 @@ use super::conditional::expected;
 use super::request::{Json, Keyed, LockHeader, Query, check_new, creation_conditions, file_ref, paging};
 use super::view;
 use crate::error::HttpResult;
+use ringmaster_directory::error::ApiResult;
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_directory::service::files::{self, Deletion, Move, Over, path_ref};
+use ringmaster_directory::service::files::{self, Deletion, Move, Over, Paging, path_ref};
 use ringmaster_domain::query;
 use ringmaster_domain::terms::{FileRef, Replace};
 use ringmaster_protocol::api::{self, FileName, Listing, Mkdir, Stat};
@@ -24,6 +25,23 @@ pub(crate) struct ListQuery {
     limit: Option<usize>,
 }
 
+impl ListQuery {
+    /// The directory, which defaults to the root, and the page.
+    fn parse(self) -> ApiResult<(FileRef, Paging)> {
+        let page = paging(self.cursor, self.limit)?;
+        let mut name = FileName { file_id: self.file_id, path: self.path, owner: self.owner };
+        if name.file_id.is_none() && name.path.is_none() {
+            name.path = Some("/".to_owned());
+        }
+        Ok((file_ref(&name)?, page))
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct SearchQuery {
+    q: String,
+}
+
 #[derive(Deserialize)]
 pub(crate) struct AllQuery {
     prefix: Option<String>,
@@ -36,12 +54,17 @@ pub(crate) async fn stat(caller: Caller, Query(name): Query<FileName>) -> HttpRe
 }
 
 pub(crate) async fn list(caller: Caller, Query(asked): Query<ListQuery>) -> HttpResult<Body<Listing>> {
-    let page = paging(asked.cursor, asked.limit)?;
-    let mut name = FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner };
-    if name.file_id.is_none() && name.path.is_none() {
-        name.path = Some("/".to_owned());
-    }
-    Ok(Body(listing(caller.list(file_ref(&name)?, page).await?)))
+    let (directory, page) = asked.parse()?;
+    Ok(Body(listing(caller.list(directory, page).await?)))
+}
+
+pub(crate) async fn search(
+    caller: Caller,
+    Query(asked): Query<ListQuery>,
+    Query(text): Query<SearchQuery>,
+) -> HttpResult<Body<Listing>> {
+    let (directory, page) = asked.parse()?;
+    Ok(Body(listing(caller.search(directory, &text.q, page).await?)))
 }
 
 pub(crate) async fn all(caller: Caller, Query(asked): Query<AllQuery>) -> HttpResult<Body<Listing>> {

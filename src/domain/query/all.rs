@@ -159,7 +159,7 @@ impl<'a> Search<'a> {
             match walk.step()? {
                 Step::End => return Ok(Flow::On),
                 Step::Other => {}
-                Step::File(entry, path, access) => {
+                Step::Entry(entry, path, access) => {
                     let flow = self.found(&entry, path, access, place(&walk))?;
                     if let Flow::Stop(_) = flow {
                         return Ok(flow);

@@ -25,6 +25,7 @@ pub(super) enum Paged {
     Uploads = 7,
     Extents = 8,
     Shared = 9,
+    Search = 10,
     Parts = 20,
     Groups = 30,
     Absence = 210,
@@ -61,8 +62,7 @@ impl Cursor {
             let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
             Self::from_bytes(&bytes).ok().filter(|cursor| cursor.paged == paged as u32)
         };
-        decode()
-            .ok_or_else(|| reject(RejectionKind::InvalidRequest, "the cursor is not valid: list from the beginning"))
+        decode().ok_or_else(|| reject(RejectionKind::InvalidRequest, "the cursor is not valid: start again without it"))
     }
 }
 

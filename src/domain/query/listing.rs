@@ -44,7 +44,7 @@ fn list_page(
     require(
         reached.entry.is_directory(),
         RejectionKind::InvalidRequest,
-        "this is a file: list the directory that it is in, or use /stat",
+        "this is a file, not a directory: list its parent directory instead",
     )?;
     let from = cursor.after.first().map(|name| keys::after(&keys::name(id, name)));
     let mut children = tables::children(store, id, from.as_deref().unwrap_or_default(), limit + 1)?;

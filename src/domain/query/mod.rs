@@ -22,6 +22,7 @@ mod objects;
 mod parts;
 mod properties;
 mod retention;
+mod search;
 mod secrets;
 mod shares;
 #[cfg(test)]
@@ -60,8 +61,11 @@ pub use parts::{
 };
 pub use properties::{PropertyList, properties};
 pub use retention::{RetentionStat, retention, retentions};
+pub use search::search;
 pub use secrets::{data_key, rotation, users_from};
-pub use shares::{ShareStat, WaitingShare, reachable_shares, shared, shares, waiting};
+pub use shares::{
+    GivenPage, GivenShare, ShareStat, WaitingShare, given_shares, reachable_shares, shared, shares, waiting,
+};
 pub use uploads::{
     ExtentPage, ExtentStat, UploadPage, UploadStat, extents, file_extents, finished, has_upload, losses, upload,
     uploads,

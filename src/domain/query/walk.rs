@@ -1,5 +1,5 @@
-//! The files of a subtree in path order, from any place in it. Goes by `Names` alone, so that it meets no directory without
-//! a file in it: what it reads is what it shows, and the directories on the way.
+//! Walks a subtree in path order, from any place in it. By default it yields only files and reads only `Names`, so that
+//! directories without files cost nothing.
 
 use std::collections::VecDeque;
 
@@ -14,9 +14,9 @@ const LOOK: usize = 256;
 
 /// What a walk comes to next.
 pub(super) enum Step {
-    /// A file, and what the user may do with it.
-    File(Box<Entry>, FilePath, Access),
-    /// A directory on the way.
+    /// An entry, and the user's permission on it.
+    Entry(Box<Entry>, FilePath, Access),
+    /// An entry that the walk does not yield.
     Other,
     End,
 }
@@ -40,9 +40,10 @@ impl Level {
         Self { directory, access, from, to: keys::end_of(&keys::entry(directory)), seen: VecDeque::new() }
     }
 
-    fn next(&mut self, store: &dyn ReadStore) -> Result<Option<(String, FileId)>, Fault> {
+    fn next(&mut self, store: &dyn ReadStore, with_directories: bool) -> Result<Option<(String, FileId)>, Fault> {
         if self.seen.is_empty() {
-            self.seen = tables::filled_between(store, &self.from, self.to.as_deref(), LOOK)?.into();
+            let scan = if with_directories { tables::children_between } else { tables::filled_between };
+            self.seen = scan(store, &self.from, self.to.as_deref(), LOOK)?.into();
         }
         let next = self.seen.pop_front();
         if let Some((name, _)) = &next {
@@ -63,6 +64,7 @@ pub(super) struct Walk<'a> {
     /// The way from `base` to what was seen last: as many components as there are levels, or one less before a level
     /// has been looked into.
     place: Vec<String>,
+    with_directories: bool,
 }
 
 impl<'a> Walk<'a> {
@@ -79,7 +81,8 @@ impl<'a> Walk<'a> {
     ) -> Result<Self, Fault> {
         // A place outside of what the prefix admits comes from another search.
         let after = if after.first().is_some_and(|name| name.starts_with(prefix)) { after } else { &[] };
-        let mut walk = Self { store, receiver: Receiver::new(user), base, levels: Vec::new(), place: Vec::new() };
+        let receiver = Receiver::new(user);
+        let mut walk = Self { store, receiver, base, levels: Vec::new(), place: Vec::new(), with_directories: false };
         let mut level = Level::new(directory.file_id, access, after.first());
         let start = keys::name(directory.file_id, prefix);
         level.to = keys::end_of(&start);
@@ -99,6 +102,11 @@ impl<'a> Walk<'a> {
         Ok(walk)
     }
 
+    /// Also yields directories, including empty ones, each before its children.
+    pub(super) fn with_directories(self) -> Self {
+        Self { with_directories: true, ..self }
+    }
+
     /// The way from the walk's directory to what was seen last.
     pub(super) fn place(&self) -> &[String] {
         &self.place
@@ -108,7 +116,7 @@ impl<'a> Walk<'a> {
         loop {
             let depth = self.levels.len();
             let Some(level) = self.levels.last_mut() else { return Ok(Step::End) };
-            let Some((name, id)) = level.next(self.store)? else {
+            let Some((name, id)) = level.next(self.store, self.with_directories)? else {
                 self.levels.pop();
                 continue;
             };
@@ -117,14 +125,17 @@ impl<'a> Walk<'a> {
             self.place.push(name);
             let Some(entry) = tables::entry(self.store, id)? else { return Ok(Step::Other) };
             let access = self.access(access, &entry)?;
-            if entry.is_directory() {
+            if entry.is_directory() && !self.with_directories {
                 self.levels.push(Level::new(id, access, None));
                 return Ok(Step::Other);
             }
             let path = self.base.iter().chain(&self.place).cloned().collect();
             // What no path can name is shown by no list.
             let Some(path) = FilePath::from_components(path) else { return Ok(Step::Other) };
-            return Ok(Step::File(Box::new(entry), path, access));
+            if entry.is_directory() {
+                self.levels.push(Level::new(id, access, None));
+            }
+            return Ok(Step::Entry(Box::new(entry), path, access));
         }
     }
 

@@ -30,6 +30,7 @@ mod open;
 mod parts;
 mod properties;
 mod retention;
+mod search;
 mod sharing;
 mod store;
 mod tags;

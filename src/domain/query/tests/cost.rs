@@ -197,6 +197,41 @@ fn a_query_ends_when_its_budget_is_spent_and_goes_on_from_there() {
     assert!(reads <= STEP, "{reads}");
 }
 
+/// The paths that a search finds when it follows every cursor, and the number of pages.
+fn search_pages(stage: &Stage, text: &str, limit: usize) -> (Vec<String>, usize) {
+    let (root, matches) = (FileRef::Path(Stage::path("/")), |name: &str| name.contains(text));
+    let (mut cursor, mut found, mut pages) = (None::<String>, Vec::new(), 0);
+    loop {
+        let (page, reads) = stage.ask(|store| search(store, ADA, &root, &matches, cursor.as_deref(), limit));
+        assert!(reads <= MAX_READS + 2 * STEP && page.stats.len() <= limit, "{reads}");
+        found.extend(paths(&page));
+        (cursor, pages) = (page.next, pages + 1);
+        if cursor.is_none() {
+            return (found, pages);
+        }
+    }
+}
+
+#[test]
+fn a_search_finds_each_entry_once_with_bounded_reads_per_page() {
+    let mut stage = Stage::new();
+    let hits = ["/a/hit", "/a/hit/deep/hit.txt", "/a/hit-empty", "/hit.txt", "/z/y/hit"];
+    for path in [hits[1], hits[3], hits[4], "/a/hit/other"] {
+        stage.write(path);
+    }
+    stage.mkdir(hits[2]);
+    for (limit, pages) in [(1, 5), (2, 3), (5, 1)] {
+        assert_eq!(search_pages(&stage, "hit", limit), (hits.map(str::to_owned).to_vec(), pages));
+    }
+    for number in 0..2_500 {
+        stage.mkdir(&format!("/m/many{number:04}"));
+    }
+    let (found, pages) = search_pages(&stage, "hit", 1000);
+    assert!(found == hits && pages > 1, "{found:?} in {pages} pages");
+    let expected: Vec<String> = (0..2_500).map(|number| format!("/m/many{number:04}")).collect();
+    assert_eq!(search_pages(&stage, "many", 1000).0, expected);
+}
+
 #[test]
 fn whether_a_directory_is_empty_takes_one_read() {
     let mut stage = Stage::new();

@@ -1,0 +1,219 @@
+//! `/thumbnail`: a small preview of an image file.
+//!
+//! Every request opens the file as `/read` does, so the cache never bypasses a permission check. [`render`] bounds the
+//! work for one image; this module bounds the number of images in progress.
+
+mod cache;
+mod render;
+
+use std::collections::HashMap;
+use std::panic::catch_unwind;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::Extension;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get};
+use futures_util::TryStreamExt as _;
+use serde::Deserialize;
+use tokio::sync::Semaphore;
+
+use super::read::CACHE_CONTROL;
+use super::request::{Query, conditions, file_ref};
+use super::state::ApiState;
+use crate::error::HttpResult;
+use crate::headers::condition::{ETag, Verdict};
+use crate::media_type;
+use cache::{Cache, Key};
+use render::{Refusal, Rendered, Renderer};
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::response::{ContentStat, Stat};
+use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::{UserId, Version};
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::problem::Code;
+
+/// The largest source file. It is held in memory, and a 50-megapixel JPEG has up to about 25 MB.
+const MAX_SOURCE_BYTES: u64 = 32 << 20;
+/// Images that are fetched and decoded at once. The node's other processors remain free for consensus and requests.
+const DECODERS: usize = 2;
+/// Requests that are being decoded or wait for a decoder, in all and per user. The web page sends four at a time.
+const MAX_QUEUED: usize = 64;
+const MAX_QUEUED_PER_USER: usize = 16;
+/// The longest wait for a decoder, which leaves time to decode before the request's deadline.
+const MAX_WAIT: Duration = Duration::from_secs(5);
+/// Room for about 1,500 thumbnails of photos.
+const CACHE_BYTES: usize = 32 << 20;
+
+/// The handler, with the cache and the limits that its requests share.
+pub(super) fn handler() -> MethodRouter<ApiState> {
+    let shared = Thumbnails {
+        cache: Mutex::new(Cache::new(CACHE_BYTES)),
+        queue: Queue::default(),
+        decoders: Arc::new(Semaphore::new(DECODERS)),
+        renderer: Renderer::default(),
+    };
+    get(thumbnail).layer(Extension(Arc::new(shared)))
+}
+
+#[derive(Deserialize)]
+struct ThumbnailQuery {
+    file_id: Option<u64>,
+    path: Option<String>,
+    owner: Option<String>,
+    version: Option<u64>,
+}
+
+async fn thumbnail(
+    caller: Caller,
+    Extension(shared): Extension<Arc<Thumbnails>>,
+    headers: HeaderMap,
+    Query(asked): Query<ThumbnailQuery>,
+) -> HttpResult<Response> {
+    let version = asked.version.map(Version);
+    let file = file_ref(&FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner })?;
+    let (source, _) =
+        caller.open(file.clone(), version, |stat, content| Ok((Source::of(stat, content)?, 0..0))).await?;
+    let validators = |etag: ETag| [(header::ETAG, etag.to_string()), (header::CACHE_CONTROL, CACHE_CONTROL.to_owned())];
+    let conditions = conditions(&headers)?;
+    let verdict = |etag| match conditions.verdict(Some(etag), true) {
+        Verdict::Failed => {
+            Err(ApiError::new(Code::VersionConflict, "the file's ETag does not match If-Match: request it again"))
+        }
+        verdict => Ok(verdict),
+    };
+    if matches!(verdict(source.etag)?, Verdict::NotModified) {
+        return Ok((StatusCode::NOT_MODIFIED, validators(source.etag)).into_response());
+    }
+    let cached = lock(&shared.cache).get(&source.key);
+    let (source, rendered) = match cached {
+        Some(rendered) => (source, rendered),
+        None => shared.generate(&caller, file, version, source).await?,
+    };
+    // The file may have changed while the request was queued.
+    verdict(source.etag)?;
+    let thumbnail = rendered.map_err(Refusal::error)?;
+    Ok((validators(source.etag), [(header::CONTENT_TYPE, thumbnail.media_type)], thumbnail.bytes).into_response())
+}
+
+/// A file that the caller may read, and whose type and size allow a thumbnail.
+#[derive(Clone, Copy)]
+struct Source {
+    key: Key,
+    etag: ETag,
+}
+
+impl Source {
+    fn of(stat: &Stat, content: &ContentStat) -> ApiResult<Self> {
+        let prefix = media_type::of(stat).and_then(|media_type| media_type.get(..6));
+        if !prefix.is_some_and(|prefix| prefix.eq_ignore_ascii_case("image/")) {
+            return Err(Refusal::Unsupported.error());
+        }
+        if content.size > MAX_SOURCE_BYTES {
+            let limit = MAX_SOURCE_BYTES >> 20;
+            let detail = format!("the file is larger than the thumbnail limit of {limit} MiB: download it instead");
+            return Err(ApiError::new(Code::TooLarge, detail));
+        }
+        let etag = ETag { file_id: stat.file_id, version: content.version };
+        Ok(Self { key: Key::of(stat.owner_id, content), etag })
+    }
+}
+
+struct Thumbnails {
+    cache: Mutex<Cache>,
+    queue: Queue,
+    decoders: Arc<Semaphore>,
+    renderer: Renderer,
+}
+
+impl Thumbnails {
+    /// Waits for a decoder, then reads and renders the file. The returned source describes the bytes that were read.
+    async fn generate(
+        self: Arc<Self>,
+        caller: &Caller,
+        file: FileRef,
+        version: Option<Version>,
+        source: Source,
+    ) -> ApiResult<(Source, Rendered)> {
+        let _queued = self.queue.enter(caller.user().await?).ok_or_else(busy)?;
+        let decoder = tokio::time::timeout(MAX_WAIT, Arc::clone(&self.decoders).acquire_owned()).await;
+        let decoder = decoder.map_err(|_| busy())?.map_err(ApiError::internal)?;
+        let cached = lock(&self.cache).get(&source.key);
+        if let Some(rendered) = cached {
+            return Ok((source, rendered));
+        }
+        let opened = caller.open(file, version, |stat, content| Ok((Source::of(stat, content)?, 0..content.size)));
+        let (source, download) = opened.await?;
+        let mut bytes = Vec::new();
+        if let Some(mut download) = download {
+            let interrupted = |_| ApiError::new(Code::NoReplicaAvailable, "the image could not be read: try again");
+            while let Some(chunk) = download.try_next().await.map_err(interrupted)? {
+                bytes.extend_from_slice(&chunk);
+            }
+        }
+        let shared = Arc::clone(&self);
+        // The task holds the permit, because it runs to its end even if the client disconnects.
+        let task = tokio::task::spawn_blocking(move || {
+            let _decoder = decoder;
+            let renderer = &shared.renderer;
+            let rendered = catch_unwind(|| renderer.render(&bytes)).unwrap_or(Err(Refusal::Corrupt));
+            lock(&shared.cache).insert(source.key, rendered.clone());
+            rendered
+        });
+        Ok((source, task.await.map_err(ApiError::internal)?))
+    }
+}
+
+fn busy() -> ApiError {
+    ApiError::new(Code::TooManyRequests, "too many thumbnails are being generated on this node: try again in a second")
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Counts the queued requests of each user.
+#[derive(Default)]
+struct Queue(Mutex<HashMap<UserId, usize>>);
+
+/// Leaves the queue when dropped.
+struct Queued<'a>(&'a Queue, UserId);
+
+impl Queue {
+    fn enter(&self, user: UserId) -> Option<Queued<'_>> {
+        let mut counts = lock(&self.0);
+        if counts.values().sum::<usize>() >= MAX_QUEUED || counts.get(&user) == Some(&MAX_QUEUED_PER_USER) {
+            return None;
+        }
+        *counts.entry(user).or_default() += 1;
+        Some(Queued(self, user))
+    }
+}
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        let Self(queue, user) = self;
+        let mut counts = lock(&queue.0);
+        counts.entry(*user).and_modify(|count| *count -= 1);
+        counts.retain(|_, count| *count > 0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_queue_is_bounded_per_user_and_in_all() {
+        let queue = Queue::default();
+        let fill = |user| std::iter::from_fn(|| queue.enter(UserId(user))).take(1000).collect::<Vec<_>>();
+        let mut held: Vec<_> = (1..=5).map(fill).collect();
+        assert_eq!(held.iter().map(Vec::len).collect::<Vec<_>>(), [16, 16, 16, 16, 0]);
+        held[0].pop();
+        assert_eq!(fill(5).len(), 1);
+        drop(held);
+        assert!(lock(&queue.0).is_empty());
+    }
+}
