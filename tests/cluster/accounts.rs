@@ -130,7 +130,7 @@ async fn later_accounts_take_what_the_policy_asks_for() {
     out(&cluster, Some(&cluster.admin), &["invite", "revoke", &id], 0);
     out(&cluster, Some(&cluster.admin), &["invite", "revoke", &id], 1);
     let refused = out(&cluster, None, &["signup", "eva", "--password", PASSWORD, "--invite", invite.trim()], 1);
-    assert!(refused.contains("ask for another"), "{refused}");
+    assert!(refused.contains("ask for a new one"), "{refused}");
     let invite = out(&cluster, Some(&cluster.admin), &["invite", "make"], 0);
     out(&cluster, None, &["signup", "eva", "--password", PASSWORD, "--invite", invite.trim()], 0);
 
@@ -159,7 +159,7 @@ async fn whoever_has_the_secret_gives_a_lost_admin_a_new_password() {
     reset("admin", ["--secret-file", wrong.to_str().expect("UTF-8")], 1);
     assert_eq!(cluster.post(&bob, 0, "/admin-reset", &json!({"username": "bob", "password": PASSWORD})).await.0, 404);
     assert!(reset("nobody", secret, 1).contains("there is no such account"));
-    assert!(reset("admin", secret, 0).contains("admin is an admin"));
+    assert!(reset("admin", secret, 0).contains("admin is now an admin"));
     let login = async |name: &str, password: &str| {
         cluster.post(&bob, 0, "/login", &json!({"username": name, "password": password})).await.0
     };

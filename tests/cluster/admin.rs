@@ -40,7 +40,7 @@ async fn the_policy_is_set_by_an_admin_alone_and_within_bounds() {
 
     assert_eq!(out(&cluster, &["policy", "set", "garbage_grace=2h"], 0), out(&cluster, &["policy", "show"], 0));
     assert!(out(&cluster, &["policy", "show"], 0).contains("garbage_grace=2h "));
-    assert!(out(&cluster, &["policy", "set", "copies=9"], 1).contains("copies is 1 to 5"));
+    assert!(out(&cluster, &["policy", "set", "copies=9"], 1).contains("copies must be 1 to 5"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,7 +61,7 @@ async fn a_server_is_drained_taken_back_and_removed() {
     assert_eq!(cluster.get(node, "/ring").await.1["order"], json!([1, 2]));
     let shown = out(&cluster, &["ring", "status"], 0);
     assert!(shown.contains("ring 1 > 2\n") && shown.contains("empty: safe to stop"), "{shown}");
-    assert!(shown.contains("\nevery file has its copies\n"), "{shown}");
+    assert!(shown.contains("\nall files are fully replicated\n"), "{shown}");
 
     assert_eq!(out(&cluster, &["ring", "drain", "3", "--cancel"], 0), "file server 3 is up\n");
     assert_eq!(cluster.get(node, "/ring").await.1["order"], json!([1, 2, 3]));
@@ -71,14 +71,14 @@ async fn a_server_is_drained_taken_back_and_removed() {
     let (status, scrubbing) = cluster.post(&cluster.admin, node, "/admin/scrub", &json!({"server_id": 9})).await;
     assert_eq!((status, &scrubbing["code"]), (404, &json!("not_found")));
     let scrubbing = out(&cluster, &["ring", "scrub"], 0);
-    assert!(scrubbing.starts_with("checking everything: file servers "), "{scrubbing}");
+    assert!(scrubbing.starts_with("scrub started on file servers "), "{scrubbing}");
     out(&cluster, &["ring", "rebalance", "--stop"], 0);
     let replication = cluster.get(node, "/replication").await.1;
     assert_eq!(
         replication["sweeps"],
         json!([{"kind": "balance", "state": "resting", "through": null, "through_file_id": null}])
     );
-    assert!(out(&cluster, &["replication", "status"], 0).contains("resting"));
+    assert!(out(&cluster, &["replication", "status"], 0).contains("paused"));
 
     let (status, written) =
         cluster.put(&cluster.admin, node, "/write?path=/a", "bytes", &[("ringmaster-routing", "forward")]).await;
@@ -115,7 +115,7 @@ async fn a_dead_server_is_seen() {
     assert!(replication["held_up"].as_str().is_some_and(|why| why.contains(&is_down)), "{replication}");
     for status in [["ring", "status"], ["replication", "status"]] {
         let shown = out(&cluster, &status, 0);
-        assert!(shown.contains("held up") && shown.contains(&is_down), "{shown}");
+        assert!(shown.contains("blocked") && shown.contains(&is_down), "{shown}");
     }
     let risk = &replication["at_risk"];
     assert_eq!(*risk, json!([{"file_id": written["file_id"], "copies": 1, "owner": "admin", "path": "/a"}]));
@@ -124,8 +124,8 @@ async fn a_dead_server_is_seen() {
     assert_eq!((&hidden["copies"], &hidden["path"], &hidden["owner"]), (&json!(1), &Value::Null, &Value::Null));
     assert_eq!(cluster.metric(node, "ringmaster_under_replicated_files").await, 1);
     let shown = out(&cluster, &["ring", "status"], 0);
-    assert!(shown.contains("down since ") && shown.contains("1 copies to make elsewhere"), "{shown}");
-    assert!(shown.contains("1 files lack copies") && shown.contains("admin:/a"), "{shown}");
+    assert!(shown.contains("down since ") && shown.contains("1 copies to rebuild"), "{shown}");
+    assert!(shown.contains("1 file is under-replicated") && shown.contains("admin:/a"), "{shown}");
 }
 
 pub(crate) fn cluster_command(cluster: &Cluster, arguments: &[&str]) -> Output {

@@ -312,7 +312,7 @@ async fn until_a_restore_has_ended_everybody_else_is_told_so() {
     let dir = old.dir.path().join("backup");
     back_up(&old, &dir).await;
     let mine = restore(&dir, &old).await;
-    assert!(mine.code == Some(1) && mine.err.contains("very cluster"), "{}", mine.err);
+    assert!(mine.code == Some(1) && mine.err.contains("this same cluster"), "{}", mine.err);
 
     // As after the first rows of another backup.
     let begin = |client: reqwest::Client| {
@@ -362,7 +362,7 @@ async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
         let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
         for refused in [verify(&dir).await, restore(&dir, &new).await] {
             assert_eq!(refused.code, Some(1), "{name}: {}", refused.err);
-            let told = refused.err.contains("damaged") || refused.err.contains("does not name an index");
+            let told = refused.err.contains("damaged") || refused.err.contains("refers to an index that does not exist");
             assert!(refused.err.contains(name) && told, "{name}: {}", refused.err);
         }
         flip(path, at);
@@ -378,7 +378,7 @@ async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
     let args = ["restore", text(&dir), "--config", text(&config), "--without-damaged"];
     let restored = run("http://127.0.0.1:1", "none", &args).await;
     assert_eq!((restored.code, restored.out["contents"].as_u64()), (Some(0), Some(2)), "{}", restored.err);
-    assert!(restored.err.contains("left out") && restored.err.contains("is missing"), "{}", restored.err);
+    assert!(restored.err.contains("skipped") && restored.err.contains("is missing"), "{}", restored.err);
     let admin = login(&poorer, "admin").await;
     assert_eq!(read_all(&poorer, &admin).await, 2);
     fs::rename(&moved, &files[1]).expect("it is moved");
@@ -429,7 +429,7 @@ async fn a_backup_that_breaks_off_leaves_the_last_one_and_goes_on() {
     let partly = cli(&cluster, &["--timeout", "10s", "backup", text(&partial), "--allow-missing"]).await;
     assert_eq!(partly.code, Some(0), "{}", partly.err);
     assert_eq!(partly.out["missing"].as_array().map(Vec::len), Some(11), "{}", partly.out);
-    assert!(verify(&partial).await.err.contains("11 faults"));
+    assert!(verify(&partial).await.err.contains("11 errors"));
     cluster.servers.iter_mut().for_each(ringmaster_harness::Process::start);
     cluster.wait_for_servers(2).await;
 

@@ -268,7 +268,7 @@ async fn a_write_waits_for_a_server_that_is_only_restarted() {
     cluster.servers[1].kill();
     let put = cluster.http.put(format!("{}/write?path=/f", cluster.url(0))).bearer_auth(&cluster.admin.token);
     let write = tokio::spawn(put.body("bytes").send());
-    until("the write waits", async || cluster.nodes[0].log_text().contains("a write waits until")).await;
+    until("the write waits", async || cluster.nodes[0].log_text().contains("a write is waiting until")).await;
     cluster.servers[1].start();
     let answer = write.await.expect("no panic").expect("an answer");
     assert_eq!(answer.status(), 201);

@@ -109,7 +109,7 @@ async fn a_full_server_gives_back_what_was_deleted_and_says_when() {
         ring["servers"].as_array().is_some_and(|rows| rows.iter().all(|row| row["full"] == true))
     })
     .await;
-    assert!(shown(&cluster, ["ring", "status"]).contains("takes no new files: full"));
+    assert!(shown(&cluster, ["ring", "status"]).contains("accepts no new files: disk full"));
     let started = Instant::now();
     delete(&cluster, "/d").await;
 
@@ -120,7 +120,7 @@ async fn a_full_server_gives_back_what_was_deleted_and_says_when() {
         assert_eq!((status, &said["code"]), (507, &json!("storage_full")), "{said}");
         let detail = said["detail"].as_str().expect("a detail");
         assert!(detail.contains("file server 1 is full"), "{detail}");
-        detail.contains("12 copies of what was deleted")
+        detail.contains("12 copies of deleted data")
     })
     .await;
     for node in 0..3 {
@@ -135,7 +135,7 @@ async fn a_full_server_gives_back_what_was_deleted_and_says_when() {
     }
     for command in [["ring", "status"], ["replication", "status"]] {
         let text = shown(&cluster, command);
-        assert!(text.contains("6 copies wait to be deleted (about 2"), "{text}");
+        assert!(text.contains("6 copies pending deletion (about 2"), "{text}");
     }
     until("the file is taken", async || {
         let (status, said) = cluster.put(&cluster.admin, 1, "/write?path=/new", body.clone(), &[]).await;
@@ -240,11 +240,11 @@ async fn a_backup_that_keeps_what_was_deleted_is_named() {
     until("the refusal names the backup", async || {
         let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/b", noise(2, 4 * MIB), &[]).await;
         assert_eq!(status, 507, "{said}");
-        said["detail"].as_str().is_some_and(|detail| detail.contains("a backup keeps them"))
+        said["detail"].as_str().is_some_and(|detail| detail.contains("a backup holds them"))
     })
     .await;
     assert!(waits(&cluster, 0).await.iter().all(|row| row["held_until"].is_string()));
-    assert!(shown(&cluster, ["ring", "status"]).contains("kept by a backup, until"));
+    assert!(shown(&cluster, ["ring", "status"]).contains("retained for a backup until"));
     let release = json!({"hold_id": "0".repeat(32)});
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/backup/release", &release).await.0, 204);
     until("the file is taken", async || {
@@ -325,6 +325,6 @@ async fn a_server_that_runs_full_in_the_middle_of_an_upload_costs_its_client_not
     let stat: Value = answer.json().await.expect("JSON");
     assert_eq!(replicas(&stat), [2, 3], "{stat}");
     let log = cluster.nodes[0].log_text();
-    assert!(log.contains("file server 1 has no room for the blob"), "the first server ran full in the middle");
+    assert!(log.contains("file server 1 has no free space for the blob"), "the first server ran full midway");
     assert_eq!(cluster.read(&cluster.admin, 0, "/slow").await, Ok(bytes));
 }

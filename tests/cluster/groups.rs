@@ -60,7 +60,7 @@ async fn a_group_lives_and_what_was_shared_with_it_goes_with_it() {
     assert_eq!(cluster.put(&eve, 1, "/update?owner=admin&path=/team/plan", "second", &[]).await.0, 200);
     let shown = out(&cluster, Some(&eve), &["groups", "members", "team"], 0);
     assert_eq!(shown, "bob  manager\neve\n");
-    assert!(out(&cluster, Some(&bob), &["groups"], 0).contains("yours to manage"));
+    assert!(out(&cluster, Some(&bob), &["groups"], 0).contains("you are a manager"));
     assert_eq!(out(&cluster, Some(&zoe), &["groups"], 0).lines().count(), 1);
 
     // What hung on the right goes with it: her lock keeps nobody out.
@@ -100,7 +100,7 @@ async fn a_backup_has_the_groups() {
     out(&old, Some(&old.admin), &["groups", "add", "team"], 0);
     out(&old, Some(&old.admin), &["groups", "add-member", "team", "bob", "--manager"], 0);
     let told = out(&old, Some(&old.admin), &["share", "/team", "team"], 0);
-    assert_eq!(told, "members of team may read /team\n");
+    assert_eq!(told, "members of team can read /team\n");
     assert_eq!(reads(&old, &bob, 0).await, 200);
     let folder = TempDir::new().expect("a directory");
     back_up(&old, folder.path()).await;

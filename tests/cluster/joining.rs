@@ -55,7 +55,7 @@ async fn a_token_lets_one_server_in_and_no_other() {
     second.start();
     cluster.servers.push(second);
     cluster.wait_for_servers(2).await;
-    is_refused(newcomer(&cluster, "third", token.as_str()), "used up by another file server").await;
+    is_refused(newcomer(&cluster, "third", token.as_str()), "already used by another or a removed file server").await;
     // The one that it let in comes again with it, and without it, also after all nodes have started anew.
     cluster.servers[1].kill();
     fs::remove_file(cluster.dir.path().join("second.token")).expect("it was there");
@@ -74,11 +74,11 @@ async fn tokens_that_are_none_are_refused_with_what_to_do() {
     let ours = Authority::new(&secret(&cluster)).expect("an authority").public();
     let token = |ends_ms| JoinToken { authority: ours, id: TokenId(clock.random_u128()), ends_ms, replaces: None };
     let ended = token(clock.wall_ms() - 1).sign(&secret(&cluster));
-    is_refused(newcomer(&cluster, "late", ended.as_str()), "the join token has ended: make another one").await;
+    is_refused(newcomer(&cluster, "late", ended.as_str()), "the join token has expired: create another").await;
     // Of who knows the authority, which is no secret, and not the secret.
     let forged = token(clock.wall_ms() + 60_000).sign(&ClusterSecret::from_bytes([1; 32]));
-    is_refused(newcomer(&cluster, "forger", forged.as_str()), "the join token is not this cluster's").await;
-    is_refused(newcomer(&cluster, "careless", "a token"), "this is no join token").await;
+    is_refused(newcomer(&cluster, "forger", forged.as_str()), "the join token is for another cluster").await;
+    is_refused(newcomer(&cluster, "careless", "a token"), "this is not a join token").await;
     // Whoever has another cluster's token believes that cluster alone, so nobody here is heard.
     let foreign = join_token(&ClusterSecret::from_bytes([1; 32]), None);
     let mut lost = newcomer(&cluster, "lost", foreign.as_str());
@@ -91,7 +91,7 @@ async fn tokens_that_are_none_are_refused_with_what_to_do() {
     is_refused(open, "chmod 600").await;
     let server = newcomer(&cluster, "nameless", "x");
     fs::remove_file(cluster.dir.path().join("nameless.token")).expect("it was there");
-    is_refused(server, "make a join token with `ringmaster join-token`").await;
+    is_refused(server, "create a join token with `ringmaster join-token`").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -109,7 +109,7 @@ async fn a_lost_key_is_replaced_by_a_token_for_that_server_alone() {
     let code = cluster.servers[1].wait_exit().await;
     assert!(code.is_some_and(|code| code != 0), "{}", cluster.servers[1].log_tail());
     assert!(
-        cluster.servers[1].log_text().contains("make a join token with --replace"),
+        cluster.servers[1].log_text().contains("create a join token with --replace"),
         "{}",
         cluster.servers[1].log_tail()
     );
@@ -123,7 +123,7 @@ async fn a_lost_key_is_replaced_by_a_token_for_that_server_alone() {
         .expect("the binary runs");
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
     let text = fs::read_to_string(&out).expect("a token");
-    is_refused(newcomer(&cluster, "another", &text), "for another file server").await;
+    is_refused(newcomer(&cluster, "another", &text), "the key of a different file server").await;
     fs::rename(&out, &token).expect("moved");
     cluster.servers[1].start();
     cluster.wait_for_servers(2).await;

@@ -201,7 +201,7 @@ async fn uploads_are_listed_finished_and_given_up() {
     let listed = out(&cluster, &["uploads"], 0);
     let line = |id: &str| listed.lines().find(|line| line.starts_with(id)).unwrap_or_else(|| panic!("{id}: {listed}"));
     assert!(line(&first).ends_with("/a/first") && line(&second).contains(" 0   5 "), "{listed}");
-    assert!(out(&cluster, &["uploads", "finish", &first], 1).contains("not whole"));
+    assert!(out(&cluster, &["uploads", "finish", &first], 1).contains("is incomplete"));
 
     let url = format!("{}/uploads/{first}", cluster.url(2));
     assert_eq!(cluster.put(admin, 0, "/write?path=/a/first", "other", &[]).await.0, 201);

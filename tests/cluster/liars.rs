@@ -161,12 +161,12 @@ async fn who_answers_in_the_place_of_a_directory_node_has_no_file_servers() {
         cluster.nodes[0].kill();
         let liar = Liar::at(&cluster.nodes[0].ports[1].address(), how, &secret).await;
         until("its heartbeats are not taken", async || {
-            cluster.servers[0].log_text().contains("does not take heartbeats")
+            cluster.servers[0].log_text().contains("does not accept heartbeats")
         })
         .await;
         cluster.servers[0].kill();
         cluster.servers[0].start();
-        until("it is not admitted", async || cluster.servers[0].log_text().contains("not admitted, will ask again"))
+        until("it is not admitted", async || cluster.servers[0].log_text().contains("registration failed; retrying"))
             .await;
         let alive = cluster.http.get(format!("{}/healthz", cluster.servers[0].metrics())).send().await;
         assert!(alive.is_ok_and(|answer| answer.status() == 200), "{how:?}: it goes on and asks again");

@@ -89,9 +89,9 @@ async fn a_file_is_edited_under_a_lock_and_nothing_written_is_lost() {
     assert_eq!(cluster.get(0, "/stat?path=/notes.txt").await.1["content_type"], "text/plain");
 
     let (code, said) = edit(&cluster, "true", &temporary);
-    assert!(code == Some(0) && said.contains("unchanged: nothing was stored"), "{said}");
+    assert!(code == Some(0) && said.contains("unchanged: nothing was uploaded"), "{said}");
     let (code, said) = edit(&cluster, "false", &temporary);
-    assert!(code == Some(1) && said.contains("the editor ended with") && said.contains("EDITOR names"), "{said}");
+    assert!(code == Some(1) && said.contains("the editor failed (") && said.contains("or EDITOR to"), "{said}");
     assert_eq!((left(), cluster.get(0, "/locks").await.1["locks"].clone()), (Vec::new(), json!([])));
 
     // The lock is gone when it comes to storing.
@@ -100,12 +100,12 @@ async fn a_file_is_edited_under_a_lock_and_nothing_written_is_lost() {
     let kept = left();
     assert!(code == Some(1) && kept.len() == 1 && kept[0].ends_with("notes.txt"), "{said}");
     assert!(
-        said.contains(&format!("what you wrote is in {}; to store it: ringmaster put", kept[0].display())),
+        said.contains(&format!("your changes are in {}; to upload them: ringmaster put", kept[0].display())),
         "{said}"
     );
     assert_eq!(fs::read(&kept[0]).expect("it is kept"), b"mine\n");
     assert_eq!(cluster.get(0, "/stat?path=/notes.txt").await.1["version"], 2);
-    assert!(out(&cluster, &["edit", "/"], 2).contains("name a file"));
+    assert!(out(&cluster, &["edit", "/"], 2).contains("is a directory, not a file"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -117,7 +117,7 @@ async fn the_ring_is_watched_until_ctrl_c() {
     let mut lines = BufReader::new(child.stdout.take().expect("it is piped")).lines();
     let mut next = || lines.next().expect("a line").expect("read");
     let first = next();
-    assert!(first.ends_with("Z  1 up, 2 up, 3 up: every file has its copies"), "{first}");
+    assert!(first.ends_with("Z  1 up, 2 up, 3 up: all files are fully replicated"), "{first}");
     out(&cluster, &["ring", "drain", "3"], 0);
     let second = next();
     assert!(second.contains("  1 up, 2 up, 3 draining: "), "{second}");
@@ -125,8 +125,8 @@ async fn the_ring_is_watched_until_ctrl_c() {
     assert!(signalled.is_ok_and(|status| status.success()));
     assert_eq!(child.wait().expect("it ends").code(), Some(0));
 
-    let (code, shown) = at_a_terminal(&cluster, &["watch"], "every file has its copies", "\u{3}");
-    assert!(code == 0 && shown.starts_with("\u{1b}[?1049h") && shown.contains("BACKED BY"), "{shown:?}");
+    let (code, shown) = at_a_terminal(&cluster, &["watch"], "all files are fully replicated", "\u{3}");
+    assert!(code == 0 && shown.starts_with("\u{1b}[?1049h") && shown.contains("SUCCESSOR"), "{shown:?}");
     let closed = shown.rfind("\u{1b}[?1049l").expect("the terminal is as it was");
     assert!(shown.rfind("\u{1b}[?25h") < Some(closed) && !shown[closed..].contains("interrupted"), "{shown:?}");
 }

@@ -63,7 +63,7 @@ async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
         &["restore", text(&dir), "--timeout", "1s", "--members", &new.member_url(0), "--secret-file", text(&secret)],
     )
     .await;
-    assert!(foreign.code == Some(1) && foreign.err.contains("another cluster secret"), "{}", foreign.err);
+    assert!(foreign.code == Some(1) && foreign.err.contains("a different cluster secret"), "{}", foreign.err);
     fs::rename(&moved, &blobs[0]).expect("it is moved back");
 
     let mut child = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
@@ -100,7 +100,7 @@ async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
     }
     let refused = restore(&dir, &new).await;
     assert_eq!(refused.code, Some(1), "{}", refused.err);
-    assert!(refused.err.contains("1 files of the backup are damaged") && refused.err.contains(&last_path));
+    assert!(refused.err.contains("1 files in the backup are damaged") && refused.err.contains(&last_path));
     assert!(!refused.err.contains(&sent_path), "{}", refused.err);
     let args = ["restore", text(&dir), "--config", &config, "--without-damaged"];
     let restored = run("http://127.0.0.1:1", "none", &args).await;
@@ -137,7 +137,7 @@ async fn every_file_that_is_lost_is_counted_and_named() {
         fs::remove_file(blob).expect("it is lost");
     }
     let report = verify(&dir).await;
-    assert!(report.code == Some(1) && report.err.contains("105 faults"), "{}", report.err);
+    assert!(report.code == Some(1) && report.err.contains("105 errors"), "{}", report.err);
     let faults = report.out["backups"][0]["faults"].as_array().expect("a list").clone();
     assert_eq!((faults.len(), faults[104]["path"].as_str()), (105, Some("admin:/docs/104")));
     let (_, told, _) = words(&cluster, &["verify", text(&dir)]).await;
@@ -148,7 +148,7 @@ async fn every_file_that_is_lost_is_counted_and_named() {
     let restored = run("http://127.0.0.1:1", "none", &args).await;
     assert_eq!((restored.code, &restored.out["left_out"]), (Some(0), &json!(105)), "{} {}", restored.out, restored.err);
     assert_eq!(restored.out["left_out_files"].as_array().map(Vec::len), Some(105));
-    assert!(restored.err.contains("left out: admin:/docs/0 ") && restored.err.contains("… and 5 more"));
+    assert!(restored.err.contains("skipped: admin:/docs/0 ") && restored.err.contains("… and 5 more"));
 
     // The same of a running cluster. A backup that lacks files is kept, but not in place of one that lacks none.
     let dir = cluster.dir.path().join("another");
@@ -173,7 +173,7 @@ async fn every_file_that_is_lost_is_counted_and_named() {
         assert_eq!((&partly.out["swept"]["indexes"], indexes()), (&json!(swept), 2), "{}", partly.out);
     }
     let (code, told, _) = words(&cluster, &args).await;
-    assert!(code == Some(0) && told.contains("missing:   105 files") && told.contains("1 lack files"), "{told}");
+    assert!(code == Some(0) && told.contains("missing:   105 files") && told.contains("1 of them incomplete"), "{told}");
     cluster.servers.iter_mut().for_each(Process::start);
     cluster.wait_for_servers(2).await;
     let whole = cli(&cluster, &["backup", text(&dir), "--prune", "1"]).await;

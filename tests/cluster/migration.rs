@@ -64,7 +64,7 @@ async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
     fs::write(&obstacle, "").expect("written");
     server.start();
     assert_ne!(server.wait_exit().await, Some(0));
-    assert!(server.log_text().contains("is half migrated, and nothing is lost"), "{}", server.log_tail());
+    assert!(server.log_text().contains("is incomplete, and no data is lost"), "{}", server.log_tail());
     assert!(!files[0].exists() && files[files.len() - 1].exists());
     fs::remove_file(obstacle).expect("removed");
 

@@ -39,29 +39,29 @@ async fn an_order_says_what_holds_it_up_and_the_status_does_until_it_is_done() {
     assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/a", &noise(1, 100_000)).await.0, 201);
 
     let (code, text) = run(&cluster, &["ring", "drain", "1"]);
-    let why = "held up: 1 other file servers take files, and files are to have 2 copies";
-    assert!(code == Some(0) && text.contains(why) && text.contains("add a file server"), "{text}");
+    let why = "blocked: 1 other file servers accept files, but the policy requires 2 copies";
+    assert!(code == Some(0) && text.contains(why) && text.contains("or add one"), "{text}");
     assert!(run(&cluster, &["ring", "status"]).1.contains(why));
     assert!(server(&cluster, 1).await["held_up"].is_string());
     let (code, text) = run(&cluster, &["ring", "remove", "1"]);
-    assert!(code == Some(1) && text.contains("held up: 1 other file servers"), "{text}");
+    assert!(code == Some(1) && text.contains("blocked: 1 other file servers"), "{text}");
     let (code, text) = run(&cluster, &["ring", "drain", "1", "--cancel"]);
-    assert!(code == Some(0) && !text.contains("held up"), "{text}");
+    assert!(code == Some(0) && !text.contains("blocked"), "{text}");
     assert!(server(&cluster, 1).await["held_up"].is_null());
 
     let (code, text) = run(&cluster, &["policy", "set", "copies=3"]);
-    assert!(code == Some(0) && text.contains("held up: 2 file servers take files, and files are to have 3"), "{text}");
-    assert!(run(&cluster, &["policy", "show"]).1.contains("held up: 2 file servers take files"));
-    assert!(run(&cluster, &["ring", "status"]).1.contains("held up"));
+    assert!(code == Some(0) && text.contains("blocked: 2 file servers accept files, but the policy requires 3"), "{text}");
+    assert!(run(&cluster, &["policy", "show"]).1.contains("blocked: 2 file servers accept files"));
+    assert!(run(&cluster, &["ring", "status"]).1.contains("blocked"));
 
     // With one more server all of it can be done.
     cluster.servers[2].start();
     cluster.wait_for_servers(3).await;
     cluster.wait_whole(&cluster.admin, 3).await;
     assert!(cluster.get(0, "/admin/policy").await.1["held_up"].is_null());
-    assert!(!run(&cluster, &["ring", "status"]).1.contains("held up"));
+    assert!(!run(&cluster, &["ring", "status"]).1.contains("blocked"));
     assert_eq!(run(&cluster, &["policy", "set", "copies=2"]).0, Some(0));
-    assert!(!run(&cluster, &["ring", "drain", "1"]).1.contains("held up"));
+    assert!(!run(&cluster, &["ring", "drain", "1"]).1.contains("blocked"));
     until("it is empty", async || server(&cluster, 1).await["drained"] == true).await;
     assert_eq!(run(&cluster, &["ring", "remove", "1"]).0, Some(0));
 }
@@ -90,7 +90,7 @@ async fn a_drain_for_which_there_is_no_room_says_so() {
     until("what holds it up is told", async || {
         let text = run(&cluster, &["ring", "drain", "1"]).1;
         assert!(text.contains("draining"), "{text}");
-        text.contains("held up: the other file servers have room for")
+        text.contains("blocked: the other file servers have free space for only")
     })
     .await;
 }
@@ -115,13 +115,13 @@ async fn a_scrub_and_a_backup_are_in_the_status_while_they_run() {
         checking["of"] == 8 && checking["copies"].as_u64().is_some_and(|copies| copies > 0 && copies < 8)
     })
     .await;
-    assert!(run(&cluster, &["ring", "status"]).1.contains("checking everything: "));
+    assert!(run(&cluster, &["ring", "status"]).1.contains("scrubbing: "));
     until("it is seen to be done", async || server(&cluster, 1).await["checking"].is_null()).await;
 
     let hold = json!({"hold_id": "0".repeat(32), "ttl_ms": 600_000});
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/backup/hold", &hold).await.0, 204);
     assert!(cluster.get(0, "/replication").await.1["backup_until"].is_string());
-    assert!(run(&cluster, &["ring", "status"]).1.contains("a backup runs"));
+    assert!(run(&cluster, &["ring", "status"]).1.contains("a backup is running"));
     let release = json!({"hold_id": "0".repeat(32)});
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/backup/release", &release).await.0, 204);
     assert!(cluster.get(0, "/replication").await.1["backup_until"].is_null());

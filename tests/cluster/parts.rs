@@ -286,9 +286,9 @@ async fn what_is_wrong_with_parts_is_said() {
         cluster.put(admin, 1, &at("1"), "abc", &[("Content-Encoding", "gzip")]).await,
         400,
         "invalid_request",
-        "compressed",
+        "send the content unencoded",
     );
-    refused(cluster.put(&bob, 1, &at("1"), "abc", &[]).await, 404, "not_found", "begin a new one");
+    refused(cluster.put(&bob, 1, &at("1"), "abc", &[]).await, 404, "not_found", "start a new upload");
     let nobody = User { id: 0, token: "0".repeat(64) };
     assert_eq!(cluster.put(&nobody, 1, &at("1"), "abc", &[]).await.0, 401);
     refused(
@@ -304,8 +304,8 @@ async fn what_is_wrong_with_parts_is_said() {
     let ask = async |user: &User, parts: Value| cluster.post(user, 2, &call, &json!({"parts": parts})).await;
     refused(ask(admin, json!([])).await, 400, "invalid_request", "empty");
     refused(ask(admin, json!([small, last])).await, 400, "invalid_request", "5242880");
-    refused(ask(admin, json!([last, small])).await, 400, "invalid_request", "sort it");
-    refused(ask(admin, json!([last, last])).await, 400, "invalid_request", "twice");
+    refused(ask(admin, json!([last, small])).await, 400, "invalid_request", "in ascending order");
+    refused(ask(admin, json!([last, last])).await, 400, "invalid_request", "has a duplicate");
     refused(ask(admin, json!([{"part": 2, "sha256": small["sha256"]}])).await, 400, "invalid_request", "part 2");
     refused(ask(admin, json!([{"part": 3, "sha256": small["sha256"]}])).await, 400, "invalid_request", "no part 3");
     refused(ask(admin, json!([{"part": 2, "sha256": "abc"}])).await, 400, "invalid_request", "64 hexadecimal digits");
@@ -317,12 +317,12 @@ async fn what_is_wrong_with_parts_is_said() {
     );
     let many: Vec<Value> = (1..=10_001).map(|part| json!({"part": part, "sha256": last["sha256"]})).collect();
     refused(ask(admin, json!(many)).await, 400, "invalid_request", "10000");
-    refused(ask(&bob, json!([last])).await, 404, "not_found", "begin a new one");
+    refused(ask(&bob, json!([last])).await, 404, "not_found", "start a new upload");
     let unknown = cluster.post(admin, 0, &call, &json!({"parts": [last], "etag": 1})).await;
     assert_eq!(unknown.0, 400, "{}", unknown.1);
     // An upload in parts is none of the others.
     let finish = cluster.post(admin, 0, "/uploads/finish", &json!({"upload_id": id})).await;
-    refused(finish, 400, "invalid_request", "in parts");
+    refused(finish, 400, "invalid_request", "this is a multipart upload");
     let listed = cluster.get(1, "/uploads").await.1;
     assert_eq!((&listed["uploads"][0]["parts"], &listed["uploads"][0]["path"]), (&json!(2), &json!("/a")), "{listed}");
     let shown = cli(&cluster, &["uploads"]).await;
@@ -333,8 +333,8 @@ async fn what_is_wrong_with_parts_is_said() {
     let elsewhere = json!({"parts": [last], "path": "/b"});
     let (status, stat) = cluster.post(admin, 1, &call, &elsewhere).await;
     assert_eq!((status, &stat["path"]), (200, &json!("/b")), "{stat}");
-    refused(cluster.put(admin, 1, &at("1"), "abc", &[]).await, 404, "not_found", "come to its end");
-    refused(ask(admin, json!([small])).await, 409, "already_exists", "another list");
+    refused(cluster.put(admin, 1, &at("1"), "abc", &[]).await, 404, "not_found", "it may have finished");
+    refused(ask(admin, json!([small])).await, 409, "already_exists", "a different list");
     assert_eq!(ask(admin, json!([last])).await.1["path"], json!("/b"), "the same list hears the same");
 
     // Under one key it is one upload; the command line shows and ends it.

@@ -154,20 +154,20 @@ async fn the_command_line_shows_and_sets_it() {
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/d/a", "one", &[]).await.0, 201);
     assert_eq!(out(&cluster, &["retention"], 0), "");
     let shown = out(&cluster, &["retention", "/d/a"], 0);
-    assert!(shown.contains("versions_keep=5  from above") && shown.contains("trash=7days"), "{shown}");
+    assert!(shown.contains("versions_keep=5  inherited") && shown.contains("trash=7days"), "{shown}");
     let set = out(&cluster, &["retention", "/d", "--versions-keep", "9", "--trash", "90days"], 0);
-    assert!(set.contains("versions_keep=9  of its own") && set.contains("trash=90days"), "{set}");
+    assert!(set.contains("versions_keep=9  set here") && set.contains("trash=90days"), "{set}");
     // What is not given stays.
     let set = out(&cluster, &["retention", "/d", "--versions-keep", "inherit", "--versions", "0s"], 0);
     let lines: Vec<Vec<&str>> = set.lines().map(|line| line.split_whitespace().collect()).collect();
-    assert_eq!(lines.iter().map(|line| line[1]).collect::<Vec<_>>(), ["from", "of", "of"], "{set}");
+    assert_eq!(lines.iter().map(|line| line[1]).collect::<Vec<_>>(), ["inherited", "set", "set"], "{set}");
     let listed = out(&cluster, &["retention"], 0);
-    assert!(listed.starts_with("VERSIONS  FOR  TRASH") && listed.ends_with("/d\n"), "{listed}");
+    assert!(listed.starts_with("VERSIONS  KEPT FOR  TRASH") && listed.ends_with("/d\n"), "{listed}");
     let json: Value = serde_json::from_str(&out(&cluster, &["--json", "retention", "/d"], 0)).expect("JSON");
     assert_eq!(json["own"], json!({"versions_keep": null, "versions_ms": 0, "trash_ms": 90 * DAY_MS}));
-    assert!(out(&cluster, &["retention", "/d", "--clear"], 0).matches("from above").count() == 3);
+    assert!(out(&cluster, &["retention", "/d", "--clear"], 0).matches("inherited").count() == 3);
     assert_eq!(out(&cluster, &["retention"], 0), "");
-    assert!(out(&cluster, &["retention", "/d/a", "--trash", "1h"], 1).contains("name the directory"));
+    assert!(out(&cluster, &["retention", "/d/a", "--trash", "1h"], 1).contains("on its directory"));
     assert!(out(&cluster, &["retention", "/none"], 1).contains("/none: "));
     assert!(out(&cluster, &["retention", "/d", "--versions-keep", "100001"], 1).contains("to 100000"));
     for wrong in [

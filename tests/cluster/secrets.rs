@@ -252,7 +252,7 @@ async fn it_is_changed_by_hand_with_three_edits_of_each_file() {
     write_secret(&file(&cluster, 0), &format!("{old}\n{new}\n"));
     until("status says that somebody is at it, and who has other keys", async || {
         let said = out(&cluster, &["--url", cluster.url(0), "cluster", "status"], 0);
-        said.contains("by hand") && said.contains("has other keys")
+        said.contains("manually") && said.contains("has different keys")
     })
     .await;
     for text in [format!("{old}\n{new}\n"), format!("{new}\n{old}\n"), format!("{new}\n")] {
@@ -278,7 +278,7 @@ async fn it_is_changed_by_hand_with_three_edits_of_each_file() {
 
     // What is no key ring changes nothing.
     write_secret(&file(&cluster, 0), "not a secret");
-    until("the log says so", async || cluster.nodes[0].log_text().contains("the keys from before hold")).await;
+    until("the log says so", async || cluster.nodes[0].log_text().contains("previous keys remain in use")).await;
     assert_eq!(cluster.read(&cluster.admin, 0, "/f").await, Ok(b"bytes".to_vec()));
 }
 
@@ -300,7 +300,7 @@ async fn after_a_theft_the_old_one_and_all_that_followed_from_it_end() {
 
     let own = file(&cluster, 0).to_str().expect("text").to_owned();
     let said = out(&cluster, &["key-rotate", "--stolen", "--secret-file", &own], 0);
-    assert!(said.contains("Bring this file"), "{said}");
+    assert!(said.contains("Copy this file"), "{said}");
     fs::copy(&own, file(&cluster, 1)).expect("brought");
     cluster.secret = text(&cluster, 0).lines().next().expect("a key").to_owned();
     for at in 0..2 {

@@ -109,7 +109,7 @@ async fn sessions_are_listed_and_ended_one_by_one_or_together() {
     }
     // By the program's own client.
     let shown = out(&cluster, Some(&bob), &["sessions"], 0);
-    assert_eq!((shown.lines().count(), shown.matches("(this one)").count()), (3, 1), "{shown}");
+    assert_eq!((shown.lines().count(), shown.matches("(current)").count()), (3, 1), "{shown}");
     out(&cluster, Some(&bob), &["sessions", "--end-others"], 0);
     assert_eq!(cluster.get_as(&third, 0, "/sessions").await.0, 401);
     out(&cluster, Some(&bob), &["sessions", "--end-all"], 0);

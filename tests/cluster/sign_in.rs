@@ -161,7 +161,7 @@ async fn each_login_puts_a_user_into_the_groups_that_the_issuer_names() {
     };
     assert_eq!(groups(0).await, ["editors"]);
     let log = cluster.nodes[1].log_text();
-    assert!(log.contains("groups that are not here") && log.contains("elsewhere"), "{log}");
+    assert!(log.contains("groups that do not exist") && log.contains("elsewhere"), "{log}");
     let (_, members) = cluster.get(2, "/groups/members?group=editors").await;
     assert_eq!(members["members"], json!([{"username": "eve", "manager": false, "by_issuer": true}]));
 

@@ -171,11 +171,11 @@ async fn the_command_line_goes_over_https_and_a_login_keeps_the_authority() {
     // What is said to who comes without TLS, and to who brings it where there is none.
     let plain = person.urls.replace("https://", "http://");
     let output = Command::new("curl").args(["-sS", plain.split(',').next().expect("one")]).output().expect("curl runs");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("write https://"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("use https://"), "{output:?}");
     let other = Cluster::start(1, 0).await;
     let url = other.url(0).replace("http://", "https://");
     let said = person.fails(&["login", "admin", "--password", PASSWORD, "--url", &url]);
-    assert!(said.contains("speaks no TLS"), "{said}");
+    assert!(said.contains("does not use TLS"), "{said}");
     // A machine without any authority is a machine like any other for who speaks plain HTTP.
     person.runs(&["login", "admin", "--password", PASSWORD, "--url", other.url(0)]);
 }
@@ -234,8 +234,8 @@ async fn a_certificate_that_has_run_out_is_named_at_both_ends() {
     until("it listens", async || TcpStream::connect(cluster.nodes[0].ports[0].address()).await.is_ok()).await;
     let ca = authority.file.to_str().expect("plain");
     let said = person.fails(&["login", "admin", "--password", PASSWORD, "--ca-file", ca]);
-    assert!(said.contains("has run out"), "{said}");
-    assert!(cluster.nodes[0].log_text().contains("the certificate for users has run out"));
+    assert!(said.contains("has expired"), "{said}");
+    assert!(cluster.nodes[0].log_text().contains("the user-facing TLS certificate has expired"));
     let text = cluster.metrics(&cluster.nodes[0]).await;
     let days = text.lines().find_map(|line| line.strip_prefix("ringmaster_tls_certificate_days ")).expect("it is told");
     assert!(days.parse::<i64>().expect("a number") < 0, "{days}");
@@ -308,7 +308,7 @@ async fn certificates_are_exchanged_under_load_without_a_failed_request() {
         task.await.expect("no panic");
     }
     assert_eq!(failed.load(Ordering::Relaxed), 0);
-    assert!(cluster.nodes[0].log_text().contains("the one before is still shown: mend the files"));
+    assert!(cluster.nodes[0].log_text().contains("the previous one is still served: fix the certificate files"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

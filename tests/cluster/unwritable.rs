@@ -83,7 +83,7 @@ async fn uploads_go_on_past_a_disk_that_refuses_and_it_is_taken_back_by_itself()
     }
     assert!(cluster.metrics(&cluster.servers[1]).await.contains("\nringmaster_fileserver_writable 0\n"));
     let shown = ring_status(&cluster);
-    assert!(shown.contains("its disk takes no writes (Not a directory") && shown.contains("held up"), "{shown}");
+    assert!(shown.contains("disk not writable (Not a directory") && shown.contains("blocked"), "{shown}");
     let (status, said) = cluster.post(&cluster.admin, 0, "/admin/rebalance", &json!({})).await;
     assert_eq!(status, 507, "{said}");
     let why = format!("file server {id} cannot write");
@@ -118,7 +118,7 @@ async fn where_every_disk_refuses_it_is_said_so_and_reads_go_on() {
         let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/new", "bytes", &[]).await;
         let detail = said["detail"].as_str().unwrap_or_default();
         assert!(status == 503 || status == 507, "{status} {said}");
-        assert!(status == 507 || detail.contains("takes no writes"), "{said}");
+        assert!(status == 507 || detail.contains("does not accept writes"), "{said}");
         status == 507
             && detail.contains("file server 1 cannot write (Not a directory")
             && detail.contains("file server 2 cannot write")

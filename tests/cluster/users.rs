@@ -181,6 +181,6 @@ async fn the_audit_tells_who_did_what() {
     let carl = cluster.user("carl").await;
     assert_eq!(cluster.get_as(&carl, 0, "/admin/audit").await.0, 403);
     // Whichever leads by then.
-    let told = |node: &ringmaster_harness::Process| node.log_text().contains("the head of the audit");
+    let told = |node: &ringmaster_harness::Process| node.log_text().contains("audit log head");
     until("a leader logs the head", async || cluster.nodes.iter().any(told)).await;
 }

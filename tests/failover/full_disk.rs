@@ -147,7 +147,7 @@ async fn a_full_disk_ends_its_node_with_advice_and_the_others_go_on() {
     let work = Work::begin(&cluster, CLIENTS).await;
     let data = cluster.nodes[VICTIM].data.display().to_string();
     let full = "No space left on device";
-    let advice = [&*data, full, "The disk is full: make room on it (`df -h`", "start this node"];
+    let advice = [&*data, full, "The disk is full: free some space (check with `df -h`", "restart this node"];
     happens_in_both_roles(&mut cluster, &work, async |cluster, leads| {
         let before = cluster.nodes[VICTIM].log_text().len();
         disks.fill(0, 64 << 10);
@@ -225,7 +225,7 @@ async fn while_the_disks_of_most_nodes_are_nearly_full_deletions_are_taken_and_n
     })
     .await;
     for node in &cluster.nodes {
-        assert!(node.log_text().contains("only deletions are taken"), "{}", node.log_tail());
+        assert!(node.log_text().contains("only deletions are accepted"), "{}", node.log_tail());
     }
     assert_eq!(cluster.insist_put(&admin, 1, "/write?path=/d/early", b"bytes").await.0, 201);
 

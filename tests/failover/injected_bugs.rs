@@ -49,7 +49,7 @@ async fn histories_show_reads_without_read_index() {
     let cluster = Cluster::set_up(setup).await;
     for node in &cluster.nodes {
         let log = node.log_text();
-        assert!(log.contains("a bug, for tests alone") && log.contains("read_without_read_index"), "{log}");
+        assert!(log.contains("has injected a bug") && log.contains("read_without_read_index"), "{log}");
     }
     let work = Work::begin(&cluster, CLIENTS).await;
     for _ in 0..2 {

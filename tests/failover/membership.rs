@@ -24,7 +24,7 @@ async fn three_nodes_become_five_and_three_again_under_load() {
         cluster.nodes[id - 1].start();
         let (code, said) = add(&cluster, id).await;
         assert_eq!(code, 0, "{said}");
-        assert!(said.contains(&format!("node {id} is a member and votes")), "{said}");
+        assert!(said.contains(&format!("node {id} has joined the cluster")), "{said}");
         // Said again, it is no other than it was.
         assert_eq!(add(&cluster, id).await.0, 0);
         work.goes_on().await;
@@ -70,7 +70,7 @@ async fn a_dead_node_is_replaced_under_a_new_id_and_its_own_is_refused() {
     cluster.nodes[dead].start();
     assert_ne!(cluster.nodes[dead].wait_exit().await, Some(0));
     let told = cluster.nodes[dead].log_tail();
-    assert!(told.contains("must not come back under its id") && told.contains("cluster remove"), "{told}");
+    assert!(told.contains("must not rejoin under the same id") && told.contains("cluster remove"), "{told}");
 
     let (code, said) = remove(&cluster, dead + 1).await;
     assert_eq!(code, 0, "{said}");

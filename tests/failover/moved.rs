@@ -129,7 +129,7 @@ async fn all_nodes_that_move_at_once_find_one_another_by_their_files() {
             answer.text().await.is_ok_and(|text| text.contains("[[cluster.members]]"))
         })
         .await;
-        until("its log says it, too", async || cluster.nodes[at].log_text().contains("waits for a majority")).await;
+        until("its log says it, too", async || cluster.nodes[at].log_text().contains("is waiting for a quorum")).await;
     }
     cluster.kill_all();
     for (at, old) in old.iter().enumerate() {
@@ -160,12 +160,12 @@ async fn an_address_that_is_not_the_nodes_own_is_refused_with_what_to_do() {
         in_background(&cluster, &["cluster", "set-address", node, "--url", url, "--peer", peer]).await
     };
     let (code, said) = set("2", &url(1), &peer(1)).await;
-    assert_eq!((code, said.trim()), (0, "the cluster knows the new address of node 2"));
+    assert_eq!((code, said.trim()), (0, "the address of node 2 was updated"));
     for (node, url, peer, words) in [
-        ("2", url(1), free.url(), "says of itself"),
-        ("3", free.url(), free.url(), "must be up at its new address first"),
-        ("2", url(0), peer(1), "node 1 is at that address already"),
-        ("2", free.url(), peer(1), "says of itself"),
+        ("2", url(1), free.url(), "advertises the client address"),
+        ("3", free.url(), free.url(), "must be running at its new address first"),
+        ("2", url(0), peer(1), "node 1 already uses that address"),
+        ("2", free.url(), peer(1), "advertises the client address"),
         ("9", free.url(), free.url(), "there is no node 9"),
     ] {
         let (code, said) = set(node, &url, &peer).await;

@@ -60,7 +60,7 @@ async fn rolling_restarts_under_clients_fail_no_request() {
             work.mark();
             stop(&mut cluster.nodes[node]).await;
             assert!(
-                !cluster.nodes[node].log_text().contains("was not handed over"),
+                !cluster.nodes[node].log_text().contains("the leadership transfer failed"),
                 "{}",
                 cluster.nodes[node].log_tail()
             );

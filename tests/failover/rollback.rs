@@ -46,7 +46,7 @@ async fn ends_and_says_why(cluster: &mut Cluster, at: usize) {
         assert!(code.is_some_and(|code| code != 0), "{code:?}");
         let told = cluster.nodes[at].log_tail();
         let remedy = format!("cluster remove {}", at + 1);
-        assert!(told.contains("went back in time") && told.contains(&remedy), "{told}");
+        assert!(told.contains("was rolled back") && told.contains(&remedy), "{told}");
     }
 }
 
@@ -61,13 +61,13 @@ async fn a_folder_that_is_put_back_by_one_entry_ends_its_node_and_the_remedy_hel
     for other in &others {
         let nodes = cluster.get(*other, "/cluster").await.1["nodes"].clone();
         let trouble = nodes[at]["trouble"].as_str().unwrap_or_default();
-        assert!(trouble.contains("went back in time"), "{nodes}");
+        assert!(trouble.contains("was rolled back"), "{nodes}");
         assert_eq!(cluster.metric(*other, "ringmaster_raft_members_went_back").await, 1);
         let told = cluster.nodes[*other].log_text();
-        assert!(told.contains(&format!("the disk of node {} went back in time", at + 1)), "{told}");
+        assert!(told.contains(&format!("the disk of node {} was rolled back", at + 1)), "{told}");
     }
     let (_, status) = in_background(&cluster, &["cluster", "status"]).await;
-    assert!(status.contains(&format!("node {}: its disk went back in time", at + 1)), "{status}");
+    assert!(status.contains(&format!("node {}: its disk was rolled back", at + 1)), "{status}");
     // The two that are left have everything and go on.
     for other in &others {
         sees(&cluster, *other, "/later").await;

@@ -22,7 +22,7 @@ fn slow_down(node: &Process, delay: &str) {
 
 /// How often the first node has handed over because of its disk.
 fn handed_over(cluster: &Cluster) -> usize {
-    cluster.nodes[0].log_text().matches("another node leads now").count()
+    cluster.nodes[0].log_text().matches("so another node is now the leader").count()
 }
 
 /// Waits until the first node, which leads or comes to lead, has handed over more than `before` times, and another one
@@ -89,13 +89,13 @@ async fn where_every_disk_crawls_nobody_hands_over() {
     let term = cluster.metric(leader, "ringmaster_raft_term").await;
     // Whoever leads: an election is no hand-over.
     within(PATIENCE, "a leader has seen that all crawl", async || {
-        cluster.nodes.iter().any(|node| node.log_text().contains("no other node has a clearly better one"))
+        cluster.nodes.iter().any(|node| node.log_text().contains("no other node is clearly faster"))
     })
     .await;
     for _ in 0..3 {
         work.goes_on().await;
     }
-    let handed_over = cluster.nodes.iter().any(|node| node.log_text().contains("another node leads now"));
+    let handed_over = cluster.nodes.iter().any(|node| node.log_text().contains("so another node is now the leader"));
     assert!(!handed_over, "leadership went round");
     println!("term {term}, later {}", cluster.metric(leader, "ringmaster_raft_term").await);
     let report = work.end(&cluster).await;

@@ -21,7 +21,7 @@ async fn line(cluster: &Cluster, node: usize, words: &[&str]) {
 async fn each_change_of_the_leader_has_its_line_and_its_count() {
     let mut cluster = Cluster::start(3, 1).await;
     let first = cluster.leader().await;
-    line(&cluster, first, &["this node leads now", "reason"]).await;
+    line(&cluster, first, &["this node is now the leader", "reason"]).await;
     let changes = cluster.metric((first + 1) % 3, "ringmaster_raft_leader_changes_total").await;
     assert!(changes >= 1);
 
@@ -32,9 +32,9 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
     })
     .await;
     until("it is counted", async || step_downs(&cluster, first, "asked").await == 1).await;
-    line(&cluster, first, &["this node leads no more", "an admin had another node lead"]).await;
-    line(&cluster, first, &["another node leads", &format!("leader={}", second + 1)]).await;
-    line(&cluster, second, &["this node leads now", &format!("former=\"{}\"", first + 1)]).await;
+    line(&cluster, first, &["this node is no longer the leader", "an admin transferred leadership"]).await;
+    line(&cluster, first, &["another node is now the leader", &format!("leader={}", second + 1)]).await;
+    line(&cluster, second, &["this node is now the leader", &format!("former=\"{}\"", first + 1)]).await;
     for node in 0..3 {
         until("every node counts it", async || cluster.metric(node, "ringmaster_raft_leader_changes_total").await >= 2)
             .await;
@@ -48,7 +48,7 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
         leader.is_some_and(|id| id != second as u64 + 1)
     })
     .await;
-    line(&cluster, other, &["no leader is known any more", &format!("former={}", second + 1)]).await;
+    line(&cluster, other, &["lost the leader", &format!("former={}", second + 1)]).await;
     assert!(cluster.metric(other, "ringmaster_raft_leader_losses_total").await >= 1);
     thaw(&cluster.nodes[second]);
     cluster.wait_ready().await;
@@ -56,12 +56,12 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
         step_downs(&cluster, second, "overtaken").await + step_downs(&cluster, second, "no_majority").await == 1
     })
     .await;
-    line(&cluster, second, &["WARN", "this node leads no more", "overload"]).await;
+    line(&cluster, second, &["WARN", "this node is no longer the leader", "overload"]).await;
 
     // A shutdown.
     let third = cluster.leader().await;
     stop(&mut cluster.nodes[third]).await;
-    line(&cluster, third, &["this node leads no more", "it is shutting down"]).await;
+    line(&cluster, third, &["this node is no longer the leader", "it is shutting down"]).await;
 
     // Nobody is left but the leader.
     let last = cluster.leader().await;
@@ -70,7 +70,7 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
         cluster.nodes[node].kill();
     }
     until("it is counted", async || step_downs(&cluster, last, "no_majority").await >= 1).await;
-    line(&cluster, last, &["WARN", "this node leads no more", "it hears no majority"]).await;
+    line(&cluster, last, &["WARN", "this node is no longer the leader", "it cannot reach a quorum"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,13 +84,13 @@ async fn each_change_of_a_file_server_has_its_line_and_its_count() {
     cluster.servers[0].kill();
     for node in 0..3 {
         until("its death is counted", async || count(&cluster, node, "down").await == 1).await;
-        line(&cluster, node, &["a file server has changed", "change=\"down\"", "reason"]).await;
+        line(&cluster, node, &["file server state changed", "change=\"down\"", "reason"]).await;
         assert!(count(&cluster, node, "suspect").await >= 1);
     }
     cluster.servers[0].start();
     for node in 0..3 {
         until("its return is counted", async || count(&cluster, node, "returned").await == 1).await;
-        line(&cluster, node, &["a file server has changed", "change=\"returned\""]).await;
+        line(&cluster, node, &["file server state changed", "change=\"returned\""]).await;
     }
     cluster.wait_for_servers(3).await;
     for (arguments, change) in
@@ -100,7 +100,7 @@ async fn each_change_of_a_file_server_has_its_line_and_its_count() {
         assert_eq!(code, 0, "{said}");
         for node in 0..3 {
             until("it is counted", async || count(&cluster, node, change).await >= 1).await;
-            line(&cluster, node, &["a file server has changed", &format!("change=\"{change}\"")]).await;
+            line(&cluster, node, &["file server state changed", &format!("change=\"{change}\"")]).await;
         }
     }
     // Nothing is told of what only seems to have changed, such as a start.

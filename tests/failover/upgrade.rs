@@ -120,12 +120,12 @@ async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
 
     // A member that promised and comes back older.
     stop(&mut cluster.nodes[0]).await;
-    refuses_to_start(&mut cluster, 0, this_release(), "has promised its cluster to understand schema 3").await;
+    refuses_to_start(&mut cluster, 0, this_release(), "must support schema 3 for its cluster").await;
     // Were the promise lost with node.json's field, the state and the log would say it.
     let identity = cluster.nodes[0].data.join("node.json");
     let text = std::fs::read_to_string(&identity).expect("node.json");
     std::fs::write(&identity, text.replace("\"promised_schema\": 3", "\"promised_schema\": 2")).expect("it is written");
-    refuses_to_start(&mut cluster, 0, this_release(), "is of schema 3, and this release knows 2").await;
+    refuses_to_start(&mut cluster, 0, this_release(), "uses schema 3, but this release supports schema 2").await;
     cluster.nodes[0].binary.clone_from(&next);
     cluster.nodes[0].start();
     cluster.wait_ready_after("its return to the next release").await;
@@ -135,7 +135,7 @@ async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
     cluster.nodes[3].binary = this_release();
     cluster.nodes[3].start();
     let (code, said) = members::add(&cluster, 4).await;
-    assert!(code != 0 && said.contains("knows schema 2 at most, and the cluster is at 3"), "{code} {said}");
+    assert!(code != 0 && said.contains("supports only schema 2, but the cluster uses schema 3"), "{code} {said}");
     cluster.nodes[3].kill();
     cluster.nodes[3].binary = next;
     cluster.nodes[3].start();

@@ -221,5 +221,5 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused(on: On) {
     // The other way round: whoever answers must be the node that is meant.
     let client = client(2).member(Identity::Directory(NodeId(3))).unwrap();
     let error = client.post(&url).send().await.expect_err("node 1 is at the address of node 3");
-    assert!(ringmaster_trust::why(&error).contains("directory node 1 of this cluster answers there"), "{error:?}");
+    assert!(ringmaster_trust::why(&error).contains("belongs to directory node 1 of this cluster"), "{error:?}");
 }

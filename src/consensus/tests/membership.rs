@@ -167,7 +167,7 @@ async fn what_cannot_be_added_or_removed_is_refused_with_the_reason(on: On) {
     let nobody = Member { id: NodeId(9), url: "http://user.invalid/9".into(), peer: "https://127.0.0.1:9".into() };
     for (change, expected) in [
         (MembershipChange::add(&nobody), "does not respond"),
-        (MembershipChange::add(&member(9, &cluster.members[3])), "directory node 4 of this cluster answers there"),
+        (MembershipChange::add(&member(9, &cluster.members[3])), "belongs to directory node 4 of this cluster"),
         (MembershipChange::add(&member(9, &cluster.members[0])), "already uses that address"),
         (
             MembershipChange::add(&Member { url: "http://other.invalid".into(), ..cluster.members[0].clone() }),

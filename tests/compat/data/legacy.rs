@@ -257,7 +257,7 @@ async fn backup_verifies_and_restores_to_the_cluster_that_url_names() {
     };
     let other = release.unpack("cluster");
     let message = refusal(&mut restore(&other.path().join("cluster.secret")));
-    assert!(message.contains("another cluster secret"), "{message}");
+    assert!(message.contains("a different cluster secret"), "{message}");
     output(&mut restore(&cluster.dir.path().join("cluster.secret")));
     Session::new(cluster.url(0).to_owned(), &manifest.password).replay(&release, &manifest.backup.checks).await;
     assert_eq!(digests(fixture.path()), before, "the backup is not changed");

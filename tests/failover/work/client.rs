@@ -25,7 +25,7 @@ const TTLS: [u64; 4] = [1_000, 1_000, 1_500, 3_000];
 const REPEATS: usize = 10;
 const BETWEEN_REPEATS: Duration = Duration::from_millis(200);
 /// In what the client says of a refusal that came after an attempt of unknown outcome.
-const AND_THEN: &str = "may have made the change, and then:";
+const AND_THEN: &str = "may have made the change; the last attempt failed:";
 /// Contents are shorter than this.
 const SMALL: usize = 3_000;
 /// One in so many is large: its body is streamed through followers, and held back where it is sent again.
@@ -399,7 +399,7 @@ fn failed(shared: &Shared, place: u32, act: &Act, error: &ClientError) -> (Outco
             }
             (Outcome::Unknown, told)
         }
-        ErrorKind::Local(_) if error.to_string().contains("replaced while it was read") => (Outcome::NotDone, None),
+        ErrorKind::Local(_) if error.to_string().contains("replaced during the download") => (Outcome::NotDone, None),
         ErrorKind::Usage | ErrorKind::Local(_) => {
             not_foreseen(&error.to_string());
             (Outcome::Unknown, told)

@@ -41,7 +41,7 @@ async fn a_key_that_was_not_admitted_gets_no_new_certificate() {
     credentials["seed"] = hex::encode([9; 32]).into();
     fs::write(file, credentials.to_string()).expect("writable");
     cluster.start_all();
-    let refusal = "does not know this file server by its key";
+    let refusal = "the key of this file server is not registered";
     until("the renewal is refused", async || cluster.servers[0].log_text().contains(refusal)).await;
     assert_eq!(metric(&cluster, 0, "registrations_total").await, Some(0));
 }

@@ -43,7 +43,7 @@ impl Serve {
 
     async fn expect_start(&mut self) {
         self.spawn();
-        until("it has started", async || self.output().contains("in a browser")).await;
+        until("it has started", async || self.output().contains("Web page")).await;
         self.kill();
     }
 

@@ -18,7 +18,7 @@ async fn recover_refuses_the_wrong_folder_a_running_node_and_a_second_run() {
     let empty = cluster.dir.path().join("empty");
     fs::create_dir(&empty).expect("it is made");
     for dir in ["empty", "empty/absent"] {
-        attempt(&cluster, dir).refused("holds no directory node");
+        attempt(&cluster, dir).refused("contains no directory node");
     }
     assert_eq!(fs::read_dir(&empty).expect("it is there").count(), 0);
 
@@ -111,8 +111,8 @@ async fn an_index_only_restore_refuses_another_cluster_and_a_used_folder() {
     write(&cluster, 0, "/file").await;
     run(&cluster, "ringmaster backup index --index-only").succeeded();
     run(&cluster, "ringmaster backup index").refused("holds index-only backups");
-    run(&cluster, "ringmaster restore index --config directory-1.toml").refused("without the files' bytes");
-    run(&cluster, "ringmaster serve drive --restore index").refused("without the files' bytes");
+    run(&cluster, "ringmaster restore index --config directory-1.toml").refused("without file data");
+    run(&cluster, "ringmaster serve drive --restore index").refused("without file data");
     assert!(!cluster.dir.path().join("drive").exists());
 
     kill_nodes(&mut cluster);
@@ -120,12 +120,12 @@ async fn an_index_only_restore_refuses_another_cluster_and_a_used_folder() {
         |from: &str| run(&cluster, &format!("ringmaster restore {from} --index-only --config directory-1.toml"));
     let before = (contents(&cluster.nodes[0].data), cluster.servers[0].identity());
     restore("index").refused("still holds an index");
-    restore(&foreign).refused("of another cluster");
+    restore(&foreign).refused("from another cluster");
     assert!((contents(&cluster.nodes[0].data), cluster.servers[0].identity()) == before);
     run(&cluster, "mv directory-1 aside").succeeded();
-    restore(&foreign).refused("of another cluster");
+    restore(&foreign).refused("from another cluster");
     let secret = other.dir.path().join("cluster.secret");
-    restore(&format!("{foreign} --old-secret-file {}", secret.display())).refused("of another cluster");
+    restore(&format!("{foreign} --old-secret-file {}", secret.display())).refused("from another cluster");
     // With the same name and secret, only the other cluster's file server shows that the backup is not ours.
     run(&cluster, &format!("cp {} cluster.secret", secret.display())).succeeded();
     restore(&foreign).refused("has a leader");

@@ -37,7 +37,7 @@ async fn the_snapshot_of_a_contradicted_state_is_not_used() {
     let data = &cluster.nodes[0].data;
     contradict(data);
     let before = contents(data);
-    run(&cluster, "ringmaster cluster recover directory-1 --yes").refused("have contradicted this state");
+    run(&cluster, "ringmaster cluster recover directory-1 --yes").refused("this state disagreed with the other nodes");
     assert!(contents(data) == before, "the refusal has changed the folder");
 }
 

@@ -42,7 +42,7 @@ async fn unknown_claims_neither_grant_nor_revoke_rights() {
     issuer.lets_in("1", "ann", json!({}));
     session(exchange(&cluster, issuer.token(&json!({}))).await);
     assert_eq!(account(&cluster, &ann).await, ALL_RIGHTS);
-    assert_logged(&cluster, &["WARN", "a claim is unknown", "a program"]);
+    assert_logged(&cluster, &["WARN", "a claim is unknown", "the token that the client presented"]);
 
     // UserInfo describes somebody else.
     issuer.set_user_info(Some(json!({"sub": "2", "roles": [], "groups": []})));
