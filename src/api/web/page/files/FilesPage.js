@@ -10,6 +10,7 @@ import { arrived } from '../uploads/queue.js';
 import { html, useEffect, useMemo, useState } from '../base/preact.js';
 import { Details } from './Details.js';
 import { DropZone } from './DropZone.js';
+import { SearchBar, useSearch } from './Search.js';
 import { Table } from './Table.js';
 import { Tools } from './Tools.js';
 import { Trail } from './Trail.js';
@@ -21,19 +22,28 @@ export function FilesPage() {
   const { entries, whole, error } = useListing(path, owner);
   const sorted = useStore(order);
   const [found, setFound] = useState('');
+  const [deep, setDeep] = useState(false);
   const [chosen, setChosen] = useState(new Set());
   const [detailed, setDetailed] = useState(false);
 
   useEffect(() => {
     setFound('');
+    setDeep(false);
     setChosen(new Set());
   }, [path, owner]);
   // Uploads tell when something has come to this directory.
   useEffect(() => arrived.watch((now) => now.owner === owner && now.path.startsWith(path) && changed()), [path, owner]);
 
-  const shown = useMemo(() => (entries ? arranged(entries, sorted, found) : []), [entries, sorted, found]);
+  const search = useSearch(path, owner, deep ? found.trim() : '');
+  const hits = search?.hits;
+  const shown = useMemo(() => (hits ? arranged(hits, sorted) : arranged(entries ?? [], sorted, found)), [entries, hits, sorted, found]);
   const selected = shown.filter((entry) => chosen.has(entry.file_id));
-  const viewed = view && entries?.find((entry) => String(entry.file_id) === view);
+  const isViewed = (entry) => String(entry?.file_id) === view;
+  const listed = view && (hits?.find(isViewed) ?? entries?.find(isViewed));
+  // A search hit that is opened in a new tab is not in this folder.
+  const elsewhere = view && whole && !listed ? view : null;
+  const fetched = useAnswer(async (signal) => elsewhere && get('/stat', { file_id: elsewhere }, { signal }), [elsewhere]).value;
+  const viewed = listed || (elsewhere && isViewed(fetched) ? fetched : null);
   const close = () => go(linkTo(path, owner));
   const here = useAnswer((signal) => get('/stat', { path, owner }, { signal }), [path, owner]).value;
   const writable = !owner || (here && here.permission !== 'read');
@@ -43,13 +53,14 @@ export function FilesPage() {
       <div class=${detailed ? 'files with-details' : 'files'}>
         <section class="place" aria-label=${nameOf(path) || say('files')}>
           <${Trail} path=${path} owner=${owner} />
-          <${Tools} ...${{ path, owner, selected, found, setFound, writable, detailed, setDetailed }} clear=${() => setChosen(new Set())} />
+          <${Tools} ...${{ path, owner, selected, found, setFound, setDeep, writable, detailed, setDetailed }} clear=${() => setChosen(new Set())} />
+          ${found.trim() && html`<${SearchBar} result=${search} setDeep=${setDeep} />`}
           ${error && !entries && html`<${Failure} error=${error} />`}
           ${!entries && !error && html`<div class="listing-waits" aria-busy="true"></div>`}
-          ${entries && html`<${Table} ...${{ entries: shown, chosen, setChosen, path, owner, setDetailed }} />`}
-          ${entries?.length === 0 && html`<${Empty} path=${path} owner=${owner} />`}
-          ${found && entries?.length > 0 && shown.length === 0 && html`<p class="nothing">${say('files.notFound', { found })}</p>`}
-          ${entries?.length > 0 && html`<p class="sum">${sum(shown)}${whole ? '' : ' …'}</p>`}
+          ${entries && html`<${Table} ...${{ entries: shown, selected, chosen, setChosen, path, owner, setDetailed }} isSearch=${Boolean(search)} isLoading=${!search && whole === false} />`}
+          ${!search && entries?.length === 0 && html`<${Empty} path=${path} owner=${owner} />`}
+          ${!search && found && entries?.length > 0 && shown.length === 0 && html`<p class="nothing">${say('files.notFound', { found })}</p>`}
+          ${entries?.length > 0 && html`<p class="sum">${sum(shown)}${whole || search ? '' : ' …'}</p>`}
         </section>
         ${detailed && html`<${Details} entry=${selected[0] ?? here} count=${selected.length} close=${() => setDetailed(false)} />`}
       </div>

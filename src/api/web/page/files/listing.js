@@ -11,6 +11,8 @@ const AGAIN_MS = 20_000;
 
 /** By what a listing is sorted: `{by: 'name' | 'size' | 'modified_at', down}`. */
 export const order = kept(localStorage, 'ringmaster.order', { by: 'name', down: false });
+/** How a listing is shown: `'list'` or `'grid'`. */
+export const layout = kept(localStorage, 'ringmaster.layout', 'list');
 /** Counts up when this page has changed something anywhere. */
 export const changes = store(0);
 export const changed = () => changes.set((count) => count + 1);
@@ -68,20 +70,33 @@ export function useListing(path, owner) {
   return state.about === about ? state : { entries: null };
 }
 
-const BY = { size: (entry) => entry.size ?? -1, modified_at: (entry) => entry.modified_at };
+/** The file's own modification time if its uploader sent one, otherwise the time of the upload. */
+export const modifiedAt = (entry) => entry.mtime ?? entry.modified_at;
+
+const BY = { size: (entry) => entry.size ?? -1, modified_at: modifiedAt };
+
+/** Ignores case and Unicode normalization, as `/search` does. */
+const folded = (text) => text.normalize('NFD').toLowerCase().toUpperCase().normalize('NFC');
 
 /** Directories first, then as the reader wants it; `found` is a part of the names. */
 export function arranged(entries, { by, down }, found = '') {
   const names = new Intl.Collator(language(), { numeric: true, sensitivity: 'base' });
-  const wanted = found.trim().toLocaleLowerCase();
+  const wanted = folded(found.trim());
   const compare = (a, b) => {
     if (a.kind !== b.kind) return a.kind === 'directory' ? -1 : 1;
     const [one, other] = by === 'name' ? [0, 0] : [BY[by](a), BY[by](b)];
     const first = one < other ? -1 : one > other ? 1 : names.compare(nameOf(a.path), nameOf(b.path));
     return down ? -first : first;
   };
-  const named = (entry) => !wanted || nameOf(entry.path).toLocaleLowerCase().includes(wanted);
+  const named = (entry) => !wanted || folded(nameOf(entry.path)).includes(wanted);
   return entries.filter(named).sort(compare);
+}
+
+/** Omits entries inside a folder that is also given. Search results can contain both, and a move or deletion needs only the folder. */
+export function outermost(entries) {
+  const paths = new Set(entries.map(({ path }) => path));
+  const isCovered = (path) => path !== '/' && (paths.has(path) || isCovered(above(path)));
+  return entries.filter(({ path }) => !isCovered(above(path)));
 }
 
 export const isIn = (entry, directory) => above(entry.path) === directory;
