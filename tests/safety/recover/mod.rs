@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod generations;
+mod learner;
 mod runbook;
 mod sources;
 
