@@ -34,6 +34,10 @@ impl Node {
         let members = membership(raft);
         let own = PeerNode { url: self.settings.url.clone(), peer: self.settings.peer_url.clone() };
         let Some(known) = members.get_node(&self.id().0).filter(|known| **known != own) else { return };
+        // A sole voter is about to elect itself, and no other node could make the change.
+        if members.voter_ids().eq([self.id().0]) && !self.submissions.leads() {
+            return;
+        }
         if self.board.moving.swap(true, Ordering::Relaxed) {
             return;
         }
