@@ -5,7 +5,7 @@ start_seaweedfs() {
     local server
     say "SeaweedFS: a master, four volume servers, a filer; two copies"
     start seaweedfs-master weed master -ip=127.0.0.1 -port=24100 -port.grpc=24200 -mdir="$WORK" -defaultReplication=001 \
-        -volumeSizeLimitMB=1024
+        -volumeSizeLimitMB=1024 -telemetry=false
     for server in 1 2 3 4; do
         mkdir "$WORK/weed-$server"
         start "seaweedfs-$server" weed volume -ip=127.0.0.1 -port=$((24100 + server)) -port.grpc=$((24200 + server)) \
