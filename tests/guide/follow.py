@@ -101,7 +101,7 @@ def follow(block, machines):
         if named := re.match(r"# On machine (\d)", line):
             machine = machines[int(named[1]) - 1]
         elif line.startswith("ringmaster serve"):
-            if password := re.search(r"(?i)password:? +(\S{12,})", machine.serve(line)):
+            if password := re.search(r"(?m)^Password +(\S+)", machine.serve(line)):
                 for each in machines:
                     each.run(f"export RINGMASTER_PASSWORD='{password[1]}'", quiet=True)
         elif not line.startswith("#"):
