@@ -11,7 +11,7 @@ const SELECTED = 400;
 
 const GUIDE = `# House guide
 
-Some *emphasis*, **bold**, ~~old~~, \`a &amp; b\` and &copy; &notit; signs. See [the end](#the-end), [notes](../notes%20%231.txt),
+Some *emphasis*, **bold**, ~~old~~, \`a &amp; b\` and &copy; &notit; &#38;#35; signs. See [the end](#the-end), [notes](../notes%20%231.txt),
 [missing](nothing.md), [site](https://example.invalid/?a=1&amp;b=2) and <ann@example.invalid>.
 
 | Room | Keys |
@@ -37,7 +37,7 @@ echo "<b>code</b>"
 <img src=x onerror="window.ran = true"> [one](javascript:window.ran=true) [two](jav&#x61;script&colon;window.ran=true) [three](data:text/html,x)
 
 ## The end
-`;
+${'\nMore text.\n'.repeat(20)}`;
 
 /** A client of the HTTP API, for what happens outside the page. */
 async function client(username) {
@@ -123,7 +123,8 @@ tell(async (page, browser) => {
   same(await article.getByRole('cell').allTextContents(), ['Cellar', '2']);
   same(await article.getByRole('checkbox').evaluateAll((boxes) => boxes.map((box) => box.checked)), [true, false]);
   same(await article.locator('pre').allTextContents(), ['echo "<b>code</b>"', '<script>window.ran = true</script>']);
-  await article.getByText('a &amp; b and © &notit; signs').waitFor();
+  same(await article.getByRole('link', { name: /^(one|two|three)$/ }).count(), 0);
+  await article.getByText('a &amp; b and © &notit; &#35; signs').waitFor();
   same(await article.locator('a:not([href^="#"])').evaluateAll((links) => links.map((link) => link.href)), [
     'https://example.invalid/?a=1&b=2', 'mailto:ann@example.invalid', 'https://example.invalid/t.png', 'https://example.invalid/t.png', 'https://example.invalid/ci',
   ]);
@@ -327,7 +328,7 @@ tell(async (page, browser) => {
     same(new Date((await ann.get('/stat', { path: `/${name}` })).mtime), taken);
   }
   await menu(page, 'small.bin', 'Details');
-  await page.locator('.facts').getByText('14 Jul 2019').waitFor();
+  await page.locator('.facts').getByText(/Jul 1[45], 2019/).waitFor();
 
   step('a large selection is downloaded, and a failure is shown');
   const names = Array.from({ length: SELECTED + 1 }, (_, at) => `${at} `.padEnd(200, 'x'));

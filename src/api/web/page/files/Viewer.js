@@ -40,6 +40,10 @@ export function Viewer({ file, files, close }) {
     const dialog = frame.current;
     return () => dialog.close();
   }, []);
+  // The focused button may have gone with the previous file, and the arrow keys need the focus in here.
+  useEffect(() => {
+    if (!frame.current.contains(document.activeElement)) frame.current.focus();
+  }, [file.file_id]);
   const key = (event) => {
     if (event.target.closest('video, audio, input, .scrolls')) return;
     if (event.key === 'ArrowRight') turn(1);
@@ -51,7 +55,7 @@ export function Viewer({ file, files, close }) {
   };
   const name = nameOf(file.path);
   return html`
-    <dialog ref=${frame} class="viewer" aria-label=${name} onCancel=${cancel} onKeyDown=${key}>
+    <dialog ref=${frame} class="viewer" tabindex="-1" aria-label=${name} onCancel=${cancel} onKeyDown=${key}>
       <header>
         <button type="button" class="plain" aria-label=${say('close')} onClick=${close}><${Icon} name="back" /></button>
         <h2><${Icon} name=${drawingOf(file)} /> <span>${name}</span> <small>${bytes(file.size)}</small></h2>

@@ -39,11 +39,11 @@ export function targetOf(href, from) {
  */
 export const anchorOf = (heading) => heading.trim().toLowerCase().replace(/[^\p{L}\p{M}\p{N} _-]/gu, '').replaceAll(' ', '-');
 
-/** Returns a function that decodes named character references such as `&copy;`, for one document. */
+/** Returns a function that decodes character references such as `&copy;`, for one document. */
 export function referenceDecoder() {
   /** @type {Map<string, string>} */
   const known = new Map();
-  /** @param {string} reference Only letters and digits between `&` and `;`, so the parser sees no markup. */
+  /** @param {string} reference Only `#`, letters and digits between `&` and `;`, so the parser sees no markup. */
   const decode = (reference) => {
     if (!known.has(reference) && known.size < MAX_REFERENCES) {
       const text = new DOMParser().parseFromString(`<p>${reference}`, 'text/html').body.textContent ?? reference;
@@ -52,5 +52,5 @@ export function referenceDecoder() {
     }
     return known.get(reference) ?? reference;
   };
-  return (/** @type {string} */ text) => text.replace(/&[a-z][a-z0-9]{1,31};/gi, decode);
+  return (/** @type {string} */ text) => text.replace(/&#?[a-z0-9]{1,32};/gi, decode);
 }

@@ -1,3 +1,4 @@
+/** @type {(one: string, more: string) => (values: {count: number}) => string} */
 const many = (one, more) => ({ count }) => (count === 1 ? one : more);
 
 export default {
