@@ -236,16 +236,10 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
     }
     let leader = tokio::spawn(vital("the leader loop", node.clone(), repair::leader::run(node.clone())));
     let endings = tokio::spawn(vital("the expiry task", node.clone(), repair::expiry::run(node.clone())));
-    let detection = tokio::spawn(vital(
-        "the failure detector",
-        node.clone(),
-        health::detection::run(node.clone(), lookout),
-    ));
-    let clocks = tokio::spawn(vital(
-        "the clock synchronization task",
-        node.clone(),
-        health::timekeeping::run(node.clone()),
-    ));
+    let detection =
+        tokio::spawn(vital("the failure detector", node.clone(), health::detection::run(node.clone(), lookout)));
+    let clocks =
+        tokio::spawn(vital("the clock synchronization task", node.clone(), health::timekeeping::run(node.clone())));
     let secrets = tokio::spawn(vital("the secret rotation task", node.clone(), security::rotation::run(node.clone())));
     tracing::info!(node_id = %node.node_id, %address, "directory node is listening");
     tokio::spawn(security::setup_code::tell(node.clone()));
@@ -353,7 +347,9 @@ async fn vital(name: &'static str, node: App, run: impl Future<Output = ()> + Se
         fn drop(&mut self) {
             // One that is aborted when the node stops is dropped without having ended.
             if self.2 || std::thread::panicking() {
-                self.1.handle().stop(format!("{} stopped unexpectedly: this is a bug, see the log for details", self.0));
+                self.1
+                    .handle()
+                    .stop(format!("{} stopped unexpectedly: this is a bug, see the log for details", self.0));
             }
         }
     }

@@ -92,6 +92,8 @@ async function errors(page) {
 async function auditAndKeys(page) {
   step('the audit log names files, and its filter reaches past the first page');
   const { file_id: id } = await api(page, '/stat?path=/Private');
+  // An empty folder would not go to the trash.
+  await post(page, '/mkdir', { path: '/Private/Letters' });
   await post(page, '/delete', { file_id: id, recursive: true });
   for (let count = 0; count < 105; count += 1) await post(page, '/share', { path: '/Other', username: 'bob', permission: count % 2 ? 'read' : 'write' });
   await page.goto(`${home}/#/cluster/audit`);

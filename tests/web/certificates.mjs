@@ -43,8 +43,8 @@ tell(async (page, browser) => {
 
   step('a link names the public URL');
   await menu(page, 'After', 'Share');
-  await page.getByRole('button', { name: 'Make a link' }).click();
-  const link = await page.locator('input[name="link"]').inputValue();
+  await page.getByRole('button', { name: 'Create link' }).click();
+  const link = await page.getByRole('dialog').locator('input[readonly]').inputValue();
   check(link.startsWith('https://files.example/link/'), link);
   await page.keyboard.press('Escape');
 

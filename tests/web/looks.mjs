@@ -52,9 +52,11 @@ const settle = (page) =>
     await Promise.allSettled([...document.images].filter((image) => image.loading !== 'lazy').map((image) => image.decode()));
   });
 
-async function look(page, name, sizes = [WIDE, NARROW]) {
+/** `below` is a part of the page to scroll to. */
+async function look(page, name, sizes = [WIDE, NARROW], below = null) {
   for (const size of sizes) {
     await page.setViewportSize(size);
+    await below?.scrollIntoViewIfNeeded();
     for (const colorScheme of ['light', 'dark']) {
       await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
       await settle(page);
@@ -152,6 +154,7 @@ async function otherPages(page) {
     await visit(page, name, heading);
     await page.waitForTimeout(300);
     await look(page, name.replace('/', '-'));
+    if (name === 'cluster') await look(page, 'cluster-servers', [WIDE, NARROW], page.locator('.servers table'));
   }
   await press(page, 'Create invitation');
   await lookAtDialog(page, 'invitation');
@@ -179,7 +182,7 @@ async function otherPages(page) {
   await look(page, 'german-cluster');
   await visit(page, 'cluster/policy', 'Einstellungen');
   await page.getByLabel('Registrierung').waitFor();
-  await look(page, 'german-policy', [NARROW]);
+  await look(page, 'german-policy', [NARROW], page.getByRole('button', { name: 'Speichern' }));
 }
 
 tell(async (page) => {

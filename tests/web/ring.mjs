@@ -13,7 +13,7 @@ tell(async (page) => {
   await drop(page, [folder]);
   await page.getByText(`${FILES} files uploaded`).waitFor();
 
-  step('everything is whole');
+  step('all systems are healthy');
   await page.getByRole('link', { name: 'Cluster', exact: true }).click();
   await page.getByRole('heading', { name: 'All systems healthy.' }).waitFor();
   const servers = page.locator('.ring .server');

@@ -83,10 +83,7 @@ pub(super) async fn create(door: &S3Session, request: S3Request<CreateBucketInpu
     let CreateBucketInput { bucket, object_lock_enabled_for_bucket: locks, .. } = request.input;
     refuse_promises(&request.headers)?;
     if locks == Some(true) {
-        return Err(s3_error!(
-            NotImplemented,
-            "Object Lock is not supported: omit the object lock settings"
-        ));
+        return Err(s3_error!(NotImplemented, "Object Lock is not supported: omit the object lock settings"));
     }
     names::check_new(&bucket)?;
     let path = names::bucket(&bucket)?;
@@ -164,5 +161,8 @@ pub(super) fn check_policy(policy: Option<&AccessControlPolicy>, stat: &Stat) ->
     if grants.into_iter().all(is_owners) {
         return Ok(());
     }
-    Err(s3_error!(AccessControlListNotSupported, "only the private ACL is supported: share the file or directory with a user instead"))
+    Err(s3_error!(
+        AccessControlListNotSupported,
+        "only the private ACL is supported: share the file or directory with a user instead"
+    ))
 }

@@ -63,9 +63,8 @@ fn files_named_by_id_have_a_path_until_they_are_permanently_deleted() {
     let id = cluster.write("/d/a").file_id;
     let (file, with) = (FileRef::Id(id), "bob".to_owned());
     cluster.must(command::Share { user: ADA, file, with, permission: Permission::Read }.into());
-    let path = |cluster: &Cluster| {
-        query::audit(&cluster.store, 0, 1000).expect("no fault").paths.remove(&format!("id:{id}"))
-    };
+    let path =
+        |cluster: &Cluster| query::audit(&cluster.store, 0, 1000).expect("no fault").paths.remove(&format!("id:{id}"));
     assert_eq!(path(&cluster).as_deref(), Some("ada:/d/a"));
     cluster.delete("/d").expect("it is hers");
     assert_eq!(path(&cluster).as_deref(), Some("ada:/d/a"));

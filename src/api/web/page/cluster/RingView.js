@@ -61,8 +61,8 @@ function Server({ ring, server, from, to, isChosen, isWordy, choose }) {
   const side = Math.abs(x) < 30 ? 'middle' : x > 0 ? 'start' : 'end';
   const { free, stored, used } = diskOf(ring, server);
   const machine = machineOf(ring, server);
-  // Labels above the ring grow upwards, so that their last line clears the arc.
-  const top = y < -RADIUS && isWordy ? y - 14 : y;
+  // The higher a label is, the more it grows upwards, so that its last line clears the arc.
+  const top = isWordy ? y - 10 - 14 * Math.cos(middle) : y;
   const status = server.state !== 'up' || server.leaving ? say(`state.${stateOf(server)}`) : free === null ? '' : say('nodes.free', { size: bytes(free) });
   const turn = () => choose(isChosen ? null : id);
   return html`

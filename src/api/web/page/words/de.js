@@ -187,7 +187,7 @@ export default {
   'cluster.state': 'Status', 'cluster.users': 'Benutzer', 'cluster.policy': 'Einstellungen', 'cluster.audit': 'Audit-Log',
   'state.up': 'online', 'state.suspect': 'antwortet nicht', 'state.down': 'ausgefallen', 'state.draining': 'wird geleert',
   'ring.drawn': many('Ringdiagramm mit 1 Dateiserver. Die Tabelle darunter enthält dieselben Daten.', 'Ringdiagramm mit {count} Dateiservern. Die Tabelle darunter enthält dieselben Daten.'),
-  'ring.caption': 'Jeder Bogen ist der Datenträger eines Dateiservers: gespeicherte Dateien kräftig, andere Daten grau, der Rest ist frei. In der Mitte stehen die Verzeichnisknoten; der Leader trägt den Hut.',
+  'ring.caption': 'Jeder Bogen ist der Datenträger eines Dateiservers: gespeicherte Dateien kräftig, andere Daten schattiert, freier Speicher blass. In der Mitte stehen die Verzeichnisknoten; der Leader trägt den Hut.',
   'ring.server': 'Server {id} auf {machine}: {files} Kopien, {used} gespeichert',
   'node.leads': 'Knoten {id} (Leader)', 'node.follows': 'Knoten {id}', 'node.gone': 'Knoten {id} (antwortet nicht)',
   repairs: 'Replikation', 'repairs.none': 'Alle Dateien sind vollständig repliziert.', 'repairs.single': 'Jede Datei ist einmal gespeichert.', 'repairs.pending': 'Dateien zu reparieren', 'repairs.moving': 'Kopien zu verschieben', 'repairs.speed': 'Geschwindigkeit', 'repairs.running': 'in Arbeit', 'repairs.left': 'verbleibend',

@@ -187,7 +187,7 @@ export default {
   'cluster.state': 'Status', 'cluster.users': 'Users', 'cluster.policy': 'Settings', 'cluster.audit': 'Audit log',
   'state.up': 'up', 'state.suspect': 'not responding', 'state.down': 'down', 'state.draining': 'draining',
   'ring.drawn': many('Ring diagram of 1 file server. The table below has the same data.', 'Ring diagram of {count} file servers. The table below has the same data.'),
-  'ring.caption': 'Each arc is a file server’s disk: stored files are solid, other data is grey, and the rest is free. The directory nodes are in the centre; the leader wears the hat.',
+  'ring.caption': 'Each arc is a file server’s disk: stored files are solid, other data is shaded, and free space is faint. The directory nodes are in the centre; the leader wears the hat.',
   'ring.server': 'Server {id} on {machine}: {files} copies, {used} stored',
   'node.leads': 'Node {id} (leader)', 'node.follows': 'Node {id}', 'node.gone': 'Node {id} (not responding)',
   repairs: 'Replication', 'repairs.none': 'All files are fully replicated.', 'repairs.single': 'Each file is stored once.', 'repairs.pending': 'files to repair', 'repairs.moving': 'copies to move', 'repairs.speed': 'speed', 'repairs.running': 'in progress', 'repairs.left': 'remaining',
