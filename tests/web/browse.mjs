@@ -20,16 +20,16 @@ await tell(async (page) => {
     check(response.ok, `${path}: ${text}`);
   };
   const write = (path, bytes, headers) => send('PUT', `/write?path=${encodeURIComponent(path)}`, bytes, headers);
-  const picture = async (hue) =>
-    Buffer.from(await page.evaluate((hue) => {
+  const picture = async (hue, type = 'image/jpeg') =>
+    Buffer.from(await page.evaluate(([hue, type]) => {
       const canvas = Object.assign(document.createElement('canvas'), { width: 600, height: 400 });
       const pen = canvas.getContext('2d');
       for (const [top, light] of [[0, 78], [230, 38], [320, 52]]) {
         pen.fillStyle = `hsl(${hue + top / 5} 45% ${light}%)`;
         pen.fillRect(0, top, 600, 400);
       }
-      return canvas.toDataURL('image/jpeg').split(',')[1];
-    }, hue), 'base64');
+      return canvas.toDataURL(type, 0.8).split(',')[1];
+    }, [hue, type]), 'base64');
   const link = (name) => page.getByRole('link', { name, exact: true });
   const rows = page.locator('table.listing tbody tr');
   const focused = (name) =>
@@ -56,7 +56,7 @@ await tell(async (page) => {
 
   step('files without a media type get thumbnails, and bad images get an icon');
   await write('/Trip/Beach.jpg', await picture(190), { 'X-OC-Mtime': '1560000000' });
-  await write('/Trip/A very long name for a picture of the forest.jpg', await picture(90));
+  await write('/Trip/A very long name for a picture of the forest.webp', await picture(90, 'image/webp'));
   await write('/Trip/Day 2/Cafe\u0301 at the beach.jpg', await picture(20));
   await write('/Trip/Day 2/<b>beach<i>/beach list.txt', 'towel');
   await write('/Trip/Damaged.jpg', (await picture(0)).subarray(0, 30));
