@@ -18,6 +18,14 @@ async fn files_come_and_go() {
     script.run(cluster, ask).await;
 }
 
+/// The grid loads only the thumbnails in view, and a search of subfolders stays bounded.
+#[tokio::test(flavor = "multi_thread")]
+async fn photos_are_browsed_and_searched() {
+    let Some(script) = Script::find("browse.mjs") else { return };
+    let cluster = without_accounts(1, 1).await;
+    script.run(cluster, ask).await;
+}
+
 /// A large file is on its way while the leader dies, and then the node that served the page.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_outlives_its_nodes() {
@@ -81,6 +89,22 @@ async fn guests_and_strangers_are_asked_first() {
     script.run(cluster, ask).await;
 }
 
+/// Markdown is rendered safely, text is edited without losing anything, and large selections are downloaded.
+#[tokio::test(flavor = "multi_thread")]
+async fn text_is_viewed_and_edited() {
+    let Some(script) = Script::find("edit.mjs") else { return };
+    let cluster = without_accounts(1, 1).await;
+    script.run(cluster, ask).await;
+}
+
+/// The public pages of links, the share dialog's list of links, and the badges.
+#[tokio::test(flavor = "multi_thread")]
+async fn links_have_public_pages_and_show_where_they_were_made() {
+    let Some(script) = Script::find("links.mjs") else { return };
+    let cluster = without_accounts(1, 1).await;
+    script.run(cluster, ask).await;
+}
+
 /// An issuer of OpenID Connect lets somebody in, whom a name here belongs to already.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_logs_in_by_the_issuer() {
@@ -100,6 +124,14 @@ async fn one_logs_in_by_the_issuer() {
             ask(cluster, what, values).await
         })
         .await;
+}
+
+/// One login for all tabs, error messages, the audit log and the key dialog.
+#[tokio::test(flavor = "multi_thread")]
+async fn tabs_share_one_login() {
+    let Some(script) = Script::find("account.mjs") else { return };
+    let cluster = without_accounts(1, 1).await;
+    script.run(cluster, ask).await;
 }
 
 #[test]
