@@ -136,6 +136,14 @@ impl From<ClientError> for CliError {
     }
 }
 
+/// Converts the error of a request that names something by id, and adds `hint` if that does not exist.
+pub(super) fn if_not_found(hint: &'static str) -> impl Fn(ClientError) -> CliError {
+    move |error| {
+        let error = CliError::from(error);
+        if error.is(Code::NotFound) { error.hint(hint) } else { error }
+    }
+}
+
 /// What to do about this machine's own refusals, where their words do not say it.
 const fn hint_of(kind: io::ErrorKind) -> Option<&'static str> {
     match kind {

@@ -89,7 +89,7 @@ async fn nobody_there_is_3() {
     let user = User::of(&nobody().await);
     let output = user.run_in(&["--timeout", "300ms", "ls"]).await;
     assert_eq!(code(&output), 3);
-    assert!(err(&output).starts_with("error: no directory node could do it within 0."), "{}", err(&output));
+    assert!(err(&output).starts_with("error: no directory node could serve the request within 0."), "{}", err(&output));
     assert!(err(&output).contains("\nhint: check that the cluster is running"), "{}", err(&output));
     assert!(output.stdout.is_empty());
 }

@@ -232,7 +232,7 @@ async fn what_cannot_be_meant_is_refused_before_anything_is_done() {
     for (arguments, code, said) in [
         ([local, "/elsewhere"], 2, "such as :/elsewhere"),
         ([local, "ann:d"], 2, "write :/PATH or OWNER:/PATH"),
-        ([local, ":/../d"], 2, "write the path out"),
+        ([local, ":/../d"], 2, "use the full path"),
         ([file, ":/d"], 1, "is not a local directory"),
         ([local, ":/d/f"], 1, "is a file"),
         ([":/d", file], 1, "is not a directory"),

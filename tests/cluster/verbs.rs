@@ -104,7 +104,7 @@ async fn an_old_version_is_listed_fetched_and_brought_back() {
     let local = here.to_str().expect("UTF-8");
     out(&cluster, &["get", "/a", "--version", "1", local], 0);
     assert_eq!(fs::read(&here).expect("fetched"), b"one");
-    assert!(out(&cluster, &["get", "-f", "/a", "--version", "7", local], 1).contains("not kept"));
+    assert!(out(&cluster, &["get", "-f", "/a", "--version", "7", local], 1).contains("no longer retained"));
     assert_eq!(fs::read(&here).expect("left alone"), b"one");
 
     assert_eq!(out(&cluster, &["history", "/a", "--restore", "1"], 0), "/a  version 3  3 bytes\n");
@@ -143,7 +143,7 @@ async fn the_trash_is_listed_searched_and_emptied() {
         let (ended, said) = at_a_terminal(&cluster, &["trash", "empty", &id], "[y/N]", answer);
         assert!(ended == code && said.contains(&format!("Permanently delete id:{id}? [y/N]")), "{said}");
     }
-    assert!(out(&cluster, &["trash", "restore", "99999"], 1).contains("in your trash"));
+    assert!(out(&cluster, &["trash", "restore", "99999"], 1).contains("your trash has no item"));
     assert_eq!(out(&cluster, &["trash", "restore", &format!("id:{id}")], 0), "/d\n");
     out(&cluster, &["rm", "-r", "/d"], 0);
     out(&cluster, &["rm", "/a"], 0);

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::link;
-use crate::error::CliError;
+use crate::error::{CliError, if_not_found};
 use crate::output::Output;
 use crate::remote::Remote;
 use crate::session::{Session, parse_duration};
@@ -82,7 +82,7 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
             session.out.answer(&keys, |keys| describe(keys, &links));
         }
         Command::Revoke { access_key } => {
-            node.revoke_key(&access_key).await?;
+            node.revoke_key(&access_key).await.map_err(if_not_found("`ringmaster key ls` lists your access keys"))?;
             session.out.answer(&serde_json::json!({}), |_| String::new());
         }
     }

@@ -3,7 +3,7 @@ use std::time::Duration;
 use serde_json::json;
 use url::Url;
 
-use crate::error::CliError;
+use crate::error::{CliError, if_not_found};
 use crate::output::Output;
 use crate::password::new_password;
 use crate::remote::Remote;
@@ -122,7 +122,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
             session.out.answer(&links, |links| describe(&links.links, &base));
         }
         Action::Revoke(id) => {
-            directory.revoke_key(&id).await?;
+            directory.revoke_key(&id).await.map_err(if_not_found("`ringmaster link --list` lists your links"))?;
             session.out.answer(&json!({}), |_| String::new());
         }
     }

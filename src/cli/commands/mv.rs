@@ -1,3 +1,5 @@
+//! `ringmaster mv`: moves or renames entries within one owner's files.
+
 pub(super) mod operands;
 
 use super::Tally;

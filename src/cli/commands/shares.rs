@@ -4,7 +4,7 @@ use url::Url;
 use crate::commands::link;
 use crate::commands::ls::whole_name;
 use crate::commands::stat::permission;
-use crate::error::CliError;
+use crate::error::{CliError, if_not_found};
 use crate::output::Output;
 use crate::remote::Remote;
 use crate::session::Session;
@@ -66,7 +66,8 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         return Ok(directory.set_account(&SetAccount { asks_first: switch == Switch::On }).await?);
     }
     if let Some(file_id) = args.accept.or(args.decline) {
-        return Ok(directory.answer_share(&AnswerShare { file_id, accept: args.accept.is_some() }).await?);
+        let answered = directory.answer_share(&AnswerShare { file_id, accept: args.accept.is_some() }).await;
+        return answered.map_err(if_not_found("`ringmaster shares --waiting` lists the pending shares"));
     }
     if args.waiting {
         session.out.answer(&directory.waiting_shares().await?, waiting);

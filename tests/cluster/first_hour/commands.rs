@@ -121,6 +121,9 @@ async fn codes_keys_and_links_come_with_their_next_step() {
     }
     run(&format!("link --revoke {inbox}"), 0);
     assert!(upload().await.status().is_client_error());
+    assert!(run(&format!("link revoke {inbox}"), 1).contains("hint: `ringmaster link --list`"));
+    assert!(run(&format!("key delete {}", "0".repeat(32)), 1).contains("hint: `ringmaster key ls`"));
+    assert!(run("shares --accept 999", 1).contains("hint: `ringmaster shares --waiting`"));
     let links = json_of(&cluster, &["link", "--list"]);
     run(&format!("link delete {}", links["links"][0]["access_key"].as_str().expect("an ID")), 0);
     assert_eq!(json_of(&cluster, &["link", "--list"]), json!({"links": []}));

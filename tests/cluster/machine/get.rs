@@ -180,7 +180,8 @@ async fn a_file_keeps_its_owner_or_is_not_replaced() {
         command
     };
     let said = [
-        "cannot preserve the owner of file (user 1234, group 1235)",
+        "cannot preserve the owner of",
+        "file (user 1234, group 1235)",
         "hint: to write to it in place, run: ringmaster cat REMOTE > LOCAL",
     ];
     finish(get("file")).await.is(1, &said);

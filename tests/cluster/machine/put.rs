@@ -42,7 +42,7 @@ async fn what_can_be_read_but_once_is_stored_whole() {
     desk.sh("printf little | TMPDIR=/nowhere \"$R\" put - /little").await.is(0, &[]);
     assert_eq!(desk.stored("/little").await, b"little");
     let much = desk.sh("TMPDIR=/nowhere \"$R\" put - /much < content").await;
-    much.is(1, &["cannot keep standard input in /nowhere"]);
+    much.is(1, &["cannot buffer standard input in /nowhere"]);
     desk.sh("\"$R\" put - /folder < .").await.is(1, &["cannot read standard input: Is a directory"]);
     desk.is_tidy();
 }
@@ -53,7 +53,7 @@ async fn what_is_kept_leaves_room_for_others() {
     desk.write("content", noise(8 << 20));
     let script = "TMPDIR=small \"$R\" put - /a < content; code=$?; ls -A small; exit $code";
     let Some(ended) = desk.on_a_small_disk(4096, script).await else { return };
-    ended.is(1, &["cannot keep standard input in small", "there is not enough room; set TMPDIR"]);
+    ended.is(1, &["cannot buffer standard input in small", "there is not enough free space; set TMPDIR"]);
     assert_eq!(ended.out, b"");
     assert!(!desk.is_stored("/a").await);
 }
@@ -131,7 +131,7 @@ async fn a_file_that_is_being_written_is_refused() {
     let through = desk.sh("head -c 1000000 log | \"$R\" put - /log").await;
     stop.store(true, Ordering::Relaxed);
     writing.join().expect("no panic");
-    refused.is(1, &["cannot read log: it was changed while it was sent", "through standard input"]);
+    refused.is(1, &["cannot read log: it was modified during the upload", "through standard input"]);
     through.is(0, &[]);
     assert_eq!(desk.stored("/log").await.len(), 1_000_000);
 }
@@ -227,7 +227,7 @@ async fn what_is_damaged_on_its_way_is_noticed() {
     for put in [&["put", "content", "/a"][..], &["put", "/dev/stdin", "/a"]] {
         let mut command = desk.ringmaster(put);
         command.env("RINGMASTER_URL", &url).stdin(fs::File::open(desk.at("content")).expect("there"));
-        finish(command).await.is(1, &["do not have the digest", "hint: try again"]);
+        finish(command).await.is(1, &["does not match the declared checksum", "hint: try again"]);
         assert!(!desk.is_stored("/a").await, "nothing is stored");
     }
     // More than what is read twice.
@@ -235,7 +235,7 @@ async fn what_is_damaged_on_its_way_is_noticed() {
     large.set_len((64 << 20) + 1).expect("set");
     let mut command = desk.ringmaster(&["put", "large", "/large"]);
     command.env("RINGMASTER_URL", &url);
-    finish(command).await.is(1, &["other bytes are stored than were sent", "store it again as a new version"]);
+    finish(command).await.is(1, &["differs from the data sent", "upload it again as a new version"]);
     desk.run(&["put", "--update", "large", "/large"]).await.is(0, &[]);
     let stat: Value = desk.cluster.get(0, "/stat?path=/large").await.1;
     assert_eq!(stat["version"], 2);
