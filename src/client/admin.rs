@@ -49,6 +49,14 @@ impl Directory {
         self.call_json(&Request::get("/ring")).await
     }
 
+    /// As [`Self::ring_status`], with the free space of each file server.
+    ///
+    /// # Errors
+    /// As every call.
+    pub async fn ring_report(&self) -> Result<admin::RingReport, ClientError> {
+        self.call_json(&Request::get("/ring")).await
+    }
+
     /// Has a file server emptied, or takes it back.
     ///
     /// # Errors

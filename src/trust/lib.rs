@@ -28,7 +28,7 @@ pub use self::members::Members;
 pub use self::pool::{Pool, Post, PostError};
 pub use self::reason::causes;
 pub use self::reason::why;
-pub use self::users::{Pair, distrust, for_users};
+pub use self::users::{CertificateFaults, Pair, certificate_expiry_ms, distrust, for_users};
 pub use self::users_ca::{Issued, USERS_LIFETIME_MS, UsersCa};
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::crypto::{http, provider};
@@ -33,13 +33,16 @@ impl Pair {
     /// to do.
     pub fn read(certificate: &Path, key: &Path) -> anyhow::Result<Self> {
         let chain = certificates(certificate).with_context(|| {
-            format!("cannot use {}, which `tls.certificate` names: it has to hold the node's certificate in PEM, and behind it \
-                 those of the authorities between", certificate.display())
+            format!(
+                "cannot use {} (`tls.certificate`): it must contain the node's certificate in PEM format, followed by \
+                 any intermediate certificates",
+                certificate.display()
+            )
         })?;
-        let ends_ms = chain.first().and_then(|first| ends(first));
+        let ends_ms = chain.first().and_then(|first| certificate_expiry_ms(first));
         let named = || {
             format!(
-                "cannot use {}, which `tls.key` names: it has to hold the certificate's private key in PEM, without a \
+                "cannot use {} (`tls.key`): it must contain the certificate's private key in PEM format, without a \
                  password",
                 key.display()
             )
@@ -53,7 +56,7 @@ impl Pair {
             .with_single_cert(chain, key_der)
             .with_context(|| {
                 format!(
-                    "{} and {} cannot be used together: name a certificate and its own key",
+                    "{} and {} cannot be used together: the key must belong to the certificate",
                     certificate.display(),
                     key.display()
                 )
@@ -69,16 +72,53 @@ fn certificates(file: &Path) -> anyhow::Result<Vec<CertificateDer<'static>>> {
     std::io::Read::read_to_end(&mut local::open_file(file)?, &mut bytes)?;
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&bytes).collect();
     let all = all.map_err(|error| anyhow!("{error}"))?;
-    ensure!(!all.is_empty(), "there is no certificate in it");
+    ensure!(!all.is_empty(), "the file contains no certificate");
     for (at, certificate) in all.iter().enumerate() {
-        EndEntityCert::try_from(certificate).map_err(|error| anyhow!("certificate {} in it: {error}", at + 1))?;
+        EndEntityCert::try_from(certificate)
+            .map_err(|error| anyhow!("certificate {} in the file is invalid: {error}", at + 1))?;
     }
     Ok(all)
 }
 
-/// When it ends. The reader of certificates tells only what is wrong with one at a given time, and looks at the time before
-/// it looks for who has signed it: so it is asked about a time after all.
-fn ends(certificate: &CertificateDer<'_>) -> Option<u64> {
+/// Why clients would reject a certificate, apart from its expiry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CertificateFaults {
+    pub is_for_other_name: bool,
+    /// It does not chain to a trusted CA.
+    pub is_untrusted: bool,
+    pub is_not_valid_yet: bool,
+}
+
+impl CertificateFaults {
+    /// Checks the chain in the PEM file `chain` for `host` at `now_ms` (since the Unix epoch), as a client would that trusts
+    /// this machine's CAs and those in `ca_file`.
+    ///
+    /// # Errors
+    /// When a file cannot be read or holds no certificate.
+    pub fn of(chain: &Path, host: &str, ca_file: Option<&Path>, now_ms: u64) -> anyhow::Result<Self> {
+        let (chain, roots) = (certificates(chain)?, roots(ca_file)?);
+        let certificate = EndEntityCert::try_from(&chain[0]).map_err(|error| anyhow!("{error}"))?;
+        let algorithms = provider().signature_verification_algorithms.all;
+        let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
+        let usage = KeyUsage::server_auth();
+        let error = certificate.verify_for_usage(algorithms, &roots.roots, &chain[1..], now, usage, None, None).err();
+        let is_not_valid_yet = matches!(error, Some(webpki::Error::CertNotValidYet { .. }));
+        let has_expired = certificate_expiry_ms(&chain[0]).is_some_and(|expiry_ms| expiry_ms < now_ms);
+        let name = ServerName::try_from(host.trim_matches(['[', ']']));
+        Ok(Self {
+            is_for_other_name: !name.is_ok_and(|name| certificate.verify_is_valid_for_subject_name(&name).is_ok()),
+            is_untrusted: error.is_some() && !is_not_valid_yet && !has_expired,
+            is_not_valid_yet,
+        })
+    }
+}
+
+/// When a DER certificate expires, in milliseconds since the Unix epoch; `None` if it is malformed.
+///
+/// webpki reveals the time only in an error, and checks it before the issuer, so it is asked about the far future.
+pub fn certificate_expiry_ms(der: &[u8]) -> Option<u64> {
+    let certificate = &CertificateDer::from(der);
     let at_last = UnixTime::since_unix_epoch(Duration::from_secs(u64::from(u32::MAX) * 1_000));
     let certificate = EndEntityCert::try_from(certificate).ok()?;
     let algorithms = provider().signature_verification_algorithms.all;
@@ -98,26 +138,27 @@ fn of_this_machine() -> &'static RootCertStore {
     })
 }
 
+/// This machine's CAs and those in `ca_file`.
+fn roots(ca_file: Option<&Path>) -> anyhow::Result<RootCertStore> {
+    let mut roots = of_this_machine().clone();
+    if let Some(file) = ca_file {
+        let shown = file.display();
+        let unusable = || format!("cannot use {shown} as a CA certificate in PEM format: pass another with --ca-file");
+        for certificate in certificates(file).with_context(unusable)? {
+            roots.add(certificate).with_context(unusable)?;
+        }
+    }
+    Ok(roots)
+}
+
 /// The beginning of a client for users: it believes the authorities of this machine, and those in a PEM file.
 ///
 /// # Errors
 /// When the file cannot be read, or holds no certificate.
 pub fn for_users(ca_file: Option<&Path>) -> anyhow::Result<reqwest::ClientBuilder> {
-    let mut roots = of_this_machine().clone();
-    if let Some(file) = ca_file {
-        let shown = file.display();
-        let unusable = || {
-            format!(
-                "cannot use {shown} as the file of an authority's certificate, in PEM: name another one with --ca-file"
-            )
-        };
-        for certificate in certificates(file).with_context(unusable)? {
-            roots.add(certificate).with_context(unusable)?;
-        }
-    }
     let config = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
+        .with_root_certificates(roots(ca_file)?)
         .with_no_client_auth();
     Ok(http().tls_backend_preconfigured(config))
 }
@@ -130,24 +171,23 @@ pub fn distrust(error: &reqwest::Error) -> Option<String> {
     };
     match found(error)? {
         rustls::Error::InvalidMessage(_) => {
-            Some("it speaks no TLS at this port: write http:// where that is meant".to_owned())
+            Some("this port does not use TLS: use http:// if that is intended".to_owned())
         }
         rustls::Error::InvalidCertificate(why) => Some(match why {
             UnknownIssuer | BadSignature => {
-                "its certificate is of an authority that is not believed here: name the authority's file with --ca-file or \
-                 RINGMASTER_CA_FILE"
+                "the certificate is not trusted: pass its CA certificate with --ca-file or RINGMASTER_CA_FILE"
                     .to_owned()
             }
             Expired | ExpiredContext { .. } => {
-                "its certificate has run out: have the node's operator renew it, or mend this machine's clock".to_owned()
+                "the certificate has expired: ask the operator to renew it, or correct this machine's clock".to_owned()
             }
             NotValidYet | NotValidYetContext { .. } => {
-                "its certificate is not valid yet: mend this machine's clock, or have the node's operator look".to_owned()
+                "the certificate is not valid yet: correct this machine's clock, or ask the operator".to_owned()
             }
             NotValidForName | NotValidForNameContext { .. } => {
-                "its certificate is for another name: call the node by a name that the certificate has".to_owned()
+                "the certificate is for another name: use a host name that the certificate lists".to_owned()
             }
-            other => format!("its certificate is not to be trusted ({other}): have the node's operator look"),
+            other => format!("the certificate is invalid ({other}): ask the operator to replace it"),
         }),
         _ => None,
     }

@@ -2,6 +2,7 @@
 
 mod audit;
 mod backup;
+mod first_start;
 mod join_token;
 mod nodes;
 mod policy;

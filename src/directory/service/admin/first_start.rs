@@ -1,0 +1,50 @@
+//! What `ringmaster serve` does with its own node before an admin is there to do it.
+
+use crate::Directory;
+use crate::error::ApiResult;
+use crate::node::{App, Node};
+use ringmaster_domain::terms::{Policy, SignupMode};
+use ringmaster_domain::{command, query};
+
+impl Directory {
+    /// The node's shared state. It keeps the databases open until it is dropped.
+    #[doc(hidden)]
+    pub fn node(&self) -> App {
+        self.node.clone()
+    }
+}
+
+impl Node {
+    /// Whether this node has a leader, has caught up, and has the cluster's data key.
+    pub fn accepts_logins(&self) -> bool {
+        self.handle().status().ready && self.secrets.is_open().is_ok()
+    }
+
+    /// Whether a file server has registered, as far as this node has applied the log.
+    pub async fn has_file_server(&self) -> bool {
+        self.handle().read_local(|store| query::servers(store)).await.is_ok_and(|servers| !servers.is_empty())
+    }
+
+    /// Who may sign up, as far as this node has applied the log. It needs no leader.
+    ///
+    /// # Errors
+    /// When the state cannot be read.
+    pub async fn signup_mode(&self) -> ApiResult<SignupMode> {
+        Ok(self.handle().read_local(|store| query::policy(store)).await?.signup())
+    }
+
+    /// Requires invitations for signups, unless an admin has chosen a mode.
+    ///
+    /// It replaces the whole policy, because a change of one value needs an admin's account. Call it only at startup, when
+    /// no other change of the policy is expected.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn default_to_invitations(&self) -> ApiResult<()> {
+        let policy = self.handle().read(|store| query::policy(store)).await?;
+        if policy.signup_mode.is_some() {
+            return Ok(());
+        }
+        self.command(command::SetPolicy(Policy { signup_mode: Some(SignupMode::Invite), ..policy }).into()).await
+    }
+}
