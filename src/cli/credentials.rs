@@ -57,6 +57,11 @@ impl Login {
         self.urls.iter().any(|url| self.has_verified(url))
     }
 
+    /// Whether this login may be chosen for `urls` without being named.
+    pub(super) fn is_default_for(&self, urls: &[Url]) -> bool {
+        self.profile.is_none() && (self.was_given(urls) || (self.is_from_member() && self.is_for(urls)))
+    }
+
     fn was_given(&self, urls: &[Url]) -> bool {
         urls.iter().all(|url| self.urls.contains(url))
     }
@@ -99,8 +104,8 @@ impl CredentialsFile {
             .filter(|path| path.is_absolute())
             .or_else(|| directory("HOME").map(|home| home.join(".config")))
             .ok_or_else(|| {
-                CliError::refused("there is no home directory to keep the login in")
-                    .hint("set HOME or XDG_CONFIG_HOME, or put a token into RINGMASTER_TOKEN")
+                CliError::refused("cannot save the login: the home directory is unknown")
+                    .hint("set HOME or XDG_CONFIG_HOME, or set RINGMASTER_TOKEN to a token")
             })?;
         Ok(Self::at(config.join("ringmaster").join("credentials.json")))
     }
@@ -117,8 +122,7 @@ impl CredentialsFile {
     /// The default login for `urls`: the one that was given these URLs and the fewest others, or else the newest one that was
     /// made at a verified member and has them as verified members.
     pub(super) fn find(&self, urls: &[Url]) -> Result<Option<Login>, CliError> {
-        let fits = |login: &Login| login.was_given(urls) || (login.is_from_member() && login.is_for(urls));
-        let logins = self.read()?.0.into_iter().rev().filter(|login| login.profile.is_none() && fits(login));
+        let logins = self.read()?.0.into_iter().rev().filter(|login| login.is_default_for(urls));
         Ok(logins.min_by_key(|login| if login.was_given(urls) { login.urls.len() } else { usize::MAX }))
     }
 
@@ -169,7 +173,7 @@ impl CredentialsFile {
     /// Held for as long as the file is read and written.
     fn lock(&self) -> Result<fs::File, CliError> {
         let directory = self.path.parent().expect("the path ends in two names of our own");
-        local::make_folders(directory, 0o700).map_err(|error| self.error("cannot make the directory of", &error))?;
+        local::make_folders(directory, 0o700).map_err(|error| self.error("cannot create the directory for", &error))?;
         let path = directory.join("lock");
         let cannot = |error| CliError::local(format_args!("cannot lock {}", path.display()), &error);
         let lock = local::open_private(&path).map_err(cannot)?;
@@ -186,7 +190,7 @@ impl CredentialsFile {
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Saved::default()),
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-                return Err(self.error("cannot keep a login in", &error).hint("remove it, then log in again"));
+                return Err(self.error("cannot save a login in", &error).hint("remove it, then log in again"));
             }
             Err(error) => return Err(self.error("cannot read", &error)),
         }

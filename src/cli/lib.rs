@@ -1,7 +1,7 @@
 //! The `ringmaster` command. Each subcommand is a file in `commands`; `session` holds what they share.
 //!
 //! Standard output carries only the requested result. Errors go to standard error as `error:` and `hint:` lines. Only the
-//! `server` feature, used by `commands::serve` and `commands::verify`, depends on server crates. Start with [`main`].
+//! `server` feature, used by the commands that run a server or open its data, depends on server crates. Start with [`main`].
 
 #![cfg_attr(not(feature = "server"), allow(dead_code, reason = "the server commands use the rest"))]
 
@@ -10,9 +10,12 @@ mod bars;
 mod below;
 mod commands;
 mod credentials;
+mod default_url;
 mod destination;
 mod duration;
 mod error;
+mod help;
+mod listening;
 mod lost;
 mod output;
 mod password;
@@ -41,18 +44,23 @@ use session::{Global, Session};
 /// How long a server's last tasks may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The default `--timeout` of `status` and `doctor`: longer than an election, but they report an outage and do not wait it out.
+const DIAGNOSTIC_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Threads for what blocks: more disk operations at once gain nothing, and an allocator keeps memory for each thread.
 const BLOCKING_THREADS: usize = 128;
 
-/// A distributed file system whose directory has no single point of failure.
+/// Self-hosted file storage for one machine or a cluster, with a web page, S3 and WebDAV.
 ///
-/// A file in the cluster is written PATH for your own tree, OWNER:/PATH for somebody else's, or id:N by its number.
+/// Start with `ringmaster serve DIR`. `ringmaster help COMMAND` describes a command.
+/// A remote file is named PATH (your own), OWNER:/PATH (another user's) or id:N (by file id).
 #[derive(Debug, Parser)]
 #[command(
     name = "ringmaster",
-    version,
+    version = env!("RINGMASTER_VERSION"),
     propagate_version = false,
-    after_help = "Exit codes: 0 done, 1 refused, 2 wrong usage, 3 no answer, or none that tells whether it was done."
+    after_help = "Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 cluster unavailable or outcome \
+                  unknown,\n4 degraded (status) or warnings (doctor)."
 )]
 struct Cli {
     #[command(flatten)]
@@ -64,9 +72,14 @@ struct Cli {
 /// Runs the command of this process's arguments.
 pub fn main() -> ExitCode {
     // Wrong usage and --help end the process here, with 2 and 0.
-    let matches = paths::expanding(Cli::command()).get_matches();
+    let matches = help::grouped(paths::expanding(Cli::command())).get_matches();
     let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     cli.global.urls_named = matches.value_source("urls") == Some(ValueSource::CommandLine);
+    cli.global.urls_are_default = matches.value_source("urls") == Some(ValueSource::DefaultValue);
+    cli.global.timeout_named = matches.value_source("timeout") == Some(ValueSource::CommandLine);
+    if cli.command.is_diagnostic() && !cli.global.timeout_named {
+        cli.global.timeout = DIAGNOSTIC_TIMEOUT;
+    }
     let json = cli.global.json;
     let runtime =
         match tokio::runtime::Builder::new_multi_thread().max_blocking_threads(BLOCKING_THREADS).enable_all().build() {
@@ -84,15 +97,16 @@ pub fn main() -> ExitCode {
         runtime.shutdown_background();
     }
     match result {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(code) => ExitCode::from(code),
         Err(error) => failed(json, &error),
     }
 }
 
-async fn run(cli: Cli) -> Result<(), CliError> {
+/// Returns the exit code of a command that ran to its end.
+async fn run(cli: Cli) -> Result<u8, CliError> {
     let session = Session::new(cli.global)?;
     if cli.command.is_server() {
-        return cli.command.run(&session).await;
+        return cli.command.run(&session).await.map(|()| 0);
     }
     // Heard from here on, before anything is begun that would be left behind.
     let mut signals = Signals::hear();
@@ -102,7 +116,7 @@ async fn run(cli: Cli) -> Result<(), CliError> {
             result = &mut running => {
                 let result = result.and_then(|()| session.out.finish());
                 session.save_members().await;
-                return result;
+                return result.map(|()| session.exit_code());
             }
             exit = signals.next() => if exit != Exit::Interrupted || !session.hears_interrupts() { break exit },
         }
@@ -111,7 +125,7 @@ async fn run(cli: Cli) -> Result<(), CliError> {
     drop(running);
     password::restore_terminal();
     session.take_leave().await;
-    Err(CliError::new(exit, "interrupted: what was sent last may have been done"))
+    Err(CliError::new(exit, "interrupted: the last request may have taken effect"))
 }
 
 /// What somebody, or what runs this command, wants it to end by. Nothing of a signal that cannot be heard.

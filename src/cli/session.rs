@@ -1,9 +1,9 @@
 //! What all commands share: the options that come before or after any verb, and the client made from them.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use futures_util::FutureExt as _;
@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use url::Url;
 
 use super::credentials::{CredentialsFile, Login};
+use super::default_url::{self, Credential, LOCAL_CLUSTER, LOCAL_SERVE};
 use super::error::CliError;
 use super::output::Output;
 use ringmaster_client::{Directory, Limits};
@@ -19,23 +20,29 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
-/// The local cluster of `scripts/cluster`.
-const DEFAULT_URLS: &str = "http://127.0.0.1:3041,http://127.0.0.1:3042,http://127.0.0.1:3043";
 /// The longest name of a profile, in bytes.
 const LONGEST_PROFILE: usize = 64;
 /// How a url is given.
-const WRITE_IT: &str = "write it as http://host:port or https://host:port";
+const WRITE_IT: &str = "expected http://host:port or https://host:port";
 /// A token that takes the place of a saved login.
 const TOKEN_VARIABLE: &str = "RINGMASTER_TOKEN";
 /// The longest that a command waits for the cluster's members and their proofs: a few round trips on a slow network.
 pub(super) const MEMBERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many saved logins an unknown URL is compared with. Each costs one request.
 const MAX_LOGINS_TRIED: usize = 8;
+/// How long a command without a URL waits for a local server that a script has only just started.
+const STARTUP_GRACE: Duration = Duration::from_secs(2);
+const STARTUP_POLL: Duration = Duration::from_millis(100);
+/// The exit code of `status` for a degraded cluster, and of `doctor` for warnings.
+pub(super) const EXIT_DEGRADED: u8 = 4;
 
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "For every command")]
+#[command(next_help_heading = "Global options")]
 pub(super) struct Global {
-    /// Directory nodes, separated by commas; one is enough to find the others
+    /// URLs of directory nodes, separated by commas; one is enough to find the others
+    ///
+    /// Without a URL, commands use the last login, then a local `ringmaster serve` on port 7400.
+    /// A development cluster that is running at the default below comes first.
     #[arg(
         long = "url",
         global = true,
@@ -43,16 +50,16 @@ pub(super) struct Global {
         hide_env_values = true,
         value_name = "URL,…",
         value_delimiter = ',',
-        default_value = DEFAULT_URLS,
+        default_value = LOCAL_CLUSTER,
         value_parser = parse_url
     )]
     pub(super) urls: Vec<Url>,
 
-    /// Certificate of an authority, in PEM, that is believed besides those of this machine; `login` keeps it
+    /// CA certificate (PEM) to trust in addition to the system's; `login` remembers it
     #[arg(long, global = true, env = "RINGMASTER_CA_FILE", hide_env_values = true, value_name = "FILE")]
     pub(super) ca_file: Option<PathBuf>,
 
-    /// The login that you gave this name (ringmaster --profile NAME login …), at its nodes
+    /// Use a named login and its URLs (create one with: ringmaster --profile NAME login …)
     #[arg(
         long,
         global = true,
@@ -63,21 +70,29 @@ pub(super) struct Global {
     )]
     pub(super) profile: Option<String>,
 
-    /// Say nothing of what goes well: no progress, no line for each file that is stored
+    /// Do not print progress or success messages
     #[arg(short, long, global = true)]
     pub(super) quiet: bool,
 
-    /// Print the nodes' answers as JSON, one a line
+    /// Print results as JSON, one document per line
     #[arg(long, global = true)]
     pub(super) json: bool,
 
-    /// How long to try, while nothing moves
+    /// How long to keep retrying without progress
     #[arg(long, global = true, value_name = "DURATION", default_value = "30s", value_parser = parse_duration)]
     pub(super) timeout: Duration,
 
     /// Whether `--url` itself was given, rather than the variable or nothing.
     #[arg(skip)]
     pub(super) urls_named: bool,
+
+    /// Whether neither `--url` nor its variable was given.
+    #[arg(skip)]
+    pub(super) urls_are_default: bool,
+
+    /// Whether `--timeout` was given.
+    #[arg(skip)]
+    pub(super) timeout_named: bool,
 }
 
 /// How long an interrupted command may take to undo what would be left behind: somebody waits to be gone.
@@ -86,8 +101,8 @@ pub(super) const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// One run of a command.
 pub(super) struct Session {
     global: Global,
-    /// The nodes that it goes to.
-    urls: Vec<Url>,
+    /// The nodes that it goes to. If none are named, they are chosen when the first client is needed.
+    urls: OnceLock<Vec<Url>>,
     /// The login that was asked for by its name, where there is one of that name.
     named: Option<Login>,
     /// The saved login that the command uses, and its client.
@@ -95,6 +110,7 @@ pub(super) struct Session {
     pub(super) out: Output,
     leave: Mutex<Option<BoxFuture<'static, ()>>>,
     interrupts_are_heard: AtomicBool,
+    exit_code: AtomicU8,
 }
 
 impl Session {
@@ -108,11 +124,22 @@ impl Session {
             None => None,
         };
         let urls = match &named {
-            Some(login) if !global.urls_named => login.urls.clone(),
-            _ => global.urls.clone(),
+            Some(login) if !global.urls_named => OnceLock::from(login.urls.clone()),
+            _ if global.urls_are_default => OnceLock::new(),
+            _ => OnceLock::from(global.urls.clone()),
         };
         let (leave, interrupts_are_heard) = (Mutex::new(None), AtomicBool::new(false));
-        Ok(Self { global, urls, named, used: Mutex::default(), out, leave, interrupts_are_heard })
+        let exit_code = AtomicU8::new(0);
+        Ok(Self { global, urls, named, used: Mutex::default(), out, leave, interrupts_are_heard, exit_code })
+    }
+
+    /// Sets the exit code of a command whose output is a verdict, so that no error message follows it.
+    pub(super) fn set_exit_code(&self, code: u8) {
+        self.exit_code.store(code, Ordering::Relaxed);
+    }
+
+    pub(super) fn exit_code(&self) -> u8 {
+        self.exit_code.load(Ordering::Relaxed)
     }
 
     /// What the user calls the login.
@@ -142,8 +169,48 @@ impl Session {
         }
     }
 
+    /// The nodes that the command goes to. Final only after [`Self::directory`] or [`Self::anonymous`].
     pub(super) fn urls(&self) -> &[Url] {
-        &self.urls
+        self.urls.get().unwrap_or(&self.global.urls)
+    }
+
+    /// Whether the user has named the cluster, or it has been chosen.
+    pub(super) fn has_urls(&self) -> bool {
+        self.urls.get().is_some()
+    }
+
+    /// Uses `urls` unless [`Self::has_urls`].
+    pub(super) fn default_to(&self, urls: Vec<Url>) {
+        self.urls.get_or_init(|| urls);
+    }
+
+    /// Chooses the cluster if the user has named none.
+    ///
+    /// # Errors
+    /// When a command that needs no saved login finds no server.
+    fn choose_urls(&self, credential: Credential<'_>) -> Result<(), CliError> {
+        if self.has_urls() {
+            return Ok(());
+        }
+        // The commands that need the file report why it is unreadable.
+        let logins = CredentialsFile::of_user().and_then(|file| file.all()).unwrap_or_default();
+        let started = Instant::now();
+        loop {
+            if let Some(urls) = default_url::choose(credential, &logins, default_url::listens) {
+                self.default_to(urls);
+                return Ok(());
+            }
+            // With `--timeout`, a script waits that long for the declared default to start.
+            if matches!(credential, Credential::SavedLogin) || self.global.timeout_named {
+                return Ok(());
+            }
+            if started.elapsed() > STARTUP_GRACE {
+                return Err(CliError::unavailable(format!("no URL was given, and no server runs at {LOCAL_SERVE}"))
+                    .hint("start one with: ringmaster serve DIR")
+                    .hint("or name your cluster with --url or RINGMASTER_URL"));
+            }
+            std::thread::sleep(STARTUP_POLL);
+        }
     }
 
     /// Whether `--url` was given and names a node that is not of the local cluster.
@@ -152,7 +219,8 @@ impl Session {
     }
 
     fn is_local_cluster(&self) -> bool {
-        self.urls.iter().all(|url| DEFAULT_URLS.split(',').any(|local| url.as_str().trim_end_matches('/') == local))
+        let is_local = |url: &Url| LOCAL_CLUSTER.split(',').any(|local| url.as_str().trim_end_matches('/') == local);
+        self.urls().iter().all(is_local)
     }
 
     /// A client for the user who is logged in. With a saved login it fails over to the cluster's other members.
@@ -161,11 +229,13 @@ impl Session {
     /// When nobody is logged in.
     pub(super) fn directory(&self) -> Result<Directory, CliError> {
         if let Some(token) = self.token_of_environment() {
+            self.choose_urls(Credential::Token(&token))?;
             return self.client(Some(token), self.ca_file()?);
         }
+        self.choose_urls(Credential::SavedLogin)?;
         let login = self.login()?.ok_or_else(|| {
             CliError::refused("not logged in to this cluster")
-                .hint("log in with: ringmaster login USERNAME; or put a token into RINGMASTER_TOKEN")
+                .hint("log in with: ringmaster login USERNAME; or set RINGMASTER_TOKEN to a token")
         })?;
         let directory = self.client_of(&login, Some(login.token.clone()))?;
         *self.used.lock().unwrap_or_else(PoisonError::into_inner) = Some((login, directory.clone()));
@@ -174,6 +244,7 @@ impl Session {
 
     /// A client without a token, for the given URLs only.
     pub(super) fn anonymous(&self) -> Result<Directory, CliError> {
+        self.choose_urls(Credential::Anonymous)?;
         self.client(None, self.ca_file()?)
     }
 
@@ -181,6 +252,11 @@ impl Session {
     pub(super) fn token(&self) -> Option<String> {
         let used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         used.as_ref().map(|(login, _)| login.token.clone()).or_else(|| self.token_of_environment())
+    }
+
+    /// Makes [`Self::save_members`] do nothing, for a command that promises to change nothing.
+    pub(super) fn leave_login_unchanged(&self) {
+        self.used.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 
     /// Updates the members of the saved login that this command used, so that the next command can fail over to nodes that have
@@ -213,12 +289,12 @@ impl Session {
         match &self.named {
             Some(login) if login.is_for(self.urls()) => Ok(Some(login.clone())),
             Some(login) => self.proven_login([login.clone()].into_iter()).map(Some).ok_or_else(|| {
-                CliError::usage(format!("the profile {name} is a login at other nodes than those of --url")).hint(
-                    format!("leave out --url, or log in there: ringmaster --profile {name} --url URL login USERNAME"),
+                CliError::usage(format!("the profile {name} is for other nodes than those of --url")).hint(
+                    format!("omit --url, or log in there: ringmaster --profile {name} --url URL login USERNAME"),
                 )
             }),
             None => Err(CliError::refused(format!("there is no profile {name}")).hint(format!(
-                "`ringmaster profiles` lists them; make it with: ringmaster --profile {name} --url URL login USERNAME"
+                "`ringmaster profiles` lists the profiles; create one with: ringmaster --profile {name} --url URL login USERNAME"
             ))),
         }
     }
@@ -229,7 +305,7 @@ impl Session {
         let with_cluster = logins.filter(|login| login.cluster.is_some()).take(MAX_LOGINS_TRIED);
         let proofs = with_cluster.map(|login| async move {
             let unknown: Vec<Url> =
-                self.urls.iter().filter(|url| !login.is_for(std::slice::from_ref(*url))).cloned().collect();
+                self.urls().iter().filter(|url| !login.is_for(std::slice::from_ref(*url))).cloned().collect();
             let cluster = self.client_of(&login, None).ok()?.verify_members(&unknown, MEMBERS_TIMEOUT).await?;
             Some(Login { cluster: Some(cluster), ..login })
         });
@@ -246,17 +322,16 @@ impl Session {
 
     /// A client for an operator, at the directory nodes' addresses for members.
     pub(super) fn operator(&self, members: Vec<Url>, ring: &KeyRing) -> Result<Directory, CliError> {
-        let limits = Limits { retry_for: self.global.timeout, ..Limits::default() };
-        let clock = SharedClock::system();
-        let authorities = ring.keys().iter().map(CertificateAuthority::new).collect::<anyhow::Result<Vec<_>>>()?;
-        let credentials = Credentials::issued(&authorities[0], Identity::Operator, &clock)?;
-        credentials.believe(authorities.iter().map(CertificateAuthority::public).collect());
-        Ok(Directory::of_member(members, credentials, limits)?)
+        Ok(Directory::of_member(members, operator_credentials(ring)?, self.limits())?)
+    }
+
+    /// The limits of a client that honours `--timeout`.
+    pub(super) fn limits(&self) -> Limits {
+        Limits { retry_for: self.global.timeout, ..Limits::default() }
     }
 
     fn client(&self, token: Option<String>, ca_file: Option<PathBuf>) -> Result<Directory, CliError> {
-        let limits = Limits { retry_for: self.global.timeout, ..Limits::default() };
-        Ok(Directory::with_authority(self.urls.clone(), token, limits, ca_file.as_deref())?)
+        Ok(Directory::with_authority(self.urls().to_vec(), token, self.limits(), ca_file.as_deref())?)
     }
 
     fn client_of(&self, login: &Login, token: Option<String>) -> Result<Directory, CliError> {
@@ -269,11 +344,11 @@ impl Session {
     }
 
     fn uses_tls(&self) -> bool {
-        self.urls.iter().any(|url| url.scheme() == "https")
+        self.urls().iter().any(|url| url.scheme() == "https")
     }
 
     /// The absolute path of `--ca-file`.
-    fn given_ca_file(&self) -> Result<Option<PathBuf>, CliError> {
+    pub(super) fn given_ca_file(&self) -> Result<Option<PathBuf>, CliError> {
         let given = self.global.ca_file.as_ref().filter(|file| !file.as_os_str().is_empty());
         let absolute = given.map(|file| {
             std::path::absolute(file)
@@ -303,13 +378,21 @@ impl Session {
     }
 }
 
+/// An operator's certificate for the peer ports, issued from the cluster secret.
+pub(super) fn operator_credentials(ring: &KeyRing) -> anyhow::Result<Credentials> {
+    let authorities = ring.keys().iter().map(CertificateAuthority::new).collect::<anyhow::Result<Vec<_>>>()?;
+    let credentials = Credentials::issued(&authorities[0], Identity::Operator, &SharedClock::system())?;
+    credentials.believe(authorities.iter().map(CertificateAuthority::public).collect());
+    Ok(credentials)
+}
+
 /// An empty one is none: a variable that is set to nothing.
 fn parse_profile(text: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if text.len() <= LONGEST_PROFILE && text.chars().all(plain) {
         Ok(text.to_owned())
     } else {
-        Err(format!("a name has at most {LONGEST_PROFILE} letters, digits, '-', '_' and '.'"))
+        Err(format!("a profile name consists of at most {LONGEST_PROFILE} letters, digits, '-', '_' and '.'"))
     }
 }
 
@@ -322,5 +405,5 @@ fn parse_url(text: &str) -> Result<Url, String> {
 
 pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
     let duration = crate::duration::parse(text)?;
-    if duration.is_zero() { Err("it must be more than nothing".to_owned()) } else { Ok(duration) }
+    if duration.is_zero() { Err("the duration must be greater than zero".to_owned()) } else { Ok(duration) }
 }

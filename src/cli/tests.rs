@@ -1,3 +1,5 @@
+mod verbs;
+
 use clap::CommandFactory;
 
 use super::*;
@@ -9,6 +11,35 @@ fn parse(line: &str) -> Result<Cli, clap::Error> {
 #[test]
 fn the_command_tree_is_sound() {
     Cli::command().debug_assert();
+}
+
+#[test]
+fn help_lists_every_command_once_under_a_heading_and_serve_first() {
+    let command = Cli::command();
+    let mut grouped: Vec<&str> = help::GROUPS.iter().flat_map(|(_, names)| names.split(' ')).collect();
+    let text = help::grouped(command.clone()).render_help().to_string();
+    let listed = text.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let listed: Vec<&str> = listed.filter(|name| name.starts_with(char::is_alphabetic)).collect();
+    assert_eq!((&listed, listed[0]), (&grouped, "serve"), "{text}");
+    assert!(text.contains("\nFiles:\n") && text.contains("--url"), "{text}");
+
+    // Manual pages and completions omit hidden commands.
+    let visible = command.get_subcommands().filter(|command| !command.is_hide_set());
+    let mut all: Vec<&str> = visible.map(clap::Command::get_name).collect();
+    all.sort_unstable();
+    grouped.sort_unstable();
+    assert_eq!(grouped, all, "add the command to help::GROUPS");
+}
+
+#[test]
+fn aliases_and_confusing_names_lead_to_the_right_command() {
+    let command = Cli::command();
+    let find = |name: &str| command.find_subcommand(name).expect(name);
+    for (alias, name) in [("list", "ls"), ("delete", "rm"), ("keys", "key"), ("rotate-secret", "key-rotate")] {
+        assert_eq!(find(alias).get_name(), name);
+    }
+    assert!(find("restore").clone().render_long_help().to_string().contains("ringmaster trash restore"));
+    assert!(command.render_version().starts_with(concat!("ringmaster ", env!("CARGO_PKG_VERSION"), " (")));
 }
 
 #[test]
@@ -82,7 +113,6 @@ fn every_verb_takes_what_it_needs() {
 fn wrong_usage_is_seen_before_anything_is_sent() {
     for line in [
         "ringmaster",
-        "ringmaster put a",
         "ringmaster put -r a /b --if-version 3",
         "ringmaster get ../a",
         "ringmaster get -r /a --version 3",

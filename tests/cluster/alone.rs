@@ -76,7 +76,7 @@ async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
     let (code, said) = refused(&folder, &[]);
     assert!(code == Some(1) && said.contains("in use"), "a second one in the same folder: {code:?} {said}");
     let (code, said) = refused(&folder, &["--port", "7999"]);
-    assert!(code == Some(2) && said.contains("leave --port"), "another port than it has: {code:?} {said}");
+    assert!(code == Some(2) && said.contains("omit --port"), "another port than it has: {code:?} {said}");
 
     // What is somebody else's stays as it is.
     let other = home.path().join("other");
@@ -134,7 +134,9 @@ async fn a_drive_grows_without_moving_a_file() {
     fs::set_permissions(&wrong, fs::Permissions::from_mode(0o600)).expect("its owner's");
     let join =
         |secret: &Path| ["--join".to_owned(), text("join"), "--secret-file".to_owned(), secret.display().to_string()];
-    let (code, said) = refused(&folder(1), &join(&wrong).each_ref().map(String::as_str));
+    let (own_port, options) = (port(1), join(&wrong));
+    let options: Vec<&str> = ["--port", &own_port].into_iter().chain(options.iter().map(String::as_str)).collect();
+    let (code, said) = refused(&folder(1), &options);
     assert!(code == Some(1) && said.contains("secret") && !folder(1).exists(), "{code:?} {said}");
 
     let secret = folder(0).join("cluster.secret");
@@ -185,7 +187,7 @@ async fn a_drive_grows_without_moving_a_file() {
     .await;
 }
 
-/// As docs/operate/operations.md says it, on a network of its own: users get TLS, and nobody has made a certificate.
+/// As docs/use/getting-started.md says it, on a network of its own: users get TLS, and nobody has made a certificate.
 #[tokio::test(flavor = "multi_thread")]
 async fn three_machines_speak_tls_with_nothing_to_issue() {
     let Some(islands) = Islands::rise(3) else { return };

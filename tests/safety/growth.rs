@@ -140,10 +140,18 @@ impl Drive {
             .count()
     }
 
-    /// Kills the newcomer once its folder exists, once the ring has it, and once it has joined.
+    /// Kills the newcomer once its folder exists, once the directory lists it, once the ring has it, and once it has joined.
     async fn join_with_interruptions(&mut self, newcomer: usize) {
         self.machines[newcomer].spawn();
         until("the folder is set up", async || self.machines[newcomer].folder.join("directory.toml").exists()).await;
+        self.machines[newcomer].kill();
+        self.read_all(0).await;
+
+        self.machines[newcomer].spawn();
+        until("the directory lists it", async || {
+            self.get(0, "/cluster").await["nodes"].as_array().is_some_and(|all| all.len() > newcomer)
+        })
+        .await;
         self.machines[newcomer].kill();
         self.read_all(0).await;
 

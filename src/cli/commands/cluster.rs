@@ -18,51 +18,60 @@ const RETURN: Duration = Duration::from_secs(4);
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Show the directory nodes and who leads
-    Status,
-    /// Take in a directory node that waits for it, and follow it until it votes
+    /// Show the directory nodes and the leader
     ///
-    /// Start the node first, with an id that was never used here, an empty data_dir, join = true under `[cluster]`, and
-    /// the members that are there listed. If this command is broken off, run it again.
+    /// Exits with 3 if the responding node knows no leader.
+    #[command(visible_aliases = ["show", "list", "ls"])]
+    Status,
+    /// Add a directory node and wait until it has joined
+    ///
+    /// Start the node first, with an id that this cluster has never used, an empty data_dir, join = true under `[cluster]`,
+    /// and the existing members listed. If this command is interrupted, run it again.
+    #[command(visible_alias = "create")]
     Add {
+        /// The id of the new node
         node: u64,
-        /// Where users and file servers reach it: http://HOST:PORT
+        /// Its client URL (node.advertise): http://HOST:PORT
         #[arg(long)]
         url: String,
-        /// Where the other directory nodes reach it: http://HOST:PORT
+        /// Its peer URL (node.peer_advertise): https://HOST:PORT
         #[arg(long)]
         peer: String,
     },
-    /// Let a directory node go for good, whether it runs or not
+    /// Remove a directory node permanently, whether it is running or not
     ///
-    /// It stops by itself when it hears of it. Its id is not used again.
+    /// The node stops when it learns of its removal. Its id is never reused.
+    #[command(visible_aliases = ["rm", "delete"])]
     Remove {
+        /// The id of the node
         node: u64,
-        /// Also where fewer than a majority of the others are reachable: the cluster stands still until they are
+        /// Proceed even if no quorum of the remaining nodes is reachable; the cluster is unavailable until one is
         #[arg(long)]
         force: bool,
     },
-    /// Have the cluster know a directory node at another address
+    /// Change the recorded address of a directory node
     ///
-    /// It is rarely needed: write the new address into the node's configuration (node.advertise, node.peer_advertise, and
-    /// its block under [[cluster.members]]) and start it again, and it tells the cluster by itself. Where all nodes have
-    /// moved at once, write all new addresses under [[cluster.members]] in the configuration of each before it is started.
+    /// This is rarely needed: a node that restarts with a new address in its configuration (node.advertise,
+    /// node.peer_advertise and its [[cluster.members]] block) reports it to the cluster. If all nodes have moved at once,
+    /// list all new addresses under [[cluster.members]] on every node before starting them.
     SetAddress {
+        /// The id of the node
         node: u64,
-        /// Where users and file servers reach it now: http://HOST:PORT
+        /// Its new client URL: http://HOST:PORT
         #[arg(long)]
         url: String,
-        /// Where the other directory nodes reach it now: http://HOST:PORT
+        /// Its new peer URL: https://HOST:PORT
         #[arg(long)]
         peer: String,
     },
-    /// Have another node lead: the one named, or the most caught-up one
+    /// Transfer leadership to another node
     Transfer {
+        /// The id of the new leader; by default the most up-to-date follower
         node: Option<u64>,
     },
     /// Compare the complete state of all directory nodes
     ///
-    /// Every node hashes its state at the same log entry while it keeps serving, at up to 32 MiB a second. The command waits
+    /// Every node hashes its state at the same log entry while it keeps serving, at up to 32 MiB/s. The command waits
     /// for the results, and fails unless all nodes agree. The cluster also runs this check once a day.
     Check,
     Recover(super::recover::Args),
@@ -81,7 +90,10 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
             let health = if session.out.json { None } else { directory.health().await.ok() };
             let health = health.as_ref().map(super::health::describe).unwrap_or_default();
             session.out.answer(&cluster, |cluster| describe(cluster) + &health);
-            return Ok(());
+            return cluster.leader_id.map(drop).ok_or_else(|| {
+                CliError::unavailable("the cluster has no leader")
+                    .hint("start the directory nodes that are down; `ringmaster doctor` looks for the cause")
+            });
         }
         Command::Check => {
             let mut check = directory.start_replica_check().await?;
@@ -133,9 +145,9 @@ fn judge_check(check: &ReplicaCheck) -> Result<(), CliError> {
         Ok(())
     } else if digests.len() > 1 || check.nodes.iter().any(|node| node.damaged) {
         Err(CliError::refused("the directory nodes do not have the same state")
-            .hint("a node that a quorum contradicts rebuilds its state: run this command again in a moment")
+            .hint("a node that differs from a quorum rebuilds its state: run this command again in a moment")
             .hint("without such a quorum, stop the wrong node, move its folders `state` and `snapshots` aside, and start it")
-            .hint("see `ringmaster safe-mode status` for whether deletions are stopped"))
+            .hint("`ringmaster safe-mode status` shows whether deletions are stopped"))
     } else {
         Err(CliError::unavailable("not every directory node could be checked")
             .hint("start the unreachable nodes, and run this command again"))
@@ -153,7 +165,7 @@ async fn follow(
         let progress = ask().await.map_err(|error| {
             let error = CliError::from(error);
             if error.exit == Exit::Unavailable {
-                error.hint("the change may have gone on: look with ringmaster cluster status, and run this again")
+                error.hint("the change may have continued: check `ringmaster cluster status`, then run this again")
             } else {
                 error.about(format!("node {node}"))
             }
@@ -173,28 +185,28 @@ async fn follow(
 pub(super) fn sentence(progress: &MemberProgress) -> String {
     let node = progress.node_id;
     match progress.stage {
-        MemberStage::Greeting => format!("node {node} is asked who it is"),
+        MemberStage::Greeting => format!("verifying the identity of node {node}"),
         MemberStage::CatchingUp => match (progress.snapshot_sent, progress.snapshot_bytes, progress.lag) {
             (Some(sent), Some(all), _) => {
-                format!("node {node} catches up: {} of {} of a snapshot", human_size(sent), human_size(all))
+                format!("node {node} is catching up: {} of a {} snapshot sent", human_size(sent), human_size(all))
             }
-            (_, _, Some(lag)) => format!("node {node} catches up: it lacks {lag} entries"),
-            _ => format!("node {node} catches up"),
+            (_, _, Some(lag)) => format!("node {node} is catching up: {lag} log entries behind"),
+            _ => format!("node {node} is catching up"),
         },
-        MemberStage::Promoting => format!("node {node} gets its vote"),
-        MemberStage::Voter => format!("node {node} is a member and votes"),
+        MemberStage::Promoting => format!("node {node} is being promoted to voter"),
+        MemberStage::Voter => format!("node {node} has joined the cluster"),
         MemberStage::Removing => format!("node {node} is being removed"),
-        MemberStage::Removed => format!("node {node} is no member any more; its id is not used again"),
-        MemberStage::Moving => format!("node {node} is asked at its new address"),
-        MemberStage::Moved => format!("the cluster knows the new address of node {node}"),
-        MemberStage::HandingOver => "leadership is being handed over".to_owned(),
-        MemberStage::Leads => format!("node {node} leads"),
-        MemberStage::Rising => "the cluster begins to use the next schema".to_owned(),
+        MemberStage::Removed => format!("node {node} was removed; its id will not be reused"),
+        MemberStage::Moving => format!("contacting node {node} at its new address"),
+        MemberStage::Moved => format!("the address of node {node} was updated"),
+        MemberStage::HandingOver => "leadership is being transferred".to_owned(),
+        MemberStage::Leads => format!("node {node} is the leader"),
+        MemberStage::Rising => "the cluster is upgrading to the next schema".to_owned(),
     }
 }
 
 fn describe(cluster: &Cluster) -> String {
-    let leader = cluster.leader_id.map_or_else(|| "no leader".to_owned(), |leader| format!("node {leader} leads"));
+    let leader = cluster.leader_id.map_or_else(|| "no leader".to_owned(), |id| format!("node {id} is the leader"));
     let mut table = Table::with_titles(
         &[true, false, false, true, true, true, true, true, true],
         &[
@@ -209,7 +221,7 @@ fn describe(cluster: &Cluster) -> String {
             "SYNC",
             "VERSION",
             "URL",
-            "PEERS AT",
+            "PEER URL",
         ],
     );
     for node in &cluster.nodes {
@@ -240,13 +252,13 @@ fn describe(cluster: &Cluster) -> String {
         .collect();
     let wrong: String = cluster.nodes.iter().filter_map(wrong_clock).collect();
     let full = if cluster.directory_full {
-        "\nthe disks of most nodes are nearly full: only deletions are taken until there is room on them"
+        "\nthe disks of most nodes are nearly full: only deletions are accepted until space is freed"
     } else {
         ""
     };
     let secret = cluster.secret_change.as_ref().map(secret_change).unwrap_or_default();
     format!(
-        "cluster {} ({}), term {}, schema {}, {leader}; as node {} sees it{full}{troubles}{wrong}{secret}\n{}",
+        "cluster {} ({}), term {}, schema {}, {leader}; reported by node {}{full}{troubles}{wrong}{secret}\n{}",
         cluster.name,
         cluster.cluster_id,
         cluster.term,
@@ -257,10 +269,10 @@ fn describe(cluster: &Cluster) -> String {
 }
 
 fn secret_change(change: &SecretChange) -> String {
-    let who = if change.under_way { "" } else { " by hand" };
-    let mut text = format!("\nthe cluster secret is being changed{who}: this node believes {}", change.keys.join(", "));
+    let who = if change.under_way { "" } else { " manually" };
+    let mut text = format!("\nthe cluster secret is being rotated{who}: this node trusts {}", change.keys.join(", "));
     for what in &change.waits_for {
-        text.push_str(&format!("\n  it waits for {what}"));
+        text.push_str(&format!("\n  waiting for {what}"));
     }
     text
 }
@@ -269,10 +281,10 @@ fn secret_change(change: &SecretChange) -> String {
 fn wrong_clock(node: &NodeInfo) -> Option<String> {
     let off = node.clock_off_ms.filter(|off| off.unsigned_abs() > WRONG_CLOCK_MS)?;
     let (seconds, way) = (off.unsigned_abs() / 1000, if off > 0 { "ahead" } else { "behind" });
-    Some(format!("\nthe clock of node {} is {seconds} s {way}: set it, best by NTP", node.node_id))
+    Some(format!("\nthe clock of node {} is {seconds} s {way}: synchronize it with NTP", node.node_id))
 }
 
-fn disk(free: u64, room: NodeRoom) -> String {
+pub(super) fn disk(free: u64, room: NodeRoom) -> String {
     match room {
         NodeRoom::Ample => human_size(free),
         NodeRoom::Low => format!("{} (low)", human_size(free)),

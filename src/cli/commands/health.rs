@@ -2,20 +2,25 @@ use crate::error::CliError;
 use crate::session::Session;
 use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
 
+pub(super) const STALE: &str = "this node has no leader or lags behind, so its view may be out of date";
+
 pub(super) async fn run(session: &Session) -> Result<(), CliError> {
     session.out.answer(&session.directory()?.health().await?, describe);
     Ok(())
 }
 
-pub(super) fn describe(health: &ClusterHealth) -> String {
-    let level = match health.level {
+pub(super) const fn level_name(level: HealthLevel) -> &'static str {
+    match level {
         HealthLevel::Healthy => "healthy",
         HealthLevel::Degraded => "degraded",
         _ => "unavailable",
-    };
-    let mut text = format!("{level}: {}\n", health.summary);
+    }
+}
+
+pub(super) fn describe(health: &ClusterHealth) -> String {
+    let mut text = format!("{}: {}\n", level_name(health.level), health.summary);
     if health.stale {
-        text += "stale: this node has no leader or lags behind, so its view may be out of date\n";
+        text += &format!("stale: {STALE}\n");
     } else {
         text += &format!(
             "directory nodes that may fail now: {}\nfile server machines that may fail now: {}\n",

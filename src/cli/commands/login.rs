@@ -3,20 +3,23 @@ use crate::error::CliError;
 use crate::output::Output;
 use crate::password::PasswordArgs;
 use crate::session::{LEAVE_TIMEOUT, MEMBERS_TIMEOUT, Session};
+use ringmaster_client::Directory;
 use ringmaster_protocol::problem::Code;
 
-/// Open a session, and keep it for the commands to come
+/// Log in and save the session for later commands
 ///
-/// The token is saved in ringmaster/credentials.json below $XDG_CONFIG_HOME or ~/.config, readable by you alone.
-/// The cluster's members are saved with it, so commands work at any of them and fail over between them.
-/// RINGMASTER_TOKEN takes the login's place where it is set. With --profile NAME the login has that name, beside your others: the
-/// same option, or RINGMASTER_PROFILE, then chooses it and its nodes for any command.
+/// The token is saved in ringmaster/credentials.json under $XDG_CONFIG_HOME or ~/.config, readable only by you.
+/// The cluster's nodes are saved with it, so commands fail over between them. Commands without a URL use the last login.
+///
+/// RINGMASTER_TOKEN overrides the saved login. With --profile NAME, the login is saved under that name; select it with
+/// the same option or with RINGMASTER_PROFILE.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// The name of your account
     username: String,
     #[command(flatten)]
     password: PasswordArgs,
-    /// A one-time code of an admin: the password is the one that you have from now on
+    /// A one-time code from an admin; the password that you enter becomes your new password
     #[arg(long, value_name = "CODE")]
     code: Option<String>,
     /// Print the token, for RINGMASTER_TOKEN or an Authorization header
@@ -24,8 +27,18 @@ pub(crate) struct Args {
     print_token: bool,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+/// A client for a command that sends a password. If the user has named no cluster, it says which one gets the password.
+pub(super) fn anonymous(session: &Session, action: &str) -> Result<Directory, CliError> {
+    let is_named = session.has_urls();
     let directory = session.anonymous()?;
+    if let Some(url) = session.urls().first().filter(|_| !is_named && session.out.shows_progress()) {
+        Output::note(format_args!("note: {action} {}", url.as_str().trim_end_matches('/')));
+    }
+    Ok(directory)
+}
+
+pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+    let directory = anonymous(session, "logging in to")?;
     let file = CredentialsFile::of_user()?;
     file.must_be_usable()?;
     let ca_file = session.ca_file()?;

@@ -4,9 +4,9 @@ use crate::output::Output;
 use crate::session::Session;
 use ringmaster_protocol::problem::Code;
 
-/// End the session
+/// Log out and delete the saved session
 ///
-/// That of --profile where one is named, else that of RINGMASTER_TOKEN where it is set, else the one that `login` saved.
+/// Ends the session of --profile if given, otherwise that of RINGMASTER_TOKEN if set, otherwise the saved login.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {}
 

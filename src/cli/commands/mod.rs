@@ -9,6 +9,7 @@ mod certificate;
 mod cluster;
 mod completions;
 mod cp;
+mod doctor;
 mod du;
 mod edit;
 mod find;
@@ -55,6 +56,7 @@ mod share;
 mod shares;
 mod signup;
 mod stat;
+mod status;
 #[cfg(feature = "server")]
 mod survey;
 mod sync;
@@ -77,6 +79,9 @@ use super::session::Session;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
+    Serve(server_args::ServeArgs),
+    Status(status::Args),
+    Doctor(doctor::Args),
     Signup(signup::Args),
     Login(login::Args),
     Logout(logout::Args),
@@ -84,25 +89,32 @@ pub(super) enum Command {
     Whoami(whoami::Args),
     Passwd(passwd::Args),
     Sessions(sessions::Args),
+    #[command(visible_alias = "upload")]
     Put(put::Args),
+    #[command(visible_alias = "download")]
     Get(get::Args),
     Cat(cat::Args),
     Sync(sync::Args),
     Edit(edit::Args),
+    #[command(visible_alias = "list")]
     Ls(ls::Args),
     Tree(tree::Args),
     Find(find::Args),
     Stat(stat::Args),
     Mkdir(mkdir::Args),
+    #[command(visible_alias = "move", visible_alias = "rename")]
     Mv(mv::Args),
+    #[command(visible_alias = "copy")]
     Cp(cp::Args),
+    #[command(visible_alias = "delete", visible_alias = "remove")]
     Rm(rm::Args),
     Trash(trash::Args),
     Uploads(uploads::Args),
+    #[command(visible_alias = "versions")]
     History(history::Args),
     Retention(retention::Args),
-    /// What you say of a file or a directory, by names of your own
-    #[command(subcommand)]
+    /// Manage custom metadata of a file or directory
+    #[command(subcommand, visible_alias = "metadata")]
     Prop(prop::Command),
     Du(du::Args),
     Share(share::Args),
@@ -114,14 +126,14 @@ pub(super) enum Command {
     Renew(renew::Args),
     Unlock(unlock::Args),
     Locks(locks::Args),
-    /// The directory nodes
+    /// Show, add or remove directory nodes
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// The file servers
-    #[command(subcommand)]
+    /// Show, drain or remove file servers
+    #[command(subcommand, visible_alias = "servers")]
     Ring(ring::Command),
     Watch(watch::Args),
-    /// The copying of files that have too few copies
+    /// Show the repair of files that have too few copies
     #[command(subcommand)]
     Replication(replication::Command),
     /// Show which failures the cluster survives now, and what to do
@@ -129,31 +141,43 @@ pub(super) enum Command {
     /// Stop or resume the deletion of stored data
     #[command(subcommand)]
     SafeMode(safe_mode::Command),
+    #[command(visible_alias = "user")]
     Users(users::Args),
+    #[command(visible_alias = "group")]
     Groups(groups::Args),
     Audit(audit::Args),
-    /// Invitations, by which others make accounts
-    #[command(subcommand)]
+    /// Manage invitations to sign up
+    #[command(subcommand, visible_alias = "invites")]
     Invite(invite::Command),
-    /// Access keys, by which programs reach your files
-    #[command(subcommand)]
+    /// Manage access keys for S3, WebDAV and scripts
+    #[command(subcommand, visible_alias = "keys")]
     Key(key::Command),
+    #[command(
+        visible_alias = "rotate-secret",
+        about = "Rotate the cluster secret (for access keys, see `key`)",
+        after_help = "This command does not manage access keys: see `ringmaster key`."
+    )]
     KeyRotate(key_rotate::Args),
     Quota(quota::Args),
     JoinToken(join_token::Args),
     Certificate(certificate::Args),
     Backup(backup::Args),
+    #[command(
+        visible_alias = "restore-backup",
+        about = "Restore a whole cluster (for one file, see `trash` and `history`)",
+        after_help = "This command does not restore single files. For a deleted file, use `ringmaster trash restore`; \
+                      for an earlier version, use `ringmaster history PATH --restore VERSION`."
+    )]
     Restore(restore::Args),
     Verify(verify::Args),
     ReleaseSegment(release_segment::Args),
     Upgrade(upgrade::Args),
     Bench(bench::Args),
-    /// What the whole cluster goes by
-    #[command(subcommand)]
+    /// Show or change cluster-wide settings
+    #[command(subcommand, visible_alias = "settings")]
     Policy(policy::Command),
     SetupCode(setup_code::Args),
     AdminReset(admin_reset::Args),
-    Serve(server_args::ServeArgs),
     Completions(completions::Args),
     Manual(manual::Args),
     /// Run a directory node
@@ -168,8 +192,14 @@ impl Command {
         matches!(self, Self::Serve(_) | Self::Directory(_) | Self::Fileserver(_))
     }
 
+    pub(super) const fn is_diagnostic(&self) -> bool {
+        matches!(self, Self::Status(_) | Self::Doctor(_))
+    }
+
     pub(super) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
+            Self::Status(args) => status::run(args, session).await,
+            Self::Doctor(args) => doctor::run(args, session).await,
             Self::Signup(args) => signup::run(args, session).await,
             Self::Login(args) => login::run(args, session).await,
             Self::Logout(args) => logout::run(args, session).await,
@@ -272,8 +302,8 @@ impl Tally {
             Some(exit) => Err(CliError::new(
                 exit,
                 match self.errors {
-                    1 => "1 of them was not done".to_owned(),
-                    errors => format!("{errors} of them were not done"),
+                    1 => "1 item failed".to_owned(),
+                    errors => format!("{errors} items failed"),
                 },
             )),
         }

@@ -7,13 +7,16 @@ use crate::session::Session;
 use crate::table::Table;
 use ringmaster_client::KnownCluster;
 
-/// List the logins that are kept on this machine
+/// List the logins saved on this machine
 ///
-/// One with a name is a profile: `ringmaster --profile NAME …`, or RINGMASTER_PROFILE, does what follows as that user at those
-/// nodes, whatever RINGMASTER_URL and RINGMASTER_TOKEN say. It is made by `ringmaster --profile NAME --url URL login USERNAME`
-/// and goes with `ringmaster --profile NAME logout`.
+/// A named login is a profile. `ringmaster --profile NAME …` or RINGMASTER_PROFILE selects its user and nodes, and
+/// overrides RINGMASTER_URL and RINGMASTER_TOKEN. Create one with `ringmaster --profile NAME --url URL login USERNAME`,
+/// and delete it with `ringmaster --profile NAME logout`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
+pub(crate) struct Args {
+    #[command(subcommand)]
+    _list: Option<super::ls::OnlyList>,
+}
 
 /// A login without its token.
 #[derive(Serialize)]
@@ -31,9 +34,9 @@ pub(super) fn run(_: &Args, session: &Session) -> Result<(), CliError> {
     let shown: Vec<Shown<'_>> = logins.iter().map(shown).collect();
     session.out.answer(&shown, |shown| {
         if shown.is_empty() {
-            return "no login is kept: make one with `ringmaster login USERNAME`\n".to_owned();
+            return "no saved logins: log in with `ringmaster login USERNAME`\n".to_owned();
         }
-        let mut table = Table::with_titles(&[], &["PROFILE", "USER", "UNTIL", "NODES"]);
+        let mut table = Table::with_titles(&[], &["PROFILE", "USER", "EXPIRES", "NODES"]);
         for login in shown {
             let others = login.members.iter().copied().filter(|url| !login.urls.contains(url));
             let urls: Vec<&str> =

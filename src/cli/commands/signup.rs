@@ -7,28 +7,29 @@ use ringmaster_protocol::accounts::Signup;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::setup::SetupCode;
 
-/// Make an account
+/// Create an account
 ///
-/// The first one of a cluster is its admin's. It takes the setup code, which each directory node shows in its log until
-/// then, or the cluster secret that the code follows from.
+/// The first account of a cluster is its admin. Creating it requires the setup code, which each directory node logs until
+/// then, or the cluster secret. `ringmaster serve` creates the first account itself.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// The name of the new account
     username: String,
     #[command(flatten)]
     password: PasswordArgs,
     /// The setup code, for the first account
     #[arg(long, value_name = "CODE", conflicts_with_all = ["secret_file", "invite"])]
     setup_code: Option<String>,
-    /// The file with the cluster secret, in place of the setup code
+    /// The cluster secret file, instead of the setup code
     #[arg(long, value_name = "FILE", conflicts_with = "invite")]
     secret_file: Option<PathBuf>,
-    /// An invitation of an admin
+    /// An invitation code from an admin
     #[arg(long, value_name = "INVITATION")]
     invite: Option<String>,
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
-    let directory = session.anonymous()?;
+    let directory = super::login::anonymous(session, "signing up at")?;
     let setup_code = match &args.secret_file {
         Some(file) => Some(SetupCode::of(KeyRing::read(file)?.first()).to_string()),
         None => args.setup_code,

@@ -33,7 +33,7 @@ const RENEW_BEFORE_MS: u64 = 90 * 24 * 3600 * 1000;
 const LOOK: Duration = Duration::from_secs(5);
 
 /// The section of the configuration that names what is made here.
-pub(super) const SECTION: &str = "# Of the cluster's own authority, and renewed by `serve`. Name others here, and these are left alone.\n\
+pub(super) const SECTION: &str = "# Issued by the cluster's own CA and renewed by `serve`. To use your own, change both paths.\n\
      [tls]\ncertificate = \"tls/certificate.pem\"\nkey = \"tls/key.pem\"\n\n";
 
 /// The files of one `serve`, where its configuration names them.
@@ -63,7 +63,7 @@ impl OwnCertificate {
     /// Writes the files, unless the existing ones are still good. Returns the id of the secret that the CA is derived from.
     pub(super) fn issue(&self) -> Result<SecretId, CliError> {
         let cannot = |error: std::io::Error| {
-            CliError::local(format!("cannot write a certificate into {}", self.folder.display()), &error)
+            CliError::local(format!("cannot write a certificate to {}", self.folder.display()), &error)
         };
         let ring = KeyRing::read(&self.secret_file)?;
         let authority = UsersCa::new(ring.first())?;
@@ -109,7 +109,7 @@ impl OwnCertificate {
                     if is_by_another {
                         let file = self.authority();
                         Output::note(format_args!(
-                            "the cluster has another secret: clients need {} anew",
+                            "the cluster secret has changed: give clients the new CA certificate {}",
                             file.display()
                         ));
                     }

@@ -43,7 +43,7 @@ impl FirstUse {
     pub(super) fn of_directory(path: &Path, config: &DirectoryConfig) -> Self {
         let (id, data_dir) = (config.node.node_id(), absolute(&config.node.data_dir));
         let remedy = format!(
-            "this node must not come back under its id: remove it (`ringmaster cluster remove {id}`) and add it under a new \
+            "this node must not restart with its old id: remove it (`ringmaster cluster remove {id}`) and add it under a new \
              one. If the quorum or the whole index is lost, keep the file servers' folders and see docs/operate/recovery.md"
         );
         Self {
@@ -100,7 +100,7 @@ impl FirstUse {
         if updated == 0 && !absent.into_iter().any(store) {
             tracing::info!(
                 folder = %self.data_dir.display(),
-                "no place outside the data directory is writable, so its use is not recorded: see docs/operate/storage.md"
+                "no place outside the data directory is writable, so its use is not recorded: see docs/operate/recovery.md"
             );
         }
     }

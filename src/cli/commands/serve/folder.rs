@@ -2,15 +2,17 @@
 //! once, and its user's to change.
 
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::io::Write as _;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use crate::commands::secret;
 use crate::error::CliError;
-use ringmaster_config::{BaseUrl, DirectoryConfig, FileServerConfig, Role};
+use ringmaster_config::{DirectoryConfig, FileServerConfig, Role};
 use ringmaster_platform::local;
 use ringmaster_protocol::admin::AddMember;
 
+use super::address::{Address, check_ports};
 use super::certificate;
 use super::wrong;
 
@@ -21,15 +23,18 @@ const FILE_SERVER: &str = "fileserver.toml";
 const UNCLAIMED: &str = "unclaimed";
 /// There until the cluster has taken this node in.
 const JOINING: &str = "joining";
-pub(super) const PORT: u16 = 7400;
+/// There until the folder first listens on a network, which makes signups need an invitation. Folders of release 0.1 never
+/// have it, and so keep their signup mode.
+const LOCAL_ONLY: &str = "local-only";
+/// Ends the lines that `--at NAME` writes, so that a later `--at` can tell them from the user's.
+const FROM_AT: &str = " # set by --at";
 
 /// The folder of one `serve`.
 pub(super) struct Folder(PathBuf);
 
 /// Where a process is reached: four ports from that one on.
-#[derive(Clone, Copy)]
 pub(super) struct Place {
-    pub(super) address: IpAddr,
+    pub(super) address: Address,
     pub(super) port: u16,
     /// Users of other machines are served without TLS.
     pub(super) insecure: bool,
@@ -44,21 +49,26 @@ pub(super) enum Purpose {
 }
 
 impl Place {
-    pub(super) const HERE: Self = Self { address: IpAddr::V4(Ipv4Addr::LOCALHOST), port: PORT, insecure: false };
+    fn at(&self, offset: u16) -> SocketAddr {
+        SocketAddr::new(self.address.ip, self.port + offset)
+    }
 
-    fn at(self, offset: u16) -> SocketAddr {
-        SocketAddr::new(self.address, self.port + offset)
+    /// Every socket that the process listens on: the four ports, and those for the two servers' metrics.
+    pub(super) fn sockets(&self) -> impl Iterator<Item = SocketAddr> {
+        let metrics = [100, 103].map(|offset| SocketAddr::new(Address::LOOPBACK.ip, self.port + offset));
+        (0..4).map(|offset| self.at(offset)).chain(metrics)
     }
 
     /// Whether users are served over TLS.
-    fn has_tls(self) -> bool {
-        !self.insecure && !self.address.to_canonical().is_loopback()
+    fn has_tls(&self) -> bool {
+        !self.insecure && !self.address.is_loopback()
     }
 
     /// This node, as the others know it.
-    pub(super) fn member(self, id: u64) -> AddMember {
-        let url = BaseUrl::of(self.at(0), self.has_tls()).as_str().to_owned();
-        AddMember { node_id: id, url, peer: format!("https://{}", self.at(2)) }
+    fn member(&self, id: u64) -> AddMember {
+        let (host, scheme) = (self.address.host(), if self.has_tls() { "https" } else { "http" });
+        let url = format!("{scheme}://{host}:{}", self.port);
+        AddMember { node_id: id, url, peer: format!("https://{host}:{}", self.port + 2) }
     }
 }
 
@@ -70,7 +80,7 @@ fn is_lost_and_found(entry: &fs::DirEntry) -> bool {
 impl Folder {
     pub(super) fn new(path: &Path) -> Result<Self, CliError> {
         let whole = std::path::absolute(path);
-        whole.map(Self).map_err(|error| CliError::local(format!("{} is no folder", path.display()), &error))
+        whole.map(Self).map_err(|error| CliError::local(format!("cannot use the folder {}", path.display()), &error))
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -93,6 +103,10 @@ impl Folder {
         self.0.join(JOINING)
     }
 
+    pub(super) fn local_only(&self) -> PathBuf {
+        self.0.join(LOCAL_ONLY)
+    }
+
     pub(super) fn is_set_up(&self) -> bool {
         self.directory().exists()
     }
@@ -100,81 +114,170 @@ impl Folder {
     /// # Errors
     /// When one of the two files is not right: with each line that is not.
     pub(super) fn read(&self) -> Result<(DirectoryConfig, FileServerConfig), CliError> {
-        let (directory, file_server) = (self.directory(), self.file_server());
-        let node = DirectoryConfig::load(&directory, ringmaster_config::environment_of(Role::Directory), &[])
-            .map_err(|error| wrong(&directory, &error))?;
-        let server = FileServerConfig::load(&file_server, ringmaster_config::environment_of(Role::FileServer), &[]);
-        Ok((node, server.map_err(|error| wrong(&file_server, &error))?))
+        load(&self.directory(), &self.file_server())
     }
 
-    /// Makes the folder with all that a first start needs. The last file that it makes says that the others are there.
-    pub(super) fn set_up(&self, place: Place, secret: &str, purpose: Purpose) -> Result<(), CliError> {
-        let folder = &self.0;
-        let cannot = |error: std::io::Error| CliError::local(format!("cannot set up {}", folder.display()), &error);
-        local::make_folders(folder, 0o700).map_err(cannot)?;
-        // Another cluster's secret may be in it, say.
-        if fs::read_dir(folder).map_err(cannot)?.any(|entry| !entry.is_ok_and(|entry| is_lost_and_found(&entry))) {
-            return Err(CliError::usage(format!("{} is not empty, and has no {DIRECTORY}", folder.display()))
-                .hint("name a folder that is empty or not there yet, or one that `ringmaster serve` has made"));
-        }
-        let mark = if matches!(purpose, Purpose::Alone) { UNCLAIMED } else { JOINING };
-        let (directory, file_server) = configuration(place, purpose);
-        for (name, text) in [(SECRET, secret), (mark, ""), (FILE_SERVER, &file_server), (DIRECTORY, &directory)] {
-            secret::write(&folder.join(name), text.as_bytes())?;
-        }
-        local::sync_folder(folder).map_err(cannot)
-    }
-
-    /// Has the process listen at another address of this machine from now on. What its user has written into the files stays.
-    pub(super) fn move_to(&self, address: IpAddr, insecure: bool) -> Result<(), CliError> {
-        let (node, _) = self.read()?;
-        let (old, new) = (host(node.node.listen.ip()), host(address));
-        if old == new && (node.insecure || !insecure) {
+    /// # Errors
+    /// When the folder exists and has entries, such as another cluster's secret.
+    pub(super) fn check_is_empty(&self) -> Result<(), CliError> {
+        let folder = self.0.display();
+        let mut entries = match fs::read_dir(&self.0) {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+            Err(error) => return Err(CliError::local(format!("cannot set up {folder}"), &error)),
+        };
+        if entries.all(|entry| entry.is_ok_and(|entry| is_lost_and_found(&entry))) {
             return Ok(());
         }
-        let begins_tls = !address.to_canonical().is_loopback() && !insecure && !node.insecure && node.tls().is_none();
-        let mut written = Vec::new();
-        for name in [FILE_SERVER, DIRECTORY] {
-            let file = self.0.join(name);
-            let cannot = |error: std::io::Error| CliError::local(format!("cannot change {}", file.display()), &error);
-            let mut text = fs::read_to_string(&file).map_err(cannot)?.replace(&format!("{old}:"), &format!("{new}:"));
-            if name == DIRECTORY && insecure && !node.insecure {
-                text = format!("{INSECURE}{text}");
+        Err(CliError::usage(format!("{folder} is not empty, and has no {DIRECTORY}"))
+            .hint("use a new or empty folder, or one that `ringmaster serve` has created")
+            .hint("to store existing files, upload them with `ringmaster put -r` once the server is running"))
+    }
+
+    /// Creates the folder with everything that a first start needs. `directory.toml` comes last and marks it as complete.
+    ///
+    /// # Errors
+    /// When it cannot be written, or the environment makes the configuration unusable. What was created is removed again.
+    pub(super) fn set_up(&self, place: &Place, secret: &str, purpose: Purpose) -> Result<(), CliError> {
+        self.check_is_empty()?;
+        let folder = &self.0;
+        let cannot = |error: std::io::Error| CliError::local(format!("cannot set up {}", folder.display()), &error);
+        let markers: &[&str] = if matches!(purpose, Purpose::Alone) { &[UNCLAIMED, LOCAL_ONLY] } else { &[JOINING] };
+        let (directory, file_server) = configuration(place, purpose);
+        let configs = [(FILE_SERVER, file_server.as_str()), (DIRECTORY, directory.as_str())];
+        let files = [(SECRET, secret)].into_iter().chain(markers.iter().map(|name| (*name, ""))).chain(configs);
+        let new_folders: Vec<&Path> = folder.ancestors().take_while(|path| path.symlink_metadata().is_err()).collect();
+        let mut new_files = Vec::new();
+        let create = || {
+            local::make_folders(folder, 0o700).map_err(cannot)?;
+            for (name, text) in files {
+                let file = folder.join(name);
+                // This fails if a concurrent first start has the folder, whose files then stay.
+                let mut created = local::private().create_new(true).open(&file).map_err(cannot)?;
+                new_files.push(file);
+                created.write_all(text.as_bytes()).and_then(|()| created.sync_all()).map_err(cannot)?;
             }
-            if name == DIRECTORY && begins_tls {
-                text = text.replace(&format!("http://{new}:"), &format!("https://{new}:"));
-                text = format!("{}\n\n{}", text.trim_end(), certificate::SECTION);
-            }
-            let next = self.0.join(format!("{name}.next"));
-            let _ = fs::remove_file(&next);
-            secret::write(&next, text.as_bytes())?;
-            written.push((next, file));
+            local::sync_folder(folder).map_err(cannot)?;
+            let (node, server) = self.read()?;
+            check_ports(sockets(&node, &server), "--port or the environment")
+        };
+        let result = create();
+        if result.is_err() {
+            new_files.iter().rev().for_each(|file| drop(fs::remove_file(file)));
+            new_folders.iter().for_each(|folder| drop(fs::remove_dir(folder)));
         }
-        let checked = DirectoryConfig::load(&written[1].0, ringmaster_config::environment_of(Role::Directory), &[]);
-        if let Err(error) = checked {
-            written.iter().for_each(|(next, _)| drop(fs::remove_file(next)));
-            return Err(wrong(&written[1].1, &error).hint("nothing was changed"));
+        result
+    }
+
+    /// Makes the process listen on another address of this machine from now on. The user's own edits of the files stay.
+    ///
+    /// # Errors
+    /// When the new configuration is invalid or one of its ports is in use. Nothing is changed then.
+    pub(super) fn move_to(&self, address: &Address, insecure: bool) -> Result<(), CliError> {
+        let (node, server) = self.read()?;
+        let (directory, file_server) = (self.directory(), self.file_server());
+        let cannot = |error: std::io::Error| CliError::local(format!("cannot update {}", self.0.display()), &error);
+        let old_directory = fs::read_to_string(&directory).map_err(cannot)?;
+        let peer = node.node.peer_advertise().as_str().parse::<url::Url>().ok();
+        let name = peer.and_then(|peer| peer.domain().map(str::to_owned)).filter(|_| old_directory.contains(FROM_AT));
+        let old = Address { ip: node.node.listen.ip(), name };
+        if old == *address && (node.insecure || !insecure) {
+            return Ok(());
         }
-        for (next, file) in written {
-            let renamed = fs::rename(&next, &file).and_then(|()| local::sync_folder(&self.0));
-            renamed.map_err(|error| CliError::local(format!("cannot change {}", file.display()), &error))?;
+        let (port, peer_port) = (node.node.listen.port(), node.node.peer_listen.port());
+        let server_port = server.server.listen.port();
+        // Metrics on loopback stay there, because they need a token anywhere else.
+        let metrics = [node.metrics_listen(), server.metrics_listen()].into_iter().filter(|at| !at.ip().is_loopback());
+        let others = node.s3.listen.into_iter().chain(metrics).map(|listen| listen.port());
+        let ports: Vec<u16> = [port, peer_port, server_port].into_iter().chain(others).collect();
+        let begins_tls = !address.is_loopback() && !insecure && !node.insecure && node.tls().is_none();
+        let mut new_directory = moved(&old_directory, (&old, address), &ports);
+        if insecure && !node.insecure {
+            new_directory = format!("{INSECURE}{new_directory}");
+        }
+        let host = address.host();
+        if begins_tls {
+            let text = new_directory.replace(&format!("http://{host}:{port}"), &format!("https://{host}:{port}"));
+            new_directory = format!("{}\n\n{}", text.trim_end(), certificate::SECTION);
+        }
+        let scheme = if begins_tls || node.tls().is_some() { "https" } else { "http" };
+        let (url, peer) = (format!("{scheme}://{host}:{port}"), format!("https://{host}:{peer_port}"));
+        let keys = [("advertise", url.as_str()), ("peer_advertise", peer.as_str())];
+        let new_directory = advertising(new_directory, address, "node", &keys);
+        let new_server = moved(&fs::read_to_string(&file_server).map_err(cannot)?, (&old, address), &ports);
+        let server_url = format!("https://{host}:{server_port}");
+        let new_server = advertising(new_server, address, "server", &[("advertise", &server_url)]);
+
+        let [next_directory, next_server] = [DIRECTORY, FILE_SERVER].map(|name| self.0.join(format!("{name}.next")));
+        let remove_drafts = || [&next_directory, &next_server].map(|next| fs::remove_file(next).is_ok());
+        remove_drafts();
+        let check = || {
+            secret::write(&next_directory, new_directory.as_bytes())?;
+            secret::write(&next_server, new_server.as_bytes())?;
+            let (node, server) =
+                load(&next_directory, &next_server).map_err(|error| error.hint("nothing was changed"))?;
+            check_ports(sockets(&node, &server), "the two .toml files")
+        };
+        if let Err(error) = check() {
+            remove_drafts();
+            return Err(error);
+        }
+        for (next, file) in [(next_server, file_server), (next_directory, directory)] {
+            fs::rename(next, file).and_then(|()| local::sync_folder(&self.0)).map_err(cannot)?;
         }
         Ok(())
     }
 }
 
-/// As urls and sockets have it.
-fn host(address: IpAddr) -> String {
-    match address {
-        IpAddr::V4(address) => address.to_string(),
-        IpAddr::V6(address) => format!("[{address}]"),
-    }
+pub(super) fn remove_marker(marker: &Path) -> Result<(), CliError> {
+    fs::remove_file(marker).map_err(|error| CliError::local(format!("cannot remove {}", marker.display()), &error))
 }
 
-const INSECURE: &str = "# Passwords and files go over the network in clear.\ninsecure = true\n\n";
+fn load(directory: &Path, file_server: &Path) -> Result<(DirectoryConfig, FileServerConfig), CliError> {
+    let node = DirectoryConfig::load(directory, ringmaster_config::environment_of(Role::Directory), &[])
+        .map_err(|error| wrong(directory, &error))?;
+    let server = FileServerConfig::load(file_server, ringmaster_config::environment_of(Role::FileServer), &[]);
+    Ok((node, server.map_err(|error| wrong(file_server, &error))?))
+}
+
+fn sockets(node: &DirectoryConfig, server: &FileServerConfig) -> impl Iterator<Item = SocketAddr> + use<> {
+    let (listen, peer_listen) = (node.node.listen, node.node.peer_listen);
+    [listen, peer_listen, server.server.listen, node.metrics_listen(), server.metrics_listen()]
+        .into_iter()
+        .chain(node.s3.listen)
+}
+
+/// A configuration with `new` in place of `old` at this process's `ports`, and without the lines of [`advertising`]. Other
+/// members on the same host keep their addresses.
+fn moved(text: &str, (old, new): (&Address, &Address), ports: &[u16]) -> String {
+    let kept = text.lines().filter(|line| !line.ends_with(FROM_AT));
+    let mut text = kept.fold(String::new(), |text, line| text + line + "\n");
+    for (port, quote) in ports.iter().flat_map(|port| [(*port, '"'), (*port, '\'')]) {
+        let socket = |address: &Address| format!("{quote}{}{quote}", SocketAddr::new(address.ip, port));
+        text = text.replace(&socket(old), &socket(new));
+        for end in [format!("{quote}"), format!("/{quote}")] {
+            text = text.replace(&format!("//{}:{port}{end}", old.host()), &format!("//{}:{port}{end}", new.host()));
+        }
+    }
+    text
+}
+
+/// Adds `keys` to a section of a configuration if `address` has a name. Without them a server advertises its IP address.
+fn advertising(text: String, address: &Address, section: &str, keys: &[(&str, &str)]) -> String {
+    if address.name.is_none() {
+        return text;
+    }
+    let header = format!("[{section}]\n");
+    let lines = keys.iter().fold(header.clone(), |lines, (key, url)| format!("{lines}{key} = \"{url}\"{FROM_AT}\n"));
+    text.replacen(&header, &lines, 1)
+}
+
+const HEADER: &str =
+    "# Created by `ringmaster serve`; you may edit it. docs/operate/configuration.md lists all keys.\n\n";
+const INSECURE: &str = "# Passwords and files travel over the network unencrypted.\ninsecure = true\n\n";
 
 /// The files of the directory node and of the file server.
-fn configuration(place: Place, purpose: Purpose) -> (String, String) {
+fn configuration(place: &Place, purpose: Purpose) -> (String, String) {
     let (id, others) = match purpose {
         Purpose::Alone => (1, Vec::new()),
         Purpose::Joining { id, members } => (id, members),
@@ -193,9 +296,10 @@ fn configuration(place: Place, purpose: Purpose) -> (String, String) {
         known.iter().chain(joins.then_some(&this)).map(|member| format!("\"{}\"", member.peer)).collect();
     let (insecure, join) = (if place.insecure { INSECURE } else { "" }, if joins { "join = true\n" } else { "" });
     let tls = if place.has_tls() { certificate::SECTION } else { "" };
-    let copies = "# Read once. One copy for now; it rises to two when another machine joins.\n[replication]\ncopies = 1\ngrow = true\n\n";
+    let copies = "# Read only at the first start. One copy for now; two once another machine joins.\n\
+                  [replication]\ncopies = 1\ngrow = true\n\n";
     let directory = format!(
-        "# Made by `ringmaster serve`, and yours to change. docs/operate/configuration.md has all keys.\n\n{insecure}\
+        "{HEADER}{insecure}\
          [node]\nid = {id}\ndata_dir = \"directory\"\nlisten = \"{}\"\npeer_listen = \"{}\"\n\n\
          [s3]\nlisten = \"{}\"\n\n{tls}\
          [cluster]\nsecret_file = \"{SECRET}\"\n{join}\n{members}{}\
@@ -206,11 +310,14 @@ fn configuration(place: Place, purpose: Purpose) -> (String, String) {
         if joins { "" } else { copies },
     );
     let file_server = format!(
-        "# Made by `ringmaster serve`, and yours to change. docs/operate/configuration.md has all keys.\n\n\
-         [server]\ndata_dir = \"files\"\nlisten = \"{}\"\n\n\
+        "{HEADER}[server]\ndata_dir = \"files\"\nlisten = \"{}\"\n\n\
          [cluster]\ndirectory = [{}]\n",
         place.at(3),
         peers.join(", "),
     );
-    (directory, file_server)
+    let server_url = format!("https://{}:{}", place.address.host(), place.at(3).port());
+    (
+        advertising(directory, &place.address, "node", &[("advertise", &this.url), ("peer_advertise", &this.peer)]),
+        advertising(file_server, &place.address, "server", &[("advertise", &server_url)]),
+    )
 }

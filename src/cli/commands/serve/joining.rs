@@ -1,28 +1,110 @@
 //! One more machine for a cluster that is there: by its cluster secret, so without an admin.
 
+use std::io::{ErrorKind::InvalidData, Write as _};
 use std::time::{Duration, Instant};
 
-use url::Url;
+use url::{Host, Url};
 
-use super::folder::Folder;
+use super::address::Address;
+use super::folder::{Folder, remove_marker};
 use crate::commands::cluster::sentence;
-use crate::commands::secret::strangers_hint;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::session::Session;
+use ringmaster_client::{ClientError, Directory, ErrorKind, Limits};
 use ringmaster_config::DirectoryConfig;
 use ringmaster_protocol::admin::{AddMember, Members};
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::problem::Code;
+use ringmaster_trust::UsersCa;
 
 /// Between two looks at how far it is.
 const PAUSE: Duration = Duration::from_millis(300);
 /// For so long a refusal may be of the moment: this node has just begun to listen.
 const REFUSED: Duration = Duration::from_secs(10);
+/// How long a port is tried that may well be the wrong one.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The nodes that are there, and an id for this one.
+/// The cluster's nodes, and an id for this one. `at` is the client URL or the peer URL of one of them.
+///
+/// The nodes' addresses go into the new configuration, so one of them must work from here. A node that has just moved lists
+/// its old address for a moment.
 pub(super) async fn ask(session: &Session, at: &Url, ring: &KeyRing) -> Result<Members, CliError> {
-    session.operator(vec![at.clone()], ring)?.members().await.map_err(strangers_hint)
+    let started = Instant::now();
+    loop {
+        let found = list_members(session, at, ring).await?;
+        let peers: Vec<Url> = found.members.iter().filter_map(|member| member.peer.parse().ok()).collect();
+        let listed = peers.iter().map(Url::authority).collect::<Vec<_>>().join(", ");
+        let client = session.operator(peers, ring)?;
+        if let Ok(Ok(found)) = tokio::time::timeout(PROBE_TIMEOUT, client.members()).await {
+            return Ok(found);
+        }
+        if started.elapsed() > REFUSED {
+            return Err(CliError::unavailable(format!("cannot join: the cluster's nodes do not respond at {listed}"))
+                .hint("start them with an --at address that this machine can reach, and open their ports in the firewall"));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+async fn list_members(session: &Session, at: &Url, ring: &KeyRing) -> Result<Members, CliError> {
+    let with_scheme = |scheme: &str| {
+        let mut url = at.clone();
+        // Changing the scheme would also change a default port.
+        let _ = url.set_scheme(scheme).and_then(|()| url.set_port(at.port_or_known_default()));
+        url
+    };
+    let unreachable = |error: ClientError| {
+        CliError::from(error)
+            .without_hints()
+            .about("cannot join")
+            .hint("check that `ringmaster serve --at ADDRESS` is running there, and that no firewall blocks its ports")
+    };
+    match session.operator(vec![with_scheme("https")], ring)?.members().await {
+        Err(error) if is_untrusted(&error) => {}
+        result => return result.map_err(unreachable),
+    }
+    // Either the secret is wrong, or this is the client port, which reveals the peer URL to a holder of the secret.
+    let cannot = |error| CliError::local("cannot write a temporary file", &error);
+    let mut own_ca = tempfile::NamedTempFile::new().map_err(cannot)?;
+    own_ca.write_all(UsersCa::new(ring.first())?.certificate().as_bytes()).map_err(cannot)?;
+    let ca_file = session.given_ca_file()?.unwrap_or_else(|| own_ca.path().to_owned());
+    let peer_url = async |scheme: &str, retry_for: Duration| {
+        let limits = Limits { retry_for, ..session.limits() };
+        Directory::with_authority(vec![with_scheme(scheme)], None, limits, Some(&ca_file))?
+            .member_url(ring.first())
+            .await
+    };
+    let peer = match peer_url("https", session.limits().retry_for).await {
+        Ok(peer) => peer,
+        Err(_) => peer_url("http", PROBE_TIMEOUT).await.ok().flatten(),
+    };
+    if let Some(peer) = peer {
+        return session.operator(vec![peer], ring)?.members().await.map_err(unreachable);
+    }
+    Err(CliError::refused(format!("cannot join {}: it does not accept this cluster secret", at.authority()))
+        .hint("pass --secret-file a copy of cluster.secret from that machine's folder")
+        .hint("if the secret is right, pass --join the URL that the start message of that machine shows"))
+}
+
+fn is_untrusted(error: &ClientError) -> bool {
+    matches!(error.kind(), ErrorKind::Local(InvalidData))
+}
+
+/// # Errors
+/// When this machine would listen on loopback while the cluster is on a network.
+pub(super) fn check_is_reachable(address: &Address, cluster: &Members) -> Result<(), CliError> {
+    let is_remote = |member: &AddMember| match member.peer.parse::<Url>().as_ref().map(Url::host) {
+        Ok(Some(Host::Ipv4(ip))) => !ip.is_loopback(),
+        Ok(Some(Host::Ipv6(ip))) => !ip.is_loopback(),
+        Ok(Some(Host::Domain(name))) => name != "localhost",
+        _ => false,
+    };
+    if address.is_loopback() && cluster.members.iter().any(is_remote) {
+        return Err(CliError::usage(format!("the cluster's machines cannot reach this one at {}", address.ip))
+            .hint("add --at with the address of this machine; `ip address` lists them"));
+    }
+    Ok(())
 }
 
 /// Has this node taken in, where it is not yet, and says what comes next.
@@ -56,22 +138,27 @@ pub(super) async fn join(
             }
             Err(error) if error.code() == Some(Code::InvalidRequest) => {
                 if refused_since.get_or_insert_with(Instant::now).elapsed() > REFUSED {
-                    return Err(error.into());
+                    return Err(CliError::from(error)
+                        .about("this machine has not joined")
+                        .hint(format!("the other machines must be able to reach {}: check the firewall", this.peer))
+                        .hint("then stop this process and run the same command again"));
                 }
             }
             // Another machine is just being taken in, or nobody leads.
-            Err(error) => tracing::debug!(%error, "this node is not taken in yet"),
+            Err(error) => tracing::debug!(%error, "this node has not joined yet"),
         }
         tokio::time::sleep(PAUSE).await;
     }
-    std::fs::remove_file(folder.joining())
-        .map_err(|error| CliError::local(format!("cannot remove {}", folder.joining().display()), &error))?;
+    remove_marker(&folder.joining())?;
     let count = others.members().await?.members.len();
     Output::note(&match count {
-        2 => "this machine has joined. The cluster still depends on the first machine: start a third one the same way, and \
-              then any one may fail"
+        2 => "This machine has joined. The cluster still depends on the first machine: add a third one, and then any one \
+              may fail."
             .to_owned(),
-        _ => format!("this machine has joined, as one of {count}. `ringmaster health` shows which failures the cluster survives"),
+        _ => format!(
+            "This machine has joined. The cluster has {count} directory nodes; `ringmaster status` shows which failures \
+             it survives."
+        ),
     });
     Ok(())
 }

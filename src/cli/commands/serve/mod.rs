@@ -1,5 +1,6 @@
 //! Runs the servers (`directory`, `fileserver` and `serve`), from loading the configuration to shutdown.
 
+mod address;
 mod certificate;
 mod first_use;
 mod folder;
@@ -8,6 +9,7 @@ mod mounts;
 mod restoring;
 pub(super) mod standalone;
 mod systemd;
+mod welcome;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -21,8 +23,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use self::first_use::FirstUse;
 use super::server_args::ConfigArgs;
 use crate::error::CliError;
-use crate::one;
+use crate::{listening, one};
 use ringmaster_config::{ConfigError, DirectoryConfig, FileServerConfig, Log, LogFormat, Test};
+use ringmaster_directory::node::App;
 use ringmaster_listener::monitoring::Monitoring;
 use ringmaster_listener::{Limits, descriptors};
 use ringmaster_platform::clock::SharedClock;
@@ -63,7 +66,8 @@ pub(super) async fn directory(args: ConfigArgs) -> Result<(), CliError> {
     first_use.check()?;
     // Heard from here on: who reloads a node does not mean to end it.
     let hang_up = hear(SignalKind::hangup())?;
-    serve(start_directory(config).await.inspect(|_| first_use.mark()), Some(hang_up)).await
+    let started = start_directory(config).await.map(|(running, _)| running);
+    serve(started.inspect(|_| first_use.mark()), Some(hang_up)).await
 }
 
 pub(super) async fn file_server(args: ConfigArgs) -> Result<(), CliError> {
@@ -78,6 +82,19 @@ pub(super) async fn file_server(args: ConfigArgs) -> Result<(), CliError> {
     serve(start_file_server(config, join_token).await.inspect(|_| first_use.mark()), None).await
 }
 
+/// For `doctor`: fails if the node would refuse to start because its used data directory is empty.
+pub(super) fn check_directory_data(path: &Path, config: &DirectoryConfig) -> Result<(), CliError> {
+    mounts::DataFolder::of_directory(path, &config.node.data_dir).check()?;
+    FirstUse::of_directory(path, config).check()
+}
+
+/// The same for a file server. Also fails if its join token is unusable.
+pub(super) fn check_file_server_data(path: &Path, config: &FileServerConfig) -> Result<(), CliError> {
+    mounts::DataFolder::of_file_server(path, &config.server.data_dir).check()?;
+    let join_token = config.cluster.join_token_file.as_deref().map(read_token).transpose()?.flatten();
+    FirstUse::of_file_server(path, config, join_token.as_ref()).check()
+}
+
 /// What every server does first.
 fn prepare(log: &Log, test: &Test) -> Result<(), CliError> {
     logging(log)?;
@@ -87,7 +104,7 @@ fn prepare(log: &Log, test: &Test) -> Result<(), CliError> {
     Ok(())
 }
 
-async fn start_directory(config: DirectoryConfig) -> anyhow::Result<Running> {
+async fn start_directory(config: DirectoryConfig) -> anyhow::Result<(Running, App)> {
     let socket = reserve(config.node.listen, "node.listen")?;
     let s3 = config.s3.listen.map(|listen| reserve(listen, "s3.listen")).transpose()?;
     let peer_listener = bind(config.node.peer_listen, "node.peer_listen").await?.into_std()?;
@@ -103,18 +120,19 @@ async fn start_directory(config: DirectoryConfig) -> anyhow::Result<Running> {
         doors: ringmaster_api::ROUTERS,
     };
     let node = ringmaster_directory::start(options).await?;
-    let (mut stopped, reload) = (node.stopped(), Some(node.reload()));
-    Ok(Running {
+    let (mut stopped, reload, state) = (node.stopped(), Some(node.reload()), node.node());
+    let running = Running {
         reload,
         stopped: Box::pin(async move {
             let message = stopped.wait_for(Option::is_some).await.ok().and_then(|message| message.clone());
-            anyhow::anyhow!(message.unwrap_or_else(|| "the node ended by itself: look into its log".to_owned()))
+            anyhow::anyhow!(message.unwrap_or_else(|| "the node stopped unexpectedly: see its log".to_owned()))
         }),
         stop: Box::pin(async move {
             node.shutdown().await;
             Ok(())
         }),
-    })
+    };
+    Ok((running, state))
 }
 
 async fn start_file_server(config: FileServerConfig, join_token: Option<SignedToken>) -> anyhow::Result<Running> {
@@ -138,7 +156,7 @@ async fn start_file_server(config: FileServerConfig, join_token: Option<SignedTo
     Ok(Running {
         stopped: Box::pin(async move {
             let outcome = watched.stopped().await;
-            outcome.err().unwrap_or_else(|| anyhow::anyhow!("the file server ended by itself: look into its log"))
+            outcome.err().unwrap_or_else(|| anyhow::anyhow!("the file server stopped unexpectedly: see its log"))
         }),
         stop: Box::pin(async move { server.shutdown().await }),
         reload: None,
@@ -152,12 +170,12 @@ fn read_token(file: &Path) -> anyhow::Result<Option<SignedToken>> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error).with_context(|| format!("cannot read the join token {}", file.display())),
     };
-    text.parse().map(Some).with_context(|| format!("{} holds no join token", file.display()))
+    text.parse().map(Some).with_context(|| format!("{} does not contain a join token", file.display()))
 }
 
 /// Before anything is touched on the disk.
 async fn bind(address: SocketAddr, key: &str) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address).await.with_context(|| in_use(address, key))
+    TcpListener::bind(address).await.map_err(|error| cannot_listen(address, key, &error))
 }
 
 async fn watched(listen: SocketAddr, token_file: Option<&Path>) -> anyhow::Result<Monitoring> {
@@ -166,17 +184,12 @@ async fn watched(listen: SocketAddr, token_file: Option<&Path>) -> anyhow::Resul
 
 /// The same for a socket that listens only later.
 fn reserve(address: SocketAddr, key: &str) -> anyhow::Result<TcpSocket> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // Connections of the process before this one may linger on the port.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address).with_context(|| in_use(address, key))?;
-    Ok(socket)
+    listening::reserve(address).map_err(|error| cannot_listen(address, key, &error))
 }
 
-fn in_use(address: SocketAddr, key: &str) -> String {
-    format!(
-        "cannot listen on {address}: if another process has it in use, stop that one, or set {key} to another address"
-    )
+fn cannot_listen(address: SocketAddr, key: &str, error: &std::io::Error) -> anyhow::Error {
+    let (problem, fix) = listening::explain(address, key, error);
+    anyhow::anyhow!("{problem}; {fix}")
 }
 
 /// Runs a server until a signal ends it, or it ends by itself. What `hang_up` hears, where it is given, ends nothing.
@@ -209,7 +222,7 @@ async fn serve(started: anyhow::Result<Running>, mut hang_up: Option<Signal>) ->
         result = stop => result.map_err(|error| failed(&error)),
         // A second signal is from somebody who does not want to wait.
         _ = either(&mut terminate, &mut interrupt) => {
-            Err(CliError::refused("stopped at the second signal, without finishing what was in hand"))
+            Err(CliError::refused("stopped at the second signal, without finishing the requests in flight"))
         }
     }
 }
@@ -239,7 +252,7 @@ fn end_on_panic_in_consensus() {
 
 fn plant(test: &Test) {
     if let Some(bug) = test.plant {
-        tracing::error!(%bug, "this process was told by `test.plant` to have a bug, for tests alone: it loses data");
+        tracing::error!(%bug, "`test.plant` has injected a bug into this process: it loses data; use it only in tests");
         injected_bug::set(bug);
     }
 }
@@ -253,7 +266,7 @@ fn logging(log: &Log) -> Result<(), CliError> {
 }
 
 fn wrong(path: &Path, error: &ConfigError) -> CliError {
-    CliError::usage(format!("{} is not right:\n  {}", path.display(), error.lines().join("\n  ")))
+    CliError::usage(format!("{} is invalid:\n  {}", path.display(), error.lines().join("\n  ")))
 }
 
 /// The whole chain of causes: this is where a server's last error is told.

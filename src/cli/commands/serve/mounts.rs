@@ -24,7 +24,8 @@ pub(super) struct DataFolder<'a> {
 
 impl<'a> DataFolder<'a> {
     pub(super) fn of_directory(config: &Path, path: &'a Path) -> Self {
-        let remedy = "keep the file servers' folders, which hold the bytes of all files, and see docs/operate/recovery.md";
+        let remedy =
+            "keep the file servers' folders, which hold the bytes of all files, and see docs/operate/recovery.md";
         Self { path, marker: marker_of(config), identity: "node.json", remedy }
     }
 

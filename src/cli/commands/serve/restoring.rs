@@ -76,7 +76,7 @@ pub(super) async fn run(
     let directory = session.operator(vec![peer], &ring)?;
     config.node.listen_elsewhere(([127, 0, 0, 1], 0).into());
     config.s3.listen = None;
-    let node = start_directory(config).await.map_err(|error| failed(&error))?;
+    let node = start_directory(config).await.map_err(|error| failed(&error))?.0;
     let servers = node.with(start_file_server(file_server, Some(pass)).await.map_err(|error| failed(&error))?);
     let (restoring, next) = (folder.path().join(RESTORING), folder.path().join("restoring.next"));
     drop(fs::remove_file(&next));

@@ -15,6 +15,6 @@ pub(super) fn tell(state: &str) {
     };
     let told = address.and_then(|address| UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address));
     if let Err(error) = told {
-        tracing::warn!(%error, state, "systemd was not told, and may end this process because of that: look at NOTIFY_SOCKET");
+        tracing::warn!(%error, state, "cannot notify systemd, which may stop this process: check NOTIFY_SOCKET");
     }
 }

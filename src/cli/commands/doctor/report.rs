@@ -1,0 +1,186 @@
+//! The results of the checks, and the judgements that local and remote checks share.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::error::CliError;
+use crate::output::Output;
+use crate::table::counted;
+
+const DAY_MS: u64 = 24 * 3600 * 1000;
+/// Automatic renewal, as by ACME clients, has happened by then.
+const EXPIRY_WARNING_DAYS: u64 = 30;
+
+/// In the order of the output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Check {
+    Config,
+    Ports,
+    Certificates,
+    Disk,
+    Sync,
+    Clocks,
+    Network,
+}
+
+impl Check {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Config => "config",
+            Self::Ports => "ports",
+            Self::Certificates => "certificates",
+            Self::Disk => "disk",
+            Self::Sync => "sync",
+            Self::Clocks => "clocks",
+            Self::Network => "network",
+        }
+    }
+}
+
+impl Serialize for Check {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+/// From the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Verdict {
+    Skipped,
+    Ok,
+    Warning,
+    Failed,
+}
+
+#[derive(PartialEq, Eq, Serialize)]
+struct Finding {
+    check: Check,
+    status: Verdict,
+    message: String,
+    fix: Option<String>,
+}
+
+#[derive(Default)]
+pub(super) struct Report(Vec<Finding>);
+
+impl Report {
+    pub(super) fn ok(&mut self, check: Check, message: impl Into<String>) {
+        self.add(Finding { check, status: Verdict::Ok, message: message.into(), fix: None });
+    }
+
+    pub(super) fn skipped(&mut self, check: Check, message: impl Into<String>) {
+        self.add(Finding { check, status: Verdict::Skipped, message: message.into(), fix: None });
+    }
+
+    pub(super) fn warning(&mut self, check: Check, message: impl Into<String>, fix: impl Into<String>) {
+        self.add(Finding { check, status: Verdict::Warning, message: message.into(), fix: Some(fix.into()) });
+    }
+
+    pub(super) fn failed(&mut self, check: Check, message: impl Into<String>, fix: impl Into<String>) {
+        self.add(Finding { check, status: Verdict::Failed, message: message.into(), fix: Some(fix.into()) });
+    }
+
+    /// A failure whose fix is the error's hints, or `fix` if it has none.
+    pub(super) fn error(&mut self, check: Check, error: &CliError, fix: &str) {
+        let (message, hints) = parts(error);
+        self.failed(check, message, if hints.is_empty() { fix.to_owned() } else { hints.join("; ") });
+    }
+
+    /// Two servers of one machine often have the same result.
+    fn add(&mut self, finding: Finding) {
+        if !self.0.contains(&finding) {
+            self.0.push(finding);
+        }
+    }
+
+    pub(super) fn append(&mut self, other: Self) {
+        other.0.into_iter().for_each(|finding| self.add(finding));
+    }
+
+    pub(super) fn has(&self, check: Check) -> bool {
+        self.0.iter().any(|finding| finding.check == check)
+    }
+
+    pub(super) fn verdict(&self) -> Verdict {
+        self.0.iter().map(|finding| finding.status).fold(Verdict::Ok, Verdict::max)
+    }
+
+    /// Judges a certificate's expiry. Both times are in milliseconds since the Unix epoch.
+    pub(super) fn expiry(&mut self, subject: &str, expiry_ms: Option<u64>, now_ms: u64, fix: &str) {
+        let check = Check::Certificates;
+        match expiry_ms.map(|expiry_ms| expiry_ms.checked_sub(now_ms).map(|left_ms| left_ms / DAY_MS)) {
+            None => self.ok(check, format!("{subject} does not expire")),
+            Some(None) => self.failed(check, format!("{subject} has expired"), fix),
+            Some(Some(days)) => {
+                let message = format!("{subject} expires in {}", counted(days, "day", "days"));
+                if days < EXPIRY_WARNING_DAYS { self.warning(check, message, fix) } else { self.ok(check, message) }
+            }
+        }
+    }
+
+    /// Judges the median duration of a sync. A vote takes two syncs in a row and must fit into the election timeout, so a node
+    /// blames its disk from 40 % of that timeout on. Half of that leaves no margin for load.
+    pub(super) fn sync(&mut self, subject: &str, median: Duration, election_min: Duration) {
+        let message = format!(
+            "a sync {subject} takes {:.1} ms; raft.election_min is {} ms",
+            median.as_secs_f64() * 1000.0,
+            election_min.as_millis()
+        );
+        let seconds = median.saturating_mul(5).as_secs() + 1;
+        let fix = format!(
+            "use a faster disk, or set raft.election_min = \"{seconds}s\" and raft.election_max = \"{}s\" on every \
+             directory node",
+            2 * seconds
+        );
+        if median > election_min * 2 / 5 {
+            self.failed(Check::Sync, message, fix);
+        } else if median > election_min / 5 {
+            self.warning(Check::Sync, message, fix);
+        } else {
+            self.ok(Check::Sync, message);
+        }
+    }
+
+    pub(super) fn print(mut self, out: &Output) {
+        #[derive(Serialize)]
+        struct Printed {
+            status: Verdict,
+            checks: Vec<Finding>,
+        }
+        self.0.sort_by_key(|finding| finding.check);
+        out.answer(&Printed { status: self.verdict(), checks: self.0 }, |printed| describe(&printed.checks));
+    }
+}
+
+/// The message and the hints of an error.
+pub(super) fn parts(error: &CliError) -> (String, Vec<String>) {
+    let text = error.to_string();
+    let mut parts = text.strip_prefix("error: ").unwrap_or(&text).split("\nhint: ").map(str::to_owned);
+    (parts.next().unwrap_or_default(), parts.collect())
+}
+
+fn describe(findings: &[Finding]) -> String {
+    let mut text = String::new();
+    for Finding { check, status, message, fix } in findings {
+        let status = match status {
+            Verdict::Skipped => "skipped",
+            Verdict::Ok => "ok",
+            Verdict::Warning => "warning",
+            Verdict::Failed => "FAILED",
+        };
+        text += &format!("{status:9}{:14}{message}\n", check.name());
+        if let Some(fix) = fix {
+            text += &format!("{:23}fix: {fix}\n", "");
+        }
+    }
+    let count = |status: Verdict| findings.iter().filter(|finding| finding.status == status).count() as u64;
+    let summary = match (count(Verdict::Failed), count(Verdict::Warning)) {
+        (0, 0) => "No problems found".to_owned(),
+        (failed, warned) => {
+            format!("Found {} and {}", counted(failed, "failure", "failures"), counted(warned, "warning", "warnings"))
+        }
+    };
+    format!("{text}\n{summary}.\n")
+}

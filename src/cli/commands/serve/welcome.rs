@@ -1,0 +1,205 @@
+//! The end of a start of `serve`: the signup mode, the first account, and the message with the next commands.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::Serialize;
+use url::Url;
+
+use super::certificate::OwnCertificate;
+use super::folder::{Folder, SECRET, remove_marker};
+use crate::error::CliError;
+use crate::output::Output;
+use ringmaster_client::{Directory, Limits};
+use ringmaster_config::{BaseUrl, DirectoryConfig};
+use ringmaster_directory::node::Node;
+use ringmaster_domain::terms::SignupMode;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::shell::{quote, quote_path};
+use ringmaster_protocol::accounts::Signup;
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::secret::ClusterSecret;
+use ringmaster_protocol::setup::SetupCode;
+
+const ADMIN: &str = "admin";
+const POLL: Duration = Duration::from_millis(20);
+/// Between two attempts to change the policy.
+const RETRY: Duration = Duration::from_millis(200);
+/// The longest wait for a new address or a new file server to be recorded, which takes about a second. If it fails, the
+/// servers log why.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The start message.
+#[derive(Serialize)]
+struct Welcome {
+    url: String,
+    s3: Option<String>,
+    /// The CA that clients must trust, if the certificate is the cluster's own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ca_file: Option<PathBuf>,
+    /// The value of `--join` on other machines.
+    join: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    username: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    password: Option<String>,
+    signup_mode: Option<&'static str>,
+}
+
+pub(super) async fn wait_for_logins(node: &Node) {
+    while !node.accepts_logins() {
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Whether the cluster still lists this node at an earlier address. It gives that to logins, file servers and joining machines.
+pub(super) fn has_moved(config: &DirectoryConfig, node: &Node) -> bool {
+    node.url().is_some_and(|recorded| recorded != config.node.advertise().as_str())
+}
+
+pub(super) async fn wait_for_address(config: &DirectoryConfig, node: &Node) {
+    let recorded = async {
+        while has_moved(config, node) {
+            tokio::time::sleep(POLL).await;
+        }
+    };
+    drop(tokio::time::timeout(SETTLE_TIMEOUT, recorded).await);
+}
+
+/// Requires invitations when a folder first listens on a network, unless an admin has chosen a signup mode.
+pub(super) async fn restrict_signups(folder: &Folder, config: &DirectoryConfig, node: &Node) -> Result<(), CliError> {
+    if !is_newly_exposed(folder, config) {
+        return Ok(());
+    }
+    // Without a leader nobody can sign up either.
+    while let Err(error) = node.default_to_invitations().await {
+        tracing::debug!(?error, "the signup mode is not set yet");
+        tokio::time::sleep(RETRY).await;
+    }
+    remove_marker(&folder.local_only())
+}
+
+pub(super) fn is_newly_exposed(folder: &Folder, config: &DirectoryConfig) -> bool {
+    !is_local(config) && folder.local_only().exists()
+}
+
+fn is_local(config: &DirectoryConfig) -> bool {
+    config.node.listen.ip().to_canonical().is_loopback()
+}
+
+/// Creates the first account if there is none, and prints the start message.
+pub(super) async fn print(
+    folder: &Folder,
+    (config, node): (&DirectoryConfig, &Node),
+    secret: &ClusterSecret,
+    own: Option<&OwnCertificate>,
+    out: &Output,
+) -> Result<(), CliError> {
+    let url = config.node.advertise().as_str().to_owned();
+    let registered = async {
+        while folder.unclaimed().exists() && !node.has_file_server().await {
+            tokio::time::sleep(POLL).await;
+        }
+    };
+    drop(tokio::time::timeout(SETTLE_TIMEOUT, registered).await);
+    let ca_file = own.map(OwnCertificate::authority);
+    let password = claim(&folder.unclaimed(), secret, &url, ca_file.as_deref()).await?;
+    let welcome = Welcome {
+        url,
+        s3: s3_url(config),
+        ca_file,
+        join: config.node.peer_advertise().as_str().to_owned(),
+        username: password.as_ref().map(|_| ADMIN),
+        password,
+        signup_mode: node.signup_mode().await.ok().map(|mode| match mode {
+            SignupMode::Open => "open",
+            SignupMode::Invite => "invite",
+            SignupMode::Closed => "closed",
+        }),
+    };
+    out.answer(&welcome, |welcome| describe(welcome, folder, config));
+    Ok(())
+}
+
+/// With the host name of the peer URL if both listen on the same address, because the certificate has only that name.
+fn s3_url(config: &DirectoryConfig) -> Option<String> {
+    let (listen, peer) = (config.s3.listen?, config.node.peer_advertise());
+    let url = BaseUrl::of(listen, config.tls().is_some()).as_str().to_owned();
+    let host = peer.as_str().trim_start_matches("https://").rsplit_once(':');
+    Some(match host.filter(|_| listen.ip() == config.node.peer_listen.ip()) {
+        Some((host, _)) => url.replace(&listen.to_string(), &format!("{host}:{}", listen.port())),
+        None => url,
+    })
+}
+
+fn describe(welcome: &Welcome, folder: &Folder, config: &DirectoryConfig) -> String {
+    let Welcome { url, .. } = welcome;
+    let mut text = format!("Ringmaster is running. Data folder: {}\n\n", folder.path().display());
+    let mut line = |label: &str, value: &str| text += &format!("{label:15}{value}\n");
+    line("Web page", url);
+    if let Some(password) = &welcome.password {
+        line("Username", ADMIN);
+        line("Password", password);
+        line("", "It is shown only once. Change it with: ringmaster passwd");
+    } else {
+        line("Lost password", &format!("ringmaster admin-reset {ADMIN} --config {}", quote_path(folder.directory())));
+    }
+    let trust = welcome.ca_file.as_ref().map(|file| format!(" --ca-file {}", quote_path(file))).unwrap_or_default();
+    line("Command line", &format!("ringmaster login {ADMIN} --url {}{trust}", quote(url)));
+    line("", "ringmaster status");
+    if welcome.ca_file.is_some() {
+        let note = "Issued by the cluster's own CA. Browsers warn once per machine; other clients need the CA file.";
+        line("Certificate", note);
+    }
+    line("WebDAV", &format!("{url}/dav/"));
+    if let Some(s3) = &welcome.s3 {
+        line("S3", s3);
+    }
+    line("", "WebDAV and S3 need an access key: ringmaster key create NAME");
+    if is_local(config) {
+        line("Network", "Only this machine can connect. To allow others, stop the server and run:");
+        line("", &format!("ringmaster serve {} --at ADDRESS", quote_path(folder.path())));
+    } else {
+        match welcome.signup_mode {
+            Some("open") => {
+                line("Signups", "Open to anyone who can reach this server. To require invitations, run:");
+                line("", "ringmaster policy set signup_mode=invite");
+            }
+            Some("invite") => line("Signups", "By invitation only. Invite a user with: ringmaster invite create"),
+            Some(_) => line("Signups", "Closed. Add a user with: ringmaster users add NAME"),
+            None => {}
+        }
+    }
+    if !config.node.peer_listen.ip().to_canonical().is_loopback() {
+        let (secret, join) = (config.cluster.secret_file.display(), quote(&welcome.join));
+        let insecure = if config.tls().is_none() { " --insecure" } else { "" };
+        line("Add a machine", &format!("Copy {secret} to it (mode 600), then run there:"));
+        line("", &format!("ringmaster serve DIR --at ADDRESS{insecure} --join {join} --secret-file {SECRET}"));
+    }
+    text + "\nPress Ctrl-C to stop. The same command starts it again.\n"
+}
+
+/// Returns the password of the account that this start has created.
+async fn claim(
+    marker: &Path,
+    secret: &ClusterSecret,
+    url: &str,
+    ca_file: Option<&Path>,
+) -> Result<Option<String>, CliError> {
+    if !marker.exists() {
+        return Ok(None);
+    }
+    let url: Url = url.parse().map_err(|error: url::ParseError| CliError::usage(error.to_string()))?;
+    let digits = format!("{:032x}", SharedClock::system().random_u128());
+    let password = [&digits[..5], &digits[5..10], &digits[10..15], &digits[15..20]].join("-");
+    let setup_code = Some(SetupCode::of(secret).to_string());
+    let signup = Signup { username: ADMIN.to_owned(), password: password.clone(), setup_code, invite: None };
+    let made = match Directory::with_authority(vec![url], None, Limits::default(), ca_file)?.signup(&signup).await {
+        Ok(_) => Some(password),
+        // By a start that ended before it could say so, or by somebody in a browser.
+        Err(error) if matches!(error.code(), Some(Code::AlreadyExists | Code::Forbidden)) => None,
+        Err(error) => return Err(error.into()),
+    };
+    remove_marker(marker)?;
+    Ok(made)
+}
