@@ -126,7 +126,7 @@ async fn a_link_has_so_many_downloads_at_all_nodes_together() {
         "{key}"
     );
     let shown = out(&cluster, Some(&bob), &["key", "ls"], 0);
-    assert!(shown.contains("3 of 3 times") && !shown.contains('\u{202e}'), "{shown}");
+    assert!(shown.contains("3 of 3 downloads") && !shown.contains('\u{202e}'), "{shown}");
 
     // One who presses the button twice is one visitor, before any answer has come.
     let asked = json!({"name": "one", "path": name, "permission": "read", "downloads": 1});
@@ -235,7 +235,7 @@ async fn what_strangers_share_waits_where_the_user_wants_it() {
     assert!(out(&cluster, Some(&ann), &["shares", "/b"], 0).contains("not accepted yet"));
     by_hand(&["shares", "--accept", &b]);
     by_hand(&["shares", "--decline", &c]);
-    assert!(out(&cluster, Some(&bob), &["shares", "--accept", &c], 1).contains("--waiting"));
+    assert!(out(&cluster, Some(&bob), &["shares", "--accept", &c], 1).contains("no pending share"));
     assert_eq!(cluster.read(&bob, 2, "/b&owner=ann").await.as_deref(), Ok(BYTES));
     assert_eq!(cluster.read(&bob, 2, "/c&owner=ann").await, Err(404));
     assert!(!out(&cluster, Some(&ann), &["shares", "/c"], 0).contains("bob"));

@@ -162,7 +162,7 @@ async fn keys_are_made_listed_and_revoked_by_hand() {
     assert!(["nightly", "/backup", "read", &key.access].iter().all(|told| shown.contains(told)), "{shown}");
     out(&cluster, Some(&bob), &["key", "revoke", &key.access], 0);
     let again = out(&cluster, Some(&bob), &["key", "revoke", &key.access], 1);
-    assert!(again.contains("key ls"), "{again}");
+    assert!(again.contains("no such access key"), "{again}");
     assert_eq!(key.get(&cluster, 0, "/list?path=/backup").await.0, 401);
 }
 
