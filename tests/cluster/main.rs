@@ -18,6 +18,7 @@ mod crash;
 mod dav;
 mod detection;
 mod extents;
+mod first_hour;
 mod floods;
 mod free_space;
 mod group_commit;

@@ -86,7 +86,10 @@ async fn alerts_and_the_dashboard_go_by_what_is_told() {
         }
     }
     for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
-        assert!(advice.contains(&format!("| `{alert}` |")), "docs/operate/monitoring.md does not say what to do about {alert}");
+        assert!(
+            advice.contains(&format!("| `{alert}` |")),
+            "docs/operate/monitoring.md does not say what to do about {alert}"
+        );
     }
 }
 

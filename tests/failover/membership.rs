@@ -91,7 +91,7 @@ async fn a_dead_node_is_replaced_under_a_new_id_and_its_own_is_refused() {
     report.expect_no_failed_request();
     // The new one can lead.
     let (code, said) = in_background(&cluster, &["cluster", "transfer", "4"]).await;
-    assert_eq!((code, said.trim()), (0, "node 4 leads"));
+    assert_eq!((code, said.trim()), (0, "node 4 is the leader"));
     until("node 4 is ready", async || {
         let ready = cluster.http.get(format!("{}/readyz", cluster.url(3))).send().await;
         ready.is_ok_and(|answer| answer.status().is_success())

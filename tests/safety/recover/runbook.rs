@@ -20,7 +20,8 @@ const EVERYTHING: &str = "Restore everything";
 
 /// The page's shell blocks, each with its heading.
 fn blocks() -> Vec<(String, String)> {
-    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/operate/recovery.md")).expect("the page");
+    let page =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/operate/recovery.md")).expect("the page");
     let (mut blocks, mut heading, mut lines) = (Vec::new(), "", page.lines());
     while let Some(line) = lines.next() {
         if line.starts_with('#') {
@@ -168,7 +169,8 @@ async fn everything_is_lost() {
     fs::rename(old.dir.path().join("backups"), new.dir.path().join("backups")).expect("the backups are moved");
     new.start_all();
     new.wait_ready().await;
-    until("the file server is admitted", async || new.servers[0].log_text().contains("registered with the cluster")).await;
+    until("the file server is admitted", async || new.servers[0].log_text().contains("registered with the cluster"))
+        .await;
     let listed = run(&new, &block(EVERYTHING, 0)).succeeded();
     assert!(listed.contains(": taken 20"), "{listed}");
     new.admin = new.log_in("admin").await;
