@@ -1,6 +1,8 @@
 //! Tickets of reads, for what a browser fetches by itself: downloads, images, sound and film. It sends no login token with
 //! those, and has no cookie.
 
+pub(super) mod selection;
+
 use axum::Json as Body;
 use axum::extract::FromRequestParts;
 use axum::http::HeaderValue;
@@ -9,7 +11,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::request::{Json, file_ref};
 use super::routing::holder;
-use super::{view, zip};
+use super::view;
 use crate::connection;
 use crate::error::{HttpError, HttpResult};
 use crate::http::state::ApiState;
@@ -52,7 +54,7 @@ pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpRe
     } else {
         if let Some(names) = &asked.names {
             let is_long = names.len() > MAX_PLAIN_NAMES_BYTES;
-            let short = if is_long { zip::shorten(&caller, &stat, names).await? } else { None };
+            let short = if is_long { selection::shorten(&caller, &stat, names).await? } else { None };
             say("names", short.as_ref().unwrap_or(names));
         }
         "/zip"

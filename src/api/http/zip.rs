@@ -5,7 +5,6 @@
 //! bytes come from its next copy where one fails; the download breaks off where the node dies, or a file cannot be read.
 
 mod names;
-mod selection;
 mod writer;
 
 use std::collections::HashSet;
@@ -19,6 +18,8 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 
 use super::request::{Query, file_ref};
+pub(super) use super::tickets::selection::name_of;
+use super::tickets::selection::{Entry, PAGE, PREFIX, expand};
 use super::tickets::{Reader, attachment};
 use crate::error::HttpResult;
 use ringmaster_directory::error::{ApiError, ApiResult};
@@ -35,10 +36,6 @@ use writer::Writer;
 
 /// Entries of one archive. What it says of each is held until its end.
 const MOST: usize = 50_000;
-/// Entries of one read.
-const PAGE: usize = 1000;
-/// The most entries of a directory that are listed to encode or decode a selection. All of them are held in memory.
-const MAX_LISTED: usize = 200_000;
 /// Bytes that are sent together, where there are as many.
 const TOGETHER: usize = 64 * 1024;
 
@@ -78,67 +75,6 @@ pub(super) async fn archive(
     Ok(response)
 }
 
-pub(super) fn name_of(stat: &Stat) -> &str {
-    stat.path.split_last().map_or("", |(_, name)| name)
-}
-
-/// A short equivalent of `names` for a URL. `None` if the directory has more than [`MAX_LISTED`] entries.
-pub(super) async fn shorten(caller: &Caller, directory: &Stat, names: &str) -> ApiResult<Option<String>> {
-    let Some(entries) = entries_by_id(caller, directory).await? else { return Ok(None) };
-    let mut wanted: HashSet<&str> = names.split('/').collect();
-    let selected: Vec<bool> = entries.iter().map(|entry| wanted.remove(entry.name.as_str())).collect();
-    if !wanted.is_empty() {
-        let detail = "a selected item is not in the directory: reload the listing and select again";
-        return Err(ApiError::new(Code::NotFound, detail));
-    }
-    Ok(Some(selection::encode(&ids_of(&entries), &selected)))
-}
-
-/// The entries that a result of [`shorten`] stands for, sorted by name.
-async fn expand(caller: &Caller, directory: &Stat, text: &str) -> ApiResult<Vec<Entry>> {
-    let stale = || ApiError::invalid("the selection does not match the directory any more: start the download again");
-    let entries = entries_by_id(caller, directory).await?.ok_or_else(stale)?;
-    let selected = selection::decode(text, &ids_of(&entries)).ok_or_else(stale)?;
-    let mut entries: Vec<Entry> =
-        entries.into_iter().zip(selected).filter_map(|(entry, is_selected)| is_selected.then_some(entry)).collect();
-    entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-    Ok(entries)
-}
-
-/// `None` if the directory has more than [`MAX_LISTED`] entries.
-async fn entries_by_id(caller: &Caller, directory: &Stat) -> ApiResult<Option<Vec<Entry>>> {
-    let (mut entries, mut cursor) = (Vec::new(), Some(None));
-    while let Some(from) = cursor {
-        let page = caller.list(FileRef::Id(directory.file_id), Paging { cursor: from, limit: PAGE }).await?;
-        entries.extend(page.stats.iter().map(Entry::of));
-        if entries.len() > MAX_LISTED {
-            return Ok(None);
-        }
-        cursor = page.next.map(Some);
-    }
-    entries.sort_unstable_by_key(|entry| entry.file_id.0);
-    Ok(Some(entries))
-}
-
-fn ids_of(entries: &[Entry]) -> Vec<FileId> {
-    entries.iter().map(|entry| entry.file_id).collect()
-}
-
-struct Entry {
-    file_id: FileId,
-    /// In the archive. That of a directory ends with `/`.
-    name: String,
-    is_directory: bool,
-    modified_at: WallTime,
-}
-
-impl Entry {
-    fn of(stat: &Stat) -> Self {
-        let (name, is_directory) = (name_of(stat).to_owned(), stat.content.is_none());
-        Self { file_id: stat.file_id, name, is_directory, modified_at: stat.modified_at }
-    }
-}
-
 /// Finds the entries of an archive.
 #[derive(Default)]
 struct Walk {
@@ -152,7 +88,7 @@ struct Walk {
 impl Walk {
     async fn over(caller: &Caller, directory: &Stat, names: Option<&str>) -> ApiResult<Vec<Entry>> {
         let mut walk = Self::default();
-        if let Some(text) = names.filter(|names| names.starts_with(selection::PREFIX)) {
+        if let Some(text) = names.filter(|names| names.starts_with(PREFIX)) {
             for entry in expand(caller, directory, text).await? {
                 walk.add(entry)?;
             }

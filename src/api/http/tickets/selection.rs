@@ -7,17 +7,91 @@
 //! The text is `./` and base64url of the digest and the lengths of alternating unselected and selected runs, in Elias gamma
 //! code. That takes at most 1.5 bits per entry. No list of names starts with `./`, so a node of an older release refuses it.
 
+use std::collections::HashSet;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 
-use ringmaster_domain::FileId;
+use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_directory::service::files::Paging;
+use ringmaster_domain::response::Stat;
+use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::{FileId, WallTime};
 use ringmaster_platform::hashing::sha256;
+use ringmaster_protocol::problem::Code;
 
-pub(super) const PREFIX: &str = "./";
+pub(crate) const PREFIX: &str = "./";
 const DIGEST_BYTES: usize = 12;
+/// Entries of one read.
+pub(crate) const PAGE: usize = 1000;
+/// The most entries of a directory that are listed to encode or decode a selection. All of them are held in memory.
+const MAX_LISTED: usize = 200_000;
+
+pub(crate) fn name_of(stat: &Stat) -> &str {
+    stat.path.split_last().map_or("", |(_, name)| name)
+}
+
+/// A short equivalent of `names` for a URL. `None` if the directory has more than [`MAX_LISTED`] entries.
+pub(crate) async fn shorten(caller: &Caller, directory: &Stat, names: &str) -> ApiResult<Option<String>> {
+    let Some(entries) = entries_by_id(caller, directory).await? else { return Ok(None) };
+    let mut wanted: HashSet<&str> = names.split('/').collect();
+    let selected: Vec<bool> = entries.iter().map(|entry| wanted.remove(entry.name.as_str())).collect();
+    if !wanted.is_empty() {
+        let detail = "a selected item is not in the directory: reload the listing and select again";
+        return Err(ApiError::new(Code::NotFound, detail));
+    }
+    Ok(Some(encode(&ids_of(&entries), &selected)))
+}
+
+/// The entries that a result of [`shorten`] stands for, sorted by name.
+pub(crate) async fn expand(caller: &Caller, directory: &Stat, text: &str) -> ApiResult<Vec<Entry>> {
+    let stale = || ApiError::invalid("the selection does not match the directory any more: start the download again");
+    let entries = entries_by_id(caller, directory).await?.ok_or_else(stale)?;
+    let selected = decode(text, &ids_of(&entries)).ok_or_else(stale)?;
+    let mut entries: Vec<Entry> =
+        entries.into_iter().zip(selected).filter_map(|(entry, is_selected)| is_selected.then_some(entry)).collect();
+    entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    Ok(entries)
+}
+
+/// `None` if the directory has more than [`MAX_LISTED`] entries.
+async fn entries_by_id(caller: &Caller, directory: &Stat) -> ApiResult<Option<Vec<Entry>>> {
+    let (mut entries, mut cursor) = (Vec::new(), Some(None));
+    while let Some(from) = cursor {
+        let page = caller.list(FileRef::Id(directory.file_id), Paging { cursor: from, limit: PAGE }).await?;
+        entries.extend(page.stats.iter().map(Entry::of));
+        if entries.len() > MAX_LISTED {
+            return Ok(None);
+        }
+        cursor = page.next.map(Some);
+    }
+    entries.sort_unstable_by_key(|entry| entry.file_id.0);
+    Ok(Some(entries))
+}
+
+fn ids_of(entries: &[Entry]) -> Vec<FileId> {
+    entries.iter().map(|entry| entry.file_id).collect()
+}
+
+/// A file or directory of an archive.
+pub(crate) struct Entry {
+    pub(crate) file_id: FileId,
+    /// In the archive. That of a directory ends with `/`.
+    pub(crate) name: String,
+    pub(crate) is_directory: bool,
+    pub(crate) modified_at: WallTime,
+}
+
+impl Entry {
+    pub(crate) fn of(stat: &Stat) -> Self {
+        let (name, is_directory) = (name_of(stat).to_owned(), stat.content.is_none());
+        Self { file_id: stat.file_id, name, is_directory, modified_at: stat.modified_at }
+    }
+}
 
 /// Encodes which of `ids` are `selected`. Both have one item per entry of the directory, in the order of the ids.
-pub(super) fn encode(ids: &[FileId], selected: &[bool]) -> String {
+fn encode(ids: &[FileId], selected: &[bool]) -> String {
     // The first run is an unselected one. It has one extra item, because the code has no zero.
     let flags: Vec<bool> = [false].into_iter().chain(selected.iter().copied()).collect();
     let mut bits = Vec::new();
@@ -34,7 +108,7 @@ pub(super) fn encode(ids: &[FileId], selected: &[bool]) -> String {
 }
 
 /// Which of `ids` the text selects. `None` if it is malformed, or if these are not the entries that were selected.
-pub(super) fn decode(text: &str, ids: &[FileId]) -> Option<Vec<bool>> {
+fn decode(text: &str, ids: &[FileId]) -> Option<Vec<bool>> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(text.strip_prefix(PREFIX)?).ok()?;
     let (expected, runs) = bytes.split_at_checked(DIGEST_BYTES)?;
     let mut bits = runs.iter().flat_map(|byte| (0..8).rev().map(move |bit| (byte >> bit) & 1 == 1));
