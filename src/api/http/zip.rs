@@ -28,7 +28,7 @@ use ringmaster_directory::service::files::{Paging, path_ref};
 use ringmaster_directory::transfer::download::Download;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::FileRef;
-use ringmaster_domain::{FileId, WallTime};
+use ringmaster_domain::FileId;
 use ringmaster_protocol::api::FileName;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::versions::ZipName;
