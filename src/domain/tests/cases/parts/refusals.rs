@@ -19,7 +19,7 @@ fn lists_that_cannot_be_completed() {
     refused(&cluster, &list_of(&[(1, least), (10_001, 1)]), "1 to 10000");
     refused(&cluster, &list_of(&[(1, least), (7, 1)]), "no part 7");
     refused(&cluster, &list_of(&[(4, least), (1, least)]), "out of order");
-    refused(&cluster, &list_of(&[(1, least), (1, least)]), "twice");
+    refused(&cluster, &list_of(&[(1, least), (1, least)]), "duplicate");
     refused(&cluster, &list_of(&[(1, least), (4, 5)]), "part 4 has the SHA-256");
     refused(&cluster, &list_of(&[(1, least), (2, least - 1), (4, least)]), "part 2 has 5242879 bytes");
     refused(&cluster, &list_of(&[(1, least), (3, 0)]), "part 3 is empty");
