@@ -1,7 +1,7 @@
 //! Chooses the cluster for a command that names none with `--url`, `RINGMASTER_URL` or a profile.
 //!
 //! The order is the last login, then a local `serve`. The cluster of `scripts/cluster` is the declared default of `--url`,
-//! and scripts rely on that, so it comes first whenever it is running and the command can use it.
+//! and scripts rely on that, so it comes first whenever the command can use it.
 
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
@@ -35,7 +35,8 @@ pub(super) fn choose(credential: Credential<'_>, logins: &[Login], listens: impl
     match credential {
         Credential::SavedLogin => {
             let has_local_login = unnamed.any(|login| login.is_default_for(&parse(LOCAL_CLUSTER)));
-            has_local_login.then(|| running(LOCAL_CLUSTER)).flatten().or(last)
+            // Also while that cluster is down: a script that is meant for it must not change another one.
+            has_local_login.then(|| parse(LOCAL_CLUSTER)).or(last)
         }
         // An unknown token says nothing about its cluster, so it does not go to that of the last login.
         Credential::Token(token) => match logins.iter().find(|login| login.token == token) {
@@ -49,6 +50,20 @@ pub(super) fn choose(credential: Credential<'_>, logins: &[Login], listens: impl
                 .or_else(|| running(LOCAL_SERVE))
         }
     }
+}
+
+/// The tokens to forget after a login without a URL went to `chosen`. It goes past the local cluster only if that is stopped,
+/// and a login to it would otherwise still take precedence over the new one.
+pub(super) fn superseded<'a>(chosen: &[Url], logins: &'a [Login]) -> Vec<&'a str> {
+    let local = parse(LOCAL_CLUSTER);
+    let is_superseded = |login: &&Login| !chosen.iter().any(|url| local.contains(url)) && login.is_default_for(&local);
+    logins.iter().filter(is_superseded).map(|login| login.token.as_str()).collect()
+}
+
+/// Whether a password for `chosen` could instead be meant for a local `serve`.
+pub(super) fn is_ambiguous(chosen: &[Url], listens: impl Fn(&Url) -> bool) -> bool {
+    let serve = parse(LOCAL_SERVE);
+    chosen != parse(LOCAL_CLUSTER) && !chosen.contains(&serve[0]) && listens(&serve[0])
 }
 
 /// Whether a process accepts connections at a loopback URL. Nothing is sent to it.
@@ -105,8 +120,22 @@ mod tests {
             expect(credential, &logins, &[3043, 7400], Some(LOCAL_CLUSTER));
         }
         expect(Credential::SavedLogin, &logins[..1], &[7400], Some(LOCAL_CLUSTER));
-        expect(Credential::SavedLogin, &logins, &[], Some(REMOTE));
+        expect(Credential::SavedLogin, &logins, &[], Some(LOCAL_CLUSTER));
         expect(Credential::SavedLogin, &logins[1..], &[3041], Some(REMOTE));
+    }
+
+    #[test]
+    fn a_login_past_the_stopped_local_cluster_replaces_the_login_to_it() {
+        let logins = [login(LOCAL_CLUSTER, "a"), login(REMOTE, "b")];
+        assert_eq!(superseded(&parse(LOCAL_SERVE), &logins), ["a"]);
+        assert!(superseded(&parse(LOCAL_CLUSTER), &logins).is_empty());
+    }
+
+    #[test]
+    fn a_password_is_not_sent_on_a_guess() {
+        assert!(is_ambiguous(&parse(REMOTE), |_| true));
+        assert!(!is_ambiguous(&parse(REMOTE), |_| false));
+        assert!(!is_ambiguous(&parse(LOCAL_SERVE), |_| true) && !is_ambiguous(&parse(LOCAL_CLUSTER), |_| true));
     }
 
     #[test]

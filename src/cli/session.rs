@@ -187,7 +187,7 @@ impl Session {
     /// Chooses the cluster if the user has named none.
     ///
     /// # Errors
-    /// When a command that needs no saved login finds no server.
+    /// When a command that needs no saved login finds no server, or two.
     fn choose_urls(&self, credential: Credential<'_>) -> Result<(), CliError> {
         if self.has_urls() {
             return Ok(());
@@ -197,6 +197,18 @@ impl Session {
         let started = Instant::now();
         loop {
             if let Some(urls) = default_url::choose(credential, &logins, default_url::listens) {
+                let first = urls.first().map_or("", |url| url.as_str().trim_end_matches('/'));
+                let has_several = logins.iter().filter(|login| login.profile.is_none()).count() > 1;
+                match credential {
+                    Credential::Anonymous if default_url::is_ambiguous(&urls, default_url::listens) => {
+                        let both = format!("your last login was to {first}, but a server also runs at {LOCAL_SERVE}");
+                        return Err(CliError::usage(both).hint("choose one with --url"));
+                    }
+                    Credential::SavedLogin if has_several && self.out.shows_progress() => {
+                        Output::note(format!("note: using {first}; choose another login with --url or RINGMASTER_URL"));
+                    }
+                    _ => {}
+                }
                 self.default_to(urls);
                 return Ok(());
             }

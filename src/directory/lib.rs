@@ -196,6 +196,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
         lookout: lookout.clone(),
         kept_blobs: Arc::new(BlobCache::new(config.storage.file_cache, &metrics)),
         joining: tokio::sync::Semaphore::new(node::MOST_JOINING),
+        open_signups_paused: false.into(),
         counters: Counters::new(&metrics),
         progress,
         latest_servers: ServerListCache::default(),

@@ -67,6 +67,8 @@ pub struct Node {
     pub(super) lookout: Arc<HealthMonitor>,
     /// Machines that ask to be let in.
     pub joining: Semaphore,
+    /// Set while `serve` is about to require invitations.
+    pub(crate) open_signups_paused: std::sync::atomic::AtomicBool,
     pub(super) metrics: Metrics,
     pub(super) counters: Counters,
     pub(super) progress: Arc<Progress>,

@@ -124,7 +124,7 @@ async fn a_dead_server_is_seen() {
     assert_eq!((&hidden["copies"], &hidden["path"], &hidden["owner"]), (&json!(1), &Value::Null, &Value::Null));
     assert_eq!(cluster.metric(node, "ringmaster_under_replicated_files").await, 1);
     let shown = out(&cluster, &["ring", "status"], 0);
-    assert!(shown.contains("down since ") && shown.contains("1 copies to rebuild"), "{shown}");
+    assert!(shown.contains("down since ") && shown.contains("1 copy to rebuild"), "{shown}");
     assert!(shown.contains("1 file is under-replicated") && shown.contains("admin:/a"), "{shown}");
 }
 

@@ -362,7 +362,8 @@ async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
         let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
         for refused in [verify(&dir).await, restore(&dir, &new).await] {
             assert_eq!(refused.code, Some(1), "{name}: {}", refused.err);
-            let told = refused.err.contains("damaged") || refused.err.contains("refers to an index that does not exist");
+            let told =
+                refused.err.contains("damaged") || refused.err.contains("refers to an index that does not exist");
             assert!(refused.err.contains(name) && told, "{name}: {}", refused.err);
         }
         flip(path, at);

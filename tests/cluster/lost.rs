@@ -173,7 +173,10 @@ async fn every_file_that_is_lost_is_counted_and_named() {
         assert_eq!((&partly.out["swept"]["indexes"], indexes()), (&json!(swept), 2), "{}", partly.out);
     }
     let (code, told, _) = words(&cluster, &args).await;
-    assert!(code == Some(0) && told.contains("missing:   105 files") && told.contains("1 of them incomplete"), "{told}");
+    assert!(
+        code == Some(0) && told.contains("missing:   105 files") && told.contains("1 of them incomplete"),
+        "{told}"
+    );
     cluster.servers.iter_mut().for_each(Process::start);
     cluster.wait_for_servers(2).await;
     let whole = cli(&cluster, &["backup", text(&dir), "--prune", "1"]).await;

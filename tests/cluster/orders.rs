@@ -50,7 +50,10 @@ async fn an_order_says_what_holds_it_up_and_the_status_does_until_it_is_done() {
     assert!(server(&cluster, 1).await["held_up"].is_null());
 
     let (code, text) = run(&cluster, &["policy", "set", "copies=3"]);
-    assert!(code == Some(0) && text.contains("blocked: 2 file servers accept files, but the policy requires 3"), "{text}");
+    assert!(
+        code == Some(0) && text.contains("blocked: 2 file servers accept files, but the policy requires 3"),
+        "{text}"
+    );
     assert!(run(&cluster, &["policy", "show"]).1.contains("blocked: 2 file servers accept files"));
     assert!(run(&cluster, &["ring", "status"]).1.contains("blocked"));
 

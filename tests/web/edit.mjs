@@ -194,6 +194,7 @@ tell(async (page, browser) => {
   step('a save keeps line endings, the byte order mark, the media type and properties');
   const formats = [
     ['windows.csv', '\ufeffa\r\nb\r\n', 'a\nnew\nb\n', '\ufeffa\r\nnew\r\nb\r\n'],
+    ['stray.txt', 'a\rb\nc\nd\n', 'a\n\nb\nc\nd\n', 'a\r\rb\nc\nd\n'],
     ['mac.txt', 'a\rb', 'a\nb\nc', 'a\rb\rc'],
     ['mixed.txt', 'a\r\nb\nc\r\nd\ne\n', 'new\na\nc\nd\ne\n', 'new\na\r\nc\r\nd\ne\n'],
   ];

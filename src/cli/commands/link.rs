@@ -111,13 +111,15 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         Action::Create(file) => {
             let is_bare_word = args.operand.is_none() && args.first.is_some_and(|word| !word.contains(['/', ':']));
             let created = create(&directory, &file, args.options, session).await;
-            created.map_err(|error| if is_bare_word && error.is(Code::NotFound) { error.hint(FORMS) } else { error })?;
+            created
+                .map_err(|error| if is_bare_word && error.is(Code::NotFound) { error.hint(FORMS) } else { error })?;
         }
         Action::List(file) => {
-            let links = directory.links(file.as_ref().map(Remote::name).as_ref()).await.map_err(|error| match &file {
-                Some(file) => CliError::from(error).about(file),
-                None => error.into(),
-            })?;
+            let links =
+                directory.links(file.as_ref().map(Remote::name).as_ref()).await.map_err(|error| match &file {
+                    Some(file) => CliError::from(error).about(file),
+                    None => error.into(),
+                })?;
             let base = directory.public_url().await?;
             session.out.answer(&links, |links| describe(&links.links, &base));
         }

@@ -38,6 +38,7 @@ pub(super) fn anonymous(session: &Session, action: &str) -> Result<Directory, Cl
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+    let is_named = session.has_urls();
     let directory = anonymous(session, "logging in to")?;
     let file = CredentialsFile::of_user()?;
     file.must_be_usable()?;
@@ -67,6 +68,11 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         // Nobody would have this session's token.
         drop(tokio::time::timeout(LEAVE_TIMEOUT, directory.logout()).await);
         return Err(error);
+    }
+    if !is_named && session.profile().is_none() {
+        for token in crate::default_url::superseded(session.urls(), &file.all()?) {
+            file.forget(token)?;
+        }
     }
     if args.print_token {
         session.out.answer(&login, |login| format!("{}\n", login.token));

@@ -27,7 +27,7 @@ pub(super) fn run(args: &Args, session: &Session) -> Result<(), CliError> {
         return Err(CliError::usage(format!(
             "releasing {file} permanently deletes the copies in its unreadable parts"
         ))
-        .hint("check with `ringmaster ring status` that no file lacks copies, then repeat the command with --yes"));
+        .hint("check with `ringmaster ring status` that all files are fully replicated, then repeat the command with --yes"));
     }
     session.out.done(&serde_json::json!({ "requested": file }), |_| {
         format!("Requested the release of {file}. The file server logs the result.\n")

@@ -230,7 +230,7 @@ fn notes(server: &ServerInfo) -> String {
     if server.drained {
         notes.push("empty: safe to stop".to_owned());
     } else if server.moving > 0 && server.state == ServerState::Down {
-        notes.push(format!("{} copies to rebuild", server.moving));
+        notes.push(format!("{} to rebuild", counted(server.moving, "copy", "copies")));
     } else if server.moving > 0 {
         notes.push(format!("{} copies to move", server.moving));
     }

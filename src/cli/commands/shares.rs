@@ -74,12 +74,13 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         return Ok(());
     }
     if let Some(file) = args.listed.or(args.file) {
-        let shares = directory.shares(&file.name()).await.map_err(|error| match CliError::from(error).about(&file) {
-            error if may_mean_listing && error.is(Code::NotFound) => {
-                error.hint("`ringmaster shares` without an argument lists what is shared with you")
-            }
-            error => error,
-        })?;
+        let shares =
+            directory.shares(&file.name()).await.map_err(|error| match CliError::from(error).about(&file) {
+                error if may_mean_listing && error.is(Code::NotFound) => {
+                    error.hint("`ringmaster shares` without an argument lists what is shared with you")
+                }
+                error => error,
+            })?;
         let links = link::list(&directory, Some(&file.name())).await.map_err(|error| error.about(&file))?;
         let base = directory.public_url().await?;
         if shares.shares.is_empty() && links.is_empty() && session.out.shows_progress() {

@@ -4,6 +4,7 @@
 mod accounts;
 mod attributes;
 mod describe;
+mod destination;
 mod groups;
 mod hold;
 mod identity_claims;
@@ -25,6 +26,7 @@ pub(crate) use accounts::{
 };
 pub(crate) use attributes::{check_attributes, check_described, check_folder, check_part_attributes};
 pub(crate) use describe::Describer;
+pub(crate) use destination::place;
 pub(crate) use groups::{
     MAX_GROUP_GRANTS, MAX_GROUPS, MAX_GROUPS_OF_USER, MAX_MEMBERS, check_group_name, check_name_is_free, group_of,
     managed_group, manages,
@@ -49,7 +51,7 @@ pub(crate) use receiver::{Receiver, waits_for_answer};
 pub(crate) use retention::{Retained, check_more_retention, check_retention, retained, retaining};
 pub(crate) use scope::{check_by_key, scope_of, standing_key, standing_session};
 pub(crate) use share::{Grantee, shareable, user_called};
-pub(crate) use spot::{Found, Spot, check_absent, check_depth, directory_there, look, place, place_at, spot, spot_in};
+pub(crate) use spot::{Found, Spot, check_absent, check_depth, directory_there, look, place_at, spot, spot_in};
 pub(crate) use upload_link::upload_link_room;
 pub(crate) use uploads::{is_in_reach, known_stream, known_upload};
 

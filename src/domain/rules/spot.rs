@@ -83,22 +83,7 @@ pub(crate) fn spot_in(store: &dyn ReadStore, owner: &User, at: &PathRef) -> Resu
     look_in(store, owner.user_id, owner, at)?.free()
 }
 
-/// The place for a file: a free path, or the existing file if `replace` allows that. An upload link always gets a free name.
-pub(crate) fn place(
-    store: &dyn ReadStore,
-    user: UserId,
-    at: &PathRef,
-    replace: Option<&Replace>,
-    shown: &[LockProof],
-) -> Result<Found, Stop> {
-    let found = match store.scope().filter(|scope| scope.upload_only) {
-        Some(scope) => Found::Nothing(super::upload_link::free_spot(store, scope, at)?),
-        None => look(store, user, at)?,
-    };
-    place_at(store, user, found, replace, shown)
-}
-
-/// The same where somebody has looked.
+/// The place for a file at a path that was looked up: the free path, or the existing file if `replace` allows that.
 pub(crate) fn place_at(
     store: &dyn ReadStore,
     user: UserId,

@@ -105,7 +105,8 @@ async fn codes_keys_and_links_come_with_their_next_step() {
 
     let upload = async || cluster.http.put(format!("{inbox}/a.txt")).body("abc").send().await.expect("a response");
     assert_eq!(upload().await.status(), 201);
-    for listing in [run("link --list", 0), run("link --list /inbox", 0), run("link list /inbox", 0), run("key list", 0)] {
+    for listing in [run("link --list", 0), run("link --list /inbox", 0), run("link list /inbox", 0), run("key list", 0)]
+    {
         assert!(listing.contains("upload only, 1 of 2 files, 3 B of 1.0 MiB"), "{listing}");
     }
     for line in [

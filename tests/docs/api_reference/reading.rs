@@ -46,9 +46,7 @@ pub(crate) struct Row {
 /// The calls of the page. Those of users read `call | who | K | does`, those between the parts `call | of | is for`.
 pub(crate) fn page() -> Vec<Row> {
     let page = source("docs/use/http-api.md");
-    let (open, internal) = page
-        .split_once("\n## Internal calls\n")
-        .expect("the page has the calls between the parts");
+    let (open, internal) = page.split_once("\n## Internal calls\n").expect("the page has the calls between the parts");
     let mut rows = Vec::new();
     for (text, is_internal) in [(open, false), (internal, true)] {
         for cells in cells(text) {

@@ -54,7 +54,8 @@ async fn the_second_of_two_machines_is_recovered_with_the_files() {
     std::fs::write(home.join("file"), "content").expect("it is written");
     succeed("login admin");
     succeed("put file /file");
-    until("the file has two copies", async || run("status").stdout.starts_with(b"Healthy: every file has 2 copies")).await;
+    until("the file has two copies", async || run("status").stdout.starts_with(b"Healthy: every file has 2 copies"))
+        .await;
     // The read waits until the learner has applied the write.
     assert_eq!(succeed("cat /file"), "content");
 

@@ -41,7 +41,9 @@ pub(super) async fn ask(session: &Session, at: &Url, ring: &KeyRing) -> Result<M
         }
         if started.elapsed() > REFUSED {
             return Err(CliError::unavailable(format!("cannot join: the cluster's nodes do not respond at {listed}"))
-                .hint("start them with an --at address that this machine can reach, and open their ports in the firewall"));
+                .hint(
+                    "start them with an --at address that this machine can reach, and open their ports in the firewall",
+                ));
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -53,6 +53,8 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
         match restoring::run(&backup, &args, &folder, (config, file_server, pass), session).await? {}
     }
     let (running, node) = start_directory(config.clone()).await.map_err(|error| failed(&error))?;
+    // The client port is open before the policy requires invitations.
+    node.pause_open_signups(welcome::is_newly_exposed(&folder, &config));
     index.mark();
     let mut forming = Box::pin(async {
         joining::join(session, &folder, &config, &ring).await?;
@@ -60,12 +62,12 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
             welcome::wait_for_logins(&node).await;
         }
         welcome::restrict_signups(&folder, &config, &node).await?;
+        node.pause_open_signups(false);
         welcome::wait_for_address(&config, &node).await;
         Ok::<(), CliError>(())
     });
-    // A file server that starts before the cluster has formed, or knows the new address, logs failed calls. And the
-    // client port is open already, so a restriction of signups must not wait for the file server.
-    let waits = is_first_start || welcome::has_moved(&config, &node) || welcome::is_newly_exposed(&folder, &config);
+    // A file server that starts before the cluster has formed, or knows the new address, logs failed calls.
+    let waits = is_first_start || welcome::has_moved(&config, &node);
     let formed = if waits { tokio::time::timeout(FIRST_START_WAIT, &mut forming).await.ok() } else { None };
     // Whoever has the secret may tell the cluster of another key: after a theft this server believes the one before.
     let pass = pass(secret, ringmaster_fileserver::uuid_of(&file_server.server.data_dir)?)?;

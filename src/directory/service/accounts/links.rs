@@ -54,7 +54,7 @@ fn leads_to(link: &KeyStat, item: &Stat) -> bool {
 impl Caller {
     /// The caller's links, the newest first; with `of`, those to that item and those that expose it.
     ///
-    /// Showing the secrets again grants nothing, because a login session can create an equal link at any time.
+    /// The secrets are shown again because a login session could create an equal link at any time.
     ///
     /// # Errors
     /// For an access key, and when `of` does not exist.

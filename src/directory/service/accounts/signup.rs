@@ -42,6 +42,9 @@ pub async fn sign_up(node: &App, asked: Signup, by: &Connection, key: Option<&st
     }
     let retry = if again { Some(node.guesses.begin(&username, block(by), Instant::now())?) } else { None };
     let password_hash = node.passwords.hash(password, node.clock.random(), Standing::Stranger).await?;
+    if by_right == Admission::Open && node.open_signups_paused.load(std::sync::atomic::Ordering::SeqCst) {
+        return Err(ApiError::new(Code::Overloaded, "the server is still starting: try again in a moment"));
+    }
     let command = Command::Enroll(command::Enroll { username, password_hash, by: by_right });
     let result = node.propose(Proposal { operation: Some(operation), key: None, session: None, command }).await;
     if let Some(retry) = retry {

@@ -1,5 +1,7 @@
 //! What `ringmaster serve` does with its own node before an admin is there to do it.
 
+use std::sync::atomic::Ordering;
+
 use crate::Directory;
 use crate::error::ApiResult;
 use crate::node::{App, Node};
@@ -31,6 +33,11 @@ impl Node {
     /// When the state cannot be read.
     pub async fn signup_mode(&self) -> ApiResult<SignupMode> {
         Ok(self.handle().read_local(|store| query::policy(store)).await?.signup())
+    }
+
+    /// While paused, this node refuses signups without an invitation or setup code, whatever the policy says.
+    pub fn pause_open_signups(&self, paused: bool) {
+        self.open_signups_paused.store(paused, Ordering::SeqCst);
     }
 
     /// Requires invitations for signups, unless an admin has chosen a mode.

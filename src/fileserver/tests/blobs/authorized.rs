@@ -156,7 +156,10 @@ async fn only_directory_nodes_and_file_servers_are_answered() {
     // The other way round: another server at the address is not believed.
     let elsewhere = ServerAddress { uuid: ServerUuid(1), ..it.at() };
     let error = put(&it.blobs, &elsewhere, BlobId(9), b"x").await.expect_err("it is another server");
-    assert!(matches!(&error, BlobError::Unreachable { cause, .. } if cause.contains("the address belongs to")), "{error:?}");
+    assert!(
+        matches!(&error, BlobError::Unreachable { cause, .. } if cause.contains("the address belongs to")),
+        "{error:?}"
+    );
 }
 
 async fn call(http: &reqwest::Client, url: &str, method: Method, capability: Option<String>) -> reqwest::Response {

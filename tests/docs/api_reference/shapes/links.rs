@@ -1,6 +1,8 @@
 //! The shapes of public links and given shares. The types are non-exhaustive, so the values are read from JSON.
 
-use ringmaster_protocol::links::{GivenShare, GivenShares, LinkInfo, Links, MakeUploadLink, UploadLimits, UploadReceipt};
+use ringmaster_protocol::links::{
+    GivenShare, GivenShares, LinkInfo, Links, MakeUploadLink, UploadLimits, UploadReceipt,
+};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

@@ -39,7 +39,14 @@ export function encode(text, original) {
   const [usual] = ['\n', '\r\n', '\r'].sort((a, b) => count(b) - count(a));
   const kept = count(usual) === original.endings.length ? [] : keptEndings(text, original);
   let line = 0;
-  return new TextEncoder().encode((original.hasBom ? BOM : '') + text.replace(/\n/g, () => kept[line++] ?? usual));
+  let previous = '';
+  const ending = (/** @type {string} */ _, /** @type {number} */ at) => {
+    const wanted = kept[line++] ?? usual;
+    // A CR directly followed by an LF would be read as one line ending.
+    previous = previous === '\r' && wanted === '\n' && text[at - 1] === '\n' ? '\r' : wanted;
+    return previous;
+  };
+  return new TextEncoder().encode((original.hasBom ? BOM : '') + text.replace(/\n/g, ending));
 }
 
 /**

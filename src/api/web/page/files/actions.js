@@ -34,8 +34,19 @@ export async function each(entries, work, atOnce = AT_ONCE) {
 const what = (entries) => ({ count: entries.length, name: nameOf(entries[0]?.path ?? '') });
 
 export async function remove(entries) {
-  const retention = await get('/retention', { file_id: entries[0].file_id }, { patience: 0 }).catch(() => null);
-  const done = await each(entries, ({ file_id }) => post('/delete', { file_id, recursive: true }));
+  // Files share the retention of their folder. Search results come from several, and a folder may set its own.
+  const retentions = new Map();
+  const erased = new Set();
+  const deleted = await each(entries, async (entry) => {
+    const { file_id } = entry;
+    const folder = entry.kind === 'directory' ? entry.path : above(entry.path);
+    if (!retentions.has(folder)) retentions.set(folder, get('/retention', { file_id }, { patience: 0 }).catch(() => null));
+    const retention = await retentions.get(folder);
+    await post('/delete', { file_id, recursive: true });
+    if (retention?.effective.trash_ms === 0) erased.add(entry);
+  });
+  const done = deleted.filter((entry) => !erased.has(entry));
+  if (erased.size > 0) tell(say('files.deleted.noTrash', what([...erased])));
   if (done.length === 0) return;
   const back = async () => {
     await each(done, (entry) =>
@@ -46,8 +57,7 @@ export async function remove(entries) {
       }),
     );
   };
-  if (retention?.effective.trash_ms === 0) tell(say('files.deleted.noTrash', what(done)));
-  else if (done[0].permission === 'owner') tell(say('files.deleted', what(done)), back);
+  if (done[0].permission === 'owner') tell(say('files.deleted', what(done)), back);
   else tell(say('files.deleted.shared', { ...what(done), owner: done[0].owner }));
 }
 
