@@ -9,8 +9,8 @@ ROOT = Path(__file__).resolve().parents[2]
 PREFIXES = ("licen", "copying", "notice", "unlicense")
 
 
-def cargo(*arguments: str) -> str:
-    return subprocess.run(["cargo", *arguments, "--locked"], cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
+def output(command: str) -> str:
+    return subprocess.check_output(command.split(), cwd=ROOT, text=True)
 
 
 def licence_files(crate: Path) -> list[Path]:
@@ -20,11 +20,13 @@ def licence_files(crate: Path) -> list[Path]:
 
 
 def main() -> None:
-    tree = cargo("tree", "--package", "ringmaster", "--edges", "normal,no-proc-macro", "--prefix", "none")
+    tree = output("cargo tree --locked --package ringmaster --edges normal,no-proc-macro --prefix none")
+    host = output("rustc --print host-tuple")
+    metadata = json.loads(output(f"cargo metadata --locked --format-version 1 --filter-platform {host}"))
     linked = {" ".join(line.split()[:2]) for line in tree.splitlines()}
     users: defaultdict[str, list[str]] = defaultdict(list)
     print("Ringmaster contains the following software. The licence texts follow the list.\n")
-    for package in json.loads(cargo("metadata", "--format-version", "1", "--filter-platform", "host-tuple"))["packages"]:
+    for package in metadata["packages"]:
         name = f"{package['name']} v{package['version']}"
         if package["source"] and name in linked:
             print(f"{name}: {package['license']}")

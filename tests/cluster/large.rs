@@ -200,7 +200,8 @@ async fn uploads_are_listed_finished_and_given_up() {
     let (first, second) = (begin("/a/first").await, begin("/second").await);
     let listed = out(&cluster, &["uploads"], 0);
     let line = |id: &str| listed.lines().find(|line| line.starts_with(id)).unwrap_or_else(|| panic!("{id}: {listed}"));
-    assert!(line(&first).ends_with("/a/first") && line(&second).contains(" 0   5 "), "{listed}");
+    let sizes: Vec<_> = line(&second).split_whitespace().skip(1).take(2).collect();
+    assert!(line(&first).ends_with("/a/first") && sizes == ["0", "5"], "{listed}");
     assert!(out(&cluster, &["uploads", "finish", &first], 1).contains("is incomplete"));
 
     let url = format!("{}/uploads/{first}", cluster.url(2));
