@@ -90,17 +90,27 @@ fn fill(change: &Change<'_>, extent: &Extent, slots: &[Slot]) -> Result<Option<V
     Ok(shaped.then_some(replicas))
 }
 
-/// No change leaves fewer copies that count than there were, or than the policy asks for; and where none would
-/// count, each one named may be the last that there is, and stays named. Nor does one leave more on servers that stay
-/// than the policy asks for: it was made before `copies` was lowered, and the walk for that may have passed.
+/// Whether the change is acceptable now, which may be long after it was planned:
+///
+/// - It leaves at least as many healthy copies as there were, or as the policy asks for.
+/// - If no copy is healthy, it drops none, because any of them may be the last.
+/// - It leaves no more copies on servers that stay than the policy asks for. `copies` may have been lowered, and the sweep
+///   for that may have passed.
+/// - From schema 2, it puts a copy on a draining server only to gain one. That server may already be reported as empty.
 fn is_safe(change: &Change<'_>, old: &[Replica], new: &[Replica]) -> Result<bool, Fault> {
     let before = change.counted(old)?;
     let drops = old.iter().any(|old| new.iter().all(|new| !same_copy(old, new)));
     let (mut after, mut staying) = (0, 0);
+    let mut refills = false;
     for replica in new {
         let server = tables::server(change.store, replica.server_id)?.filter(|server| server.counts(replica));
         after += usize::from(server.is_some());
-        staying += usize::from(server.is_some_and(|server| server.state == ServerState::Up));
+        let state = server.map(|server| server.state);
+        staying += usize::from(state == Some(ServerState::Up));
+        refills |= state == Some(ServerState::Draining) && old.iter().all(|old| old.server_id != replica.server_id);
+    }
+    if refills && after <= before && tables::schema(change.store)? >= Some(Schema::SECOND) {
+        return Ok(false);
     }
     let wanted = change.wanted_copies();
     Ok(after >= before.min(wanted) && staying <= wanted && (after > 0 || !drops))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ringmaster_domain::plan::{ClusterView, Observed, Task, mend, plan};
-use ringmaster_domain::terms::{NewContent, Receipt};
+use ringmaster_domain::terms::{NewContent, NewHome, Receipt, Slot};
 use ringmaster_domain::{CopyId, Epoch, ExtentAt, PolicyAsked, RejectionKind, ServerId, ServerUuid, command, query};
 
 use crate::cases::cluster::{ADA, Cluster, at};
@@ -80,6 +80,19 @@ fn repair_extent(cluster: &mut Cluster, at: ExtentAt) {
     let Some(needs) = mend(&cluster.store, &view, at, &extent, None).expect("no fault") else { return };
     let made: Vec<_> = needs.targets.iter().take(needs.missing).map(|id| receipt(cluster, *id)).collect();
     cluster.must(command::Rehome { changes: vec![needs.settle(&made).expect("a change")] }.into());
+}
+
+#[test]
+fn a_late_move_does_not_refill_a_drained_server() {
+    for (mut cluster, expected) in [(on(&["a", "b", "c"]), [1, 2]), (at_first_schema(&["a", "b", "c"]), [1, 3])] {
+        let at = write(&mut cluster, &[1, 2]).expect("it is stored");
+        let extent = query::extent(&cluster.store, at).expect("no fault").expect("it exists");
+        let slots = vec![Slot::Kept(ServerId(1)), Slot::Made(receipt(&cluster, ServerId(3)))];
+        cluster.must(command::Drain { server_id: ServerId(3) }.into());
+        let late = NewHome { at, blob_id: extent.blob_id, placement_rev: extent.placement_rev, slots };
+        cluster.must(command::Rehome { changes: vec![late] }.into());
+        assert_eq!(holders(&cluster, at), expected);
+    }
 }
 
 #[test]
