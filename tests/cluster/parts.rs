@@ -281,7 +281,7 @@ async fn what_is_wrong_with_parts_is_said() {
     }
     refused(cluster.put(admin, 1, &format!("/uploads/parts/{id}"), "abc", &[]).await, 400, "invalid_request", "part=");
     let wrong = ("Repr-Digest", "sha-256=:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=:");
-    refused(cluster.put(admin, 1, &at("1"), "abc", &[wrong]).await, 422, "checksum_mismatch", "digest");
+    refused(cluster.put(admin, 1, &at("1"), "abc", &[wrong]).await, 422, "checksum_mismatch", "declared checksum");
     refused(
         cluster.put(admin, 1, &at("1"), "abc", &[("Content-Encoding", "gzip")]).await,
         400,

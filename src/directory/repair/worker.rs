@@ -345,7 +345,7 @@ impl Worker {
     fn note(&self, mend: &ExtentRepair, what: &str, error: &BlobError) {
         self.node.note_blob_error(error);
         self.node.progress.failed.inc();
-        tracing::info!(extent = %mend.at, blob_id = %mend.blob_id, %error, "a copy could not be {what}");
+        tracing::info!(extent = %mend.at, blob_id = %mend.blob_id, %error, "the extent could not be {what}");
     }
 
     /// A source that turned out to be bad stops counting.

@@ -164,9 +164,9 @@ pub(crate) fn check_policy(policy: &Policy) -> Result<(), Stop> {
 /// How much may be kept, and for how long.
 pub(super) fn check_kept(versions: u32, versions_ms: u64, trash_ms: u64) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
-    require(versions <= MAX_VERSIONS, invalid, "versions_keep must be 0 (no old versions) to 100000")?;
+    require(versions <= MAX_VERSIONS, invalid, "versions_keep is out of range: use 0 (no old versions) to 100000")?;
     let bounded = [versions_ms, trash_ms].iter().all(|ms| *ms <= MAX_POLICY_MS);
-    require(bounded, invalid, "versions_ms and trash_ms must be 0 (no retention) to 10 years")
+    require(bounded, invalid, "versions_ms or trash_ms is out of range: use 0 (no retention) to 10 years")
 }
 
 /// What no receipt can mend.

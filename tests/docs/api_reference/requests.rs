@@ -87,7 +87,10 @@ fn of_accounts(shapes: &mut Shapes<'_>) {
     let (name, permission, expires_at) =
         ("backup".to_owned(), sharing::SharePermission::Write, some("2027-01-01T00:00:00Z"));
     let (inside, cursor, download) = (some("/a"), some("b"), some("a.zip"));
-    shapes.query("/link/{link}", "get", &keys::LinkQuery { path: inside, cursor, download });
+    let mut query = serde_json::json!(keys::LinkQuery { path: inside, cursor, download });
+    // The handler reads this one separately, because `LinkQuery` cannot gain fields.
+    query["raw"] = true.into();
+    shapes.query("/link/{link}", "get", &query);
     shapes.request(
         "MakeKey",
         &keys::MakeKey {
