@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use openraft::ChangeMembers;
+use openraft::async_runtime::watch::WatchReceiver;
 
 use super::super::membership::{MembershipChange, Obstacle};
 use super::membership::{Task, membership};
@@ -52,12 +53,23 @@ impl Task<'_> {
 
     /// Makes voters of those of `ids` that are learners, in one change.
     pub(super) async fn promote(&self, ids: impl IntoIterator<Item = u64>) -> Result<(), Obstacle> {
-        let ids: BTreeSet<u64> = ids.into_iter().filter(|id| !transfer::is_voter(self.raft, *id)).collect();
-        if ids.is_empty() {
+        let (voters, ids): (BTreeSet<u64>, BTreeSet<u64>) =
+            ids.into_iter().partition(|id| transfer::is_voter(self.raft, *id));
+        if ids.is_empty() && (voters.is_empty() || self.membership_is_final()) {
             return Ok(());
         }
+        // An election may have interrupted an earlier attempt. Its node is then listed as a voter, but the cluster still
+        // needs a quorum of the old voters. Adding no id completes that change.
         let vote = || self.raft.change_membership(ChangeMembers::AddVoterIds(ids.clone()), true);
         self.commit("promoting the node to a voter", vote).await
+    }
+
+    /// Whether the membership is committed and not joint.
+    fn membership_is_final(&self) -> bool {
+        let receiver = self.raft.metrics();
+        let metrics = receiver.borrow_watched();
+        metrics.membership_config == metrics.committed_membership_config
+            && metrics.membership_config.membership().get_joint_config().len() == 1
     }
 
     /// Promotes a ready learner if this leader is the only voter: `wanted`, or the most advanced one.
