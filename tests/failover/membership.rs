@@ -70,7 +70,7 @@ async fn a_dead_node_is_replaced_under_a_new_id_and_its_own_is_refused() {
     cluster.nodes[dead].start();
     assert_ne!(cluster.nodes[dead].wait_exit().await, Some(0));
     let told = cluster.nodes[dead].log_tail();
-    assert!(told.contains("must not rejoin under the same id") && told.contains("cluster remove"), "{told}");
+    assert!(told.contains("must not restart with its old id") && told.contains("cluster remove"), "{told}");
 
     let (code, said) = remove(&cluster, dead + 1).await;
     assert_eq!(code, 0, "{said}");

@@ -75,7 +75,7 @@ pub(crate) struct Args {
     /// normalization.
     ///
     /// Commas, backslashes, quotes and spaces are literal. If a pattern such as `cache,private` would protect a file
-    /// in another program's syntax, sync refuses to delete that file or to overwrite it locally. Write [,] for a comma
+    /// in another program's syntax, sync refuses to delete that file or to overwrite it locally. Write `[,]` for a comma
     /// in a name.
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<Exclude>,
