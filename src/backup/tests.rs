@@ -118,7 +118,7 @@ fn a_folder_with_other_things_in_it_is_left_alone() {
     assert!(dir.path().join("tmp/precious").is_file());
     fs::write(dir.path().join("photo.jpg"), "x").expect("it is written");
     let error = Folder::create(dir.path()).err().expect("it is not empty").to_string();
-    assert!(error.contains("photo.jpg") && error.contains("empty folder"), "{error}");
+    assert!(error.contains("photo.jpg") && error.contains("empty or new folder"), "{error}");
 }
 
 #[test]
