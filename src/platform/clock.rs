@@ -41,9 +41,12 @@ impl SharedClock {
         Self { own: Arc::new(clock), agreed: Arc::default() }
     }
 
-    /// The machine's own.
+    /// This machine's clock, which in the simulator is the simulated machine's.
     pub fn system() -> Self {
-        Self::new(SystemClock { origin: Instant::now() })
+        match crate::host::current() {
+            Some(host) => Self { own: host.clock(), agreed: Arc::default() },
+            None => Self::new(SystemClock { origin: Instant::now() }),
+        }
     }
 
     pub fn monotonic(&self) -> Duration {

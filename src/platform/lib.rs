@@ -1,10 +1,14 @@
-//! Access to the local machine: time and randomness, private files, and hashing.
+//! Access to the local machine: time and randomness, tasks, files, and hashing.
 //!
-//! This crate knows nothing about clusters or the network. Start with [`clock`], the only source of wall-clock time
-//! and randomness, which a simulation can replace.
+//! This crate knows nothing about clusters. Servers reach the machine only through [`clock`], [`task`] and [`fs`], so that
+//! the simulator can replace it. Start with [`host`].
 
 pub mod clock;
+pub mod fs;
 pub mod hashing;
+pub mod host;
 pub mod local;
+pub mod network;
 pub mod shell;
+pub mod task;
 pub mod text;

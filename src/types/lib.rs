@@ -11,6 +11,7 @@ pub mod injected_bug;
 mod json;
 pub mod path;
 pub mod record;
+pub mod simulation;
 mod wrapped_key;
 
 pub use copy_sum::CopySum;

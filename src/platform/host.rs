@@ -1,0 +1,83 @@
+//! The simulated process in which the calling code runs, if there is one.
+//!
+//! [`task`](crate::task), [`fs`](crate::fs), [`network`](crate::network) and [`clock`](crate::clock) ask [`current`] and
+//! otherwise use the operating system. In a release build `current` is constantly `None`.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::task::AbortHandle;
+
+use crate::clock::Clock;
+use crate::fs::Disk;
+use crate::network::Network;
+use ringmaster_types::simulation::IS_POSSIBLE;
+
+/// One simulated process, from its start to its end.
+pub trait Host: Send + Sync + 'static {
+    /// Makes a task end with this process.
+    fn adopt(&self, task: AbortHandle);
+
+    /// Called before each poll of a task. Pending while the process is paused, and after it has ended.
+    fn poll_runnable(&self, context: &mut Context<'_>) -> Poll<()>;
+
+    /// How long the next piece of blocking work waits before it starts, and how long its result is delayed.
+    fn blocking_delays(&self) -> [Duration; 2];
+
+    fn clock(&self) -> Arc<dyn Clock>;
+
+    fn disk(&self) -> &dyn Disk;
+
+    fn network(&self) -> &dyn Network;
+
+    /// Changes whenever the machine loses power.
+    fn boot_id(&self) -> String;
+
+    /// Ends the process at once.
+    fn exit(&self);
+}
+
+thread_local! {
+    static CURRENT: RefCell<Option<Arc<dyn Host>>> = const { RefCell::new(None) };
+}
+
+/// The simulated process that is running on this thread.
+#[inline]
+pub fn current() -> Option<Arc<dyn Host>> {
+    if IS_POSSIBLE { CURRENT.try_with(|current| current.borrow().clone()).ok().flatten() } else { None }
+}
+
+/// Whether the calling code runs in a simulated process.
+#[inline]
+pub fn is_simulated() -> bool {
+    current().is_some()
+}
+
+/// Runs `work` as part of a simulated process.
+pub fn within<T>(host: &Arc<dyn Host>, work: impl FnOnce() -> T) -> T {
+    struct Restore(Option<Arc<dyn Host>>);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            CURRENT.set(self.0.take());
+        }
+    }
+    let _restore = Restore(CURRENT.replace(Some(Arc::clone(host))));
+    work()
+}
+
+/// Ends this process without cleaning up. In the simulator it ends the simulated process and unwinds the calling task.
+pub fn exit(code: i32) -> ! {
+    let Some(host) = current() else { std::process::exit(code) };
+    host.exit();
+    std::panic::resume_unwind(Box::new("the simulated process has exited"))
+}
+
+/// An id that changes when the machine restarts; `None` if the system has none.
+pub fn boot_id() -> Option<String> {
+    match current() {
+        Some(host) => Some(host.boot_id()),
+        None => std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok(),
+    }
+}

@@ -1,0 +1,79 @@
+//! Tasks and blocking work. These are tokio's functions, except that in the simulator the work belongs to the calling
+//! process: it pauses and ends with that process, and blocking work runs on the simulator's only thread.
+
+#![allow(clippy::disallowed_methods, reason = "this module replaces them")]
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+
+use crate::host::{self, Host};
+use ringmaster_types::simulation::IS_POSSIBLE;
+
+/// As [`tokio::spawn`].
+#[inline]
+#[track_caller]
+pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    if IS_POSSIBLE && let Some(host) = host::current() {
+        return spawn_in(host, Box::pin(task));
+    }
+    tokio::spawn(task)
+}
+
+/// As [`tokio::task::spawn_blocking`].
+#[inline]
+#[track_caller]
+pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    if IS_POSSIBLE && let Some(host) = host::current() {
+        let [before, after] = host.blocking_delays();
+        let task = async move {
+            delay(before).await;
+            let result = work();
+            delay(after).await;
+            result
+        };
+        return spawn_in(host, Box::pin(task));
+    }
+    tokio::task::spawn_blocking(work)
+}
+
+async fn delay(time: Duration) {
+    if !time.is_zero() {
+        tokio::time::sleep(time).await;
+    }
+}
+
+/// Starts a task in a simulated process.
+pub fn spawn_in<T: Send + 'static>(host: Arc<dyn Host>, task: BoxedTask<T>) -> JoinHandle<T> {
+    let handle = tokio::spawn(Hosted { host: Arc::clone(&host), task: Some(task) });
+    host.adopt(handle.abort_handle());
+    handle
+}
+
+pub type BoxedTask<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+
+struct Hosted<T> {
+    host: Arc<dyn Host>,
+    /// Taken when this is dropped, because destructors must also run within the process.
+    task: Option<BoxedTask<T>>,
+}
+
+impl<T> Future for Hosted<T> {
+    type Output = T;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
+        let Self { host, task } = &mut *self;
+        ready!(host.poll_runnable(context));
+        host::within(host, || task.as_mut().map_or(Poll::Pending, |task| task.as_mut().poll(context)))
+    }
+}
+
+impl<T> Drop for Hosted<T> {
+    fn drop(&mut self) {
+        let task = self.task.take();
+        host::within(&self.host, || drop(task));
+    }
+}
