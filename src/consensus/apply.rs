@@ -20,11 +20,12 @@ use tokio::sync::oneshot;
 
 use super::damage;
 use super::deferral::Deferral;
+use super::hooks::RarePath;
 use super::machine::Machine;
 use super::records::AppliedRecord;
 use super::snapshot::{Snapshot, SnapshotFiles, Snapshots};
 use super::state::running_hash::{self, Hashing};
-use super::state::{Applied, Pace, StateDb, StateStore};
+use super::state::{Applied, AppliedEntry, Pace, StateDb, StateStore, report_change};
 use super::stopper::Stopper;
 use super::tasks::Tasks;
 use super::types::{Blob, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
@@ -127,6 +128,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             // Opened before it is kept: a damaged one must not be what the next start begins with. After a crash in between
             // the state is newer than the snapshot, as it is most of the time.
             store.install(&snapshot.database(), &mark, snapshot.sender(), &*machine)?;
+            RarePath::SnapshotInstalled.reached();
             snapshots.adopt(&snapshot, &mark)?;
             Ok(())
         };
@@ -270,7 +272,13 @@ fn apply_step(
     // Counted before those who wait for it are woken.
     commits.fetch_add(step.answers.iter().map(Vec::len).sum::<usize>() as u64, Ordering::Relaxed);
     store.set_applied(step.applied);
+    report_change(&db, || batch[..step.answers.len()].iter().map(observed).collect());
     Ok((step, db))
+}
+
+fn observed(entry: &Entry) -> AppliedEntry {
+    let proposals = if let EntryPayload::Normal(proposals) = &entry.payload { Some(proposals.0.clone()) } else { None };
+    AppliedEntry { term: entry.log_id.leader_id.term, index: entry.log_id.index, proposals }
 }
 
 /// Applies entries up to the first that asks for a full check and writes their changes, or does nothing.
@@ -300,6 +308,9 @@ pub(crate) fn apply_to(db: &StateDb, machine: &dyn Machine, batch: &[Entry], pac
                     Some(ids) => ids,
                     None => used.insert(db.roster()?.used),
                 };
+                if change.get_joint_config().len() > 1 {
+                    RarePath::JointMembership.reached();
+                }
                 ids.extend(change.nodes().map(|(id, _)| *id));
                 membership = StoredMembership::new(Some(entry.log_id), change.clone());
                 Vec::new()

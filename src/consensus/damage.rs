@@ -1,14 +1,13 @@
 //! Damaged stores: telling damage from a failing disk, moving damaged files aside, and the advice for the operator.
 
 use std::fmt::Display;
-use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
 use super::{files, fragments};
-use ringmaster_platform::local;
+use ringmaster_platform::fs;
 
 /// The prefix of folders that hold what was moved aside. Nothing reads or deletes them.
 pub(crate) const ASIDE: &str = "damaged-";
@@ -45,6 +44,15 @@ pub(crate) fn classify(dir: &Path, error: &str) -> anyhow::Error {
     }
 }
 
+/// Classifies an error of the simulator's stand-in for RocksDB.
+#[cfg(feature = "simulation")]
+pub(crate) fn classify_model(dir: &Path, error: &std::io::Error) -> anyhow::Error {
+    match error.kind() {
+        std::io::ErrorKind::InvalidData | std::io::ErrorKind::NotFound => Damaged::at(dir, error),
+        _ => anyhow::anyhow!("cannot open the database in {}: {error}", dir.display()),
+    }
+}
+
 /// The name and size of the current manifest of the database in `dir`, if they can be read.
 pub(crate) fn manifest(dir: &Path) -> Option<(String, u64)> {
     let name = fs::read_to_string(dir.join("CURRENT")).ok()?.trim().to_owned();
@@ -61,7 +69,7 @@ fn manifest_number(name: &str) -> Option<u64> {
 /// record needs no sync, because an older or incomplete one only weakens the check.
 pub(crate) fn record_manifest(dir: &Path) {
     let Some((name, size)) = manifest(dir) else { return };
-    let file = local::private().create(true).truncate(true).open(dir.join(OPENED));
+    let file = fs::private().create(true).truncate(true).open(dir.join(OPENED));
     if let Err(error) = file.and_then(|mut file| file.write_all(format!("{OPENED_FORMAT}{name} {size}\n").as_bytes())) {
         tracing::warn!(%error, "cannot write {}", dir.join(OPENED).display());
     }
@@ -100,7 +108,7 @@ pub(crate) fn check_manifest(dir: &Path) -> anyhow::Result<()> {
 /// # Errors
 /// [`Damaged`], if it would; the cause, if a log cannot be read.
 pub(crate) fn check_write_ahead_logs(dir: &Path) -> anyhow::Result<()> {
-    let names = if dir.exists() { files::list_names(dir)? } else { Vec::new() };
+    let names = if fs::exists(dir) { files::list_names(dir)? } else { Vec::new() };
     names.iter().filter(|name| name.ends_with(".log")).try_for_each(|name| check_headers(dir, name))
 }
 

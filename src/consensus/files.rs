@@ -1,39 +1,44 @@
 //! Files and directories that survive a power failure as they were left.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 use anyhow::Context;
 
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, File};
 
 /// Makes a directory and its parents, durably.
+#[track_caller]
 pub(crate) fn make_dir(dir: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(dir).with_context(|| format!("cannot create the directory {}", dir.display()))?;
     sync_dir(dir)?;
-    dir.parent().filter(|parent| !parent.as_os_str().is_empty()).map_or(Ok(()), sync_dir)
+    sync_parent(dir)
 }
 
 /// Makes the names in a directory durable.
+#[track_caller]
 pub(crate) fn sync_dir(dir: &Path) -> anyhow::Result<()> {
-    File::open(dir)
-        .and_then(|file| file.sync_all())
-        .with_context(|| format!("cannot sync the directory {}", dir.display()))
+    let failed = || format!("cannot sync the directory {}", dir.display());
+    File::open(dir).with_context(failed)?.sync_all().with_context(failed)
+}
+
+#[track_caller]
+fn sync_parent(path: &Path) -> anyhow::Result<()> {
+    match path.parent() {
+        Some(parent) if !parent.as_os_str().is_empty() => sync_dir(parent),
+        _ => Ok(()),
+    }
 }
 
 /// Writes a file so that after a crash it is there as a whole or as it was before.
+#[track_caller]
 pub(crate) fn write_atomically(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> anyhow::Result<()> {
-    let temporary = path.with_extension("new");
-    let written = (|| {
-        let mut file = local::private().create(true).truncate(true).open(&temporary)?;
-        write(&mut file)?;
-        file.flush()?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
-    })();
-    written.with_context(|| format!("cannot write {}", path.display()))?;
-    path.parent().map_or(Ok(()), sync_dir)
+    let (temporary, failed) = (path.with_extension("new"), || format!("cannot write {}", path.display()));
+    let mut file = fs::private().create(true).truncate(true).open(&temporary).with_context(failed)?;
+    write(&mut file).with_context(failed)?;
+    file.sync_all().with_context(failed)?;
+    fs::rename(&temporary, path).with_context(failed)?;
+    sync_parent(path)
 }
 
 /// Removes a directory with all that is in it; one that is not there is no error.

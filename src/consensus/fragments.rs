@@ -1,9 +1,10 @@
 //! The format of RocksDB's write-ahead logs and manifests (`db/log_format.h`): blocks of 32 KiB, filled with fragments that
 //! each have a checksum, a length and a type. A record is one fragment or several.
 
-use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
+
+use ringmaster_platform::fs::File;
 
 pub(crate) const BLOCK: usize = 32 << 10;
 /// Masked CRC-32C (4 bytes), length (2) and type (1). The checksum covers the type and the payload, but not the length.

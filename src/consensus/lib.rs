@@ -15,17 +15,18 @@ mod files;
 mod formation;
 mod fragments;
 mod handle;
+mod hooks;
 mod log;
 mod machine;
-mod media;
 mod membership;
 mod offline;
 mod options;
-mod production;
 mod published;
 mod records;
 pub mod recovery;
 mod runtime;
+#[doc(hidden)]
+pub mod simulation;
 mod snapshot;
 mod state;
 mod status;
@@ -34,6 +35,7 @@ mod storage;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod transport;
 mod types;
 
@@ -41,6 +43,8 @@ pub use handle::{Handle, QueryKind, Seen};
 pub use log::KeepLog;
 pub use membership::{MembershipChange, MembershipError, MembershipProgress, Stage};
 pub use offline::{Inspection, inspect};
+#[doc(hidden)]
+pub use options::Setup;
 pub use options::{Member, Options, Tuning};
 pub use status::{
     AskError, MemberCheck, MemberStatus, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck, Role, Room,

@@ -8,6 +8,7 @@ use super::formation::DataDir;
 use super::state::{StateDb, StateStore, digest};
 use ringmaster_domain::check;
 use ringmaster_domain::check::Violation;
+use ringmaster_platform::fs;
 
 /// What a directory node's data holds.
 #[derive(Clone, Debug)]
@@ -29,7 +30,7 @@ pub struct Inspection {
 /// When it is no such directory, its node runs, or it cannot be read.
 pub fn inspect(data_dir: &Path) -> anyhow::Result<Inspection> {
     let state = data_dir.join("state");
-    if !state.is_dir() {
+    if !fs::is_dir(&state) {
         bail!("{} is not the data directory of a directory node: it contains no state", data_dir.display());
     }
     // Held to the end: a node that started meanwhile would write beneath us.

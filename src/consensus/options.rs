@@ -4,13 +4,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context;
+
 use super::log::KeepLog;
 use super::transport::MemberCalls;
 use ringmaster_domain::NodeId;
 use ringmaster_domain::terms::Policy;
-use ringmaster_listener::{Counts, Gate, Limits};
+use ringmaster_listener::{Counts, Gate, Limits, Socket};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_trust::Credentials;
+use ringmaster_types::simulation::tuned;
 
 /// What a directory node's consensus is started with.
 #[derive(Debug)]
@@ -37,6 +40,44 @@ pub struct Options {
     pub policy: Policy,
     pub clock: SharedClock,
     pub tuning: Tuning,
+}
+
+/// [`Options`] with a listener that may be simulated.
+#[derive(Debug)]
+pub struct Setup {
+    pub node_id: NodeId,
+    pub data_dir: PathBuf,
+    pub peer_listener: Socket,
+    pub url: String,
+    pub peer_url: String,
+    pub cluster_name: String,
+    pub members: Vec<Member>,
+    pub join: bool,
+    pub credentials: Credentials,
+    pub others: Option<Arc<dyn MemberCalls>>,
+    pub policy: Policy,
+    pub clock: SharedClock,
+    pub tuning: Tuning,
+}
+
+impl Options {
+    pub(crate) fn into_setup(self) -> anyhow::Result<Setup> {
+        Ok(Setup {
+            node_id: self.node_id,
+            data_dir: self.data_dir,
+            peer_listener: Socket::from_std(self.peer_listener).context("cannot use the peer listener")?,
+            url: self.url,
+            peer_url: self.peer_url,
+            cluster_name: self.cluster_name,
+            members: self.members,
+            join: self.join,
+            credentials: self.credentials,
+            others: self.others,
+            policy: self.policy,
+            clock: self.clock,
+            tuning: self.tuning,
+        })
+    }
 }
 
 /// What of the options stays of interest while the node runs.
@@ -103,9 +144,9 @@ impl Default for Tuning {
             heartbeat: Duration::from_millis(100),
             election_min: Duration::from_millis(300),
             election_max: Duration::from_millis(500),
-            max_batch_entries: 512,
-            max_batch_bytes: 4 << 20,
-            apply_here_bytes: 16 << 10,
+            max_batch_entries: tuned("entries per apply", 512, 1..=16) as usize,
+            max_batch_bytes: tuned("bytes per append", 4 << 20, 256..=16 << 10) as usize,
+            apply_here_bytes: tuned("bytes applied inline", 16 << 10, 0..=2 << 10) as usize,
             snapshot_after: 50_000,
             snapshot_after_bytes: 256 << 20,
             keep_log: KeepLog { bytes: 1 << 30, time: Duration::from_secs(15 * 60) },

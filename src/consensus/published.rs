@@ -1,7 +1,6 @@
 //! A value that one task publishes and that others look at or wait on.
 //!
-//! It is tokio's `watch` with one difference: whoever waits is woken in the order in which the waits began. `watch` spreads
-//! its waiters over eight lists at random, so a simulation of several nodes could not be repeated from its seed.
+//! Unlike tokio's `watch`, it hands out the value without holding a lock, and wakes waiters in the order of their arrival.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

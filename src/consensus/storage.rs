@@ -7,16 +7,16 @@ use std::sync::atomic::AtomicU64;
 use anyhow::ensure;
 
 use super::acknowledged::{Acknowledged, Recollections};
-use super::formation::{DataDir, Home, Identity};
+use super::formation::{DataDir, Identity};
 use super::log::{LogOptions, LogStore};
 use super::machine::Machine;
-use super::media::Media;
 use super::options::Settings;
 use super::snapshot::{Receiver, Snapshots, recovery};
 use super::state::StateStore;
 use super::stopper::Stopper;
 use super::tasks::Tasks;
 use super::transport::Sending;
+use ringmaster_platform::fs;
 
 /// The stores of a node.
 pub(crate) struct Storage {
@@ -45,7 +45,7 @@ impl Storage {
 pub(crate) struct Opened {
     pub storage: Storage,
     pub identity: Identity,
-    pub home: Box<dyn Home>,
+    pub home: DataDir,
 }
 
 /// Who opens it, and for what.
@@ -57,37 +57,41 @@ pub(crate) struct Opening<'a> {
     pub tasks: Tasks,
 }
 
-/// Opens what a node keeps. Called once, as blocking work.
-pub(crate) type Open = Box<dyn FnOnce(Opening<'_>) -> anyhow::Result<Opened> + Send>;
-
-/// Opens the data directory of a node, with its log and its state on `media`.
+/// Opens the data directory of a node. Blocks.
 ///
 /// # Errors
 /// When it is in use, of another node, role or cluster, or damaged.
-pub(crate) fn open(data_dir: &Path, media: &dyn Media, opening: Opening<'_>) -> anyhow::Result<Opened> {
+pub(crate) fn open(data_dir: &Path, opening: Opening<'_>) -> anyhow::Result<Opened> {
     let Opening { settings, machine, stopper, tasks } = opening;
     let data = DataDir::take(data_dir)?;
     let identity = data.identity(settings.node_id, &settings.cluster_name)?;
     ensure!(!identity.removed, "{}", identity.farewell());
     let within = |name: &str| -> PathBuf { data.path().join(name) };
     let node_id = settings.node_id.0;
+    let shared =
+        ringmaster_rocks::Shared::with_cache(usize::try_from(settings.tuning.cache_bytes).unwrap_or(usize::MAX));
+    // A file that cannot be examined is not absent; opening the log reports why.
+    let has_log = || fs::try_exists(within("raft").join("CURRENT")).unwrap_or(true);
     // The log is there before node.json ever names a cluster. Without it this node has forgotten what it promised.
     ensure!(
-        identity.cluster.is_none() || media.has_log(&within("raft")),
+        identity.cluster.is_none() || has_log(),
         "the Raft log of node {node_id} is gone: {} is missing or empty. Check that its volume is mounted, or restore \
          it. If it is lost, remove node {node_id} from the cluster (`ringmaster cluster remove {node_id}`) and add a \
          node with a new id",
         within("raft").display()
     );
-    let log = media.open_log(LogOptions {
-        dir: within("raft"),
-        node_id,
-        max_read_bytes: settings.tuning.max_batch_bytes,
-        sync_delay: settings.tuning.sync_delay,
-        stopper,
-        tasks,
-    })?;
-    let open_state = || media.open_state(within("state"), node_id, machine);
+    let log = LogStore::open(
+        &shared,
+        LogOptions {
+            dir: within("raft"),
+            node_id,
+            max_read_bytes: settings.tuning.max_batch_bytes,
+            sync_delay: settings.tuning.sync_delay,
+            stopper,
+            tasks,
+        },
+    )?;
+    let open_state = || StateStore::open(&shared, within("state"), node_id, machine);
     let (state, snapshots) =
         recovery::open((&within("state"), &within("snapshots")), open_state, log.purged_index(), machine)?;
     // A crash within the installation of a snapshot, or a power cut that took entries which were applied, leaves a state
@@ -115,5 +119,5 @@ pub(crate) fn open(data_dir: &Path, media: &dyn Media, opening: Opening<'_>) -> 
         sending: Sending::default(),
         commits: Arc::default(),
     };
-    Ok(Opened { storage, identity, home: Box::new(data) })
+    Ok(Opened { storage, identity, home: data })
 }

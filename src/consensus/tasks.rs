@@ -1,39 +1,13 @@
-//! Where tasks and blocking work run: a part of the [`Environment`](super::environment::Environment) that parts below it
-//! are given alone.
+//! Chooses the runtime for each task and each piece of blocking work.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use futures_util::future::BoxFuture;
-use tokio::sync::oneshot;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 
-/// Work that blocks.
-pub(crate) type Work = Box<dyn FnOnce() + Send>;
-
-/// Where tasks and blocking work run.
-pub(crate) trait Executor: Send + Sync + 'static {
-    /// Runs a task among Raft's own, where openraft's timers and the connections to the other nodes are.
-    fn spawn(&self, task: BoxFuture<'static, ()>);
-
-    /// Runs a task that ends with Raft's own, and goes on while those stand still because a disk does.
-    fn spawn_watchdog(&self, task: BoxFuture<'static, ()>) {
-        self.spawn(task);
-    }
-
-    /// Runs a task of the floor above. It may take long, and must not hold up Raft's own.
-    fn spawn_service(&self, task: BoxFuture<'static, ()>);
-
-    /// Runs work that blocks on behalf of Raft: disk, applying.
-    fn run_blocking(&self, work: Work);
-
-    /// Runs work that blocks on behalf of the floor above. However much there is of it, it must not hold up Raft's.
-    fn run_query(&self, work: Work);
-
-    /// Whether [`Self::end`] was called.
-    fn has_ended(&self) -> bool;
-
-    /// Drops Raft's tasks where they wait next, as a crash would, and returns when they are gone. Again, it does nothing.
-    fn end(&self);
-}
+use super::threads::Threads;
+use ringmaster_platform::{host, task};
 
 /// The work has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,26 +19,55 @@ pub(crate) enum Ended {
     Meanwhile,
 }
 
-/// An executor with what is commonly asked of one. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct Tasks(Arc<dyn Executor>);
+/// The runtimes of one node. Cheap to clone. The default runs everything on the caller's runtime.
+#[derive(Clone, Default)]
+pub(crate) struct Tasks(Arc<Inner>);
+
+#[derive(Default)]
+struct Inner {
+    threads: Option<Threads>,
+    has_ended: AtomicBool,
+}
 
 impl Tasks {
-    pub(crate) fn new(executor: impl Executor) -> Self {
-        Self(Arc::new(executor))
+    /// Starts Raft's threads, except in a simulated process. To be called on the runtime of the layer above.
+    ///
+    /// # Errors
+    /// When the system cannot start a thread.
+    pub(crate) fn start() -> anyhow::Result<Self> {
+        let threads = if host::is_simulated() { None } else { Some(Threads::start()?) };
+        Ok(Self(Arc::new(Inner { threads, has_ended: AtomicBool::new(false) })))
     }
 
-    /// Runs a task among Raft's own.
+    fn spawn_on<T: Send + 'static>(&self, runtime: fn(&Threads) -> &Handle, work: task::BoxedTask<T>) -> JoinHandle<T> {
+        match &self.0.threads {
+            Some(threads) => runtime(threads).spawn(work),
+            None => task::spawn(work),
+        }
+    }
+
+    fn spawn_blocking_on<T: Send + 'static>(
+        &self,
+        runtime: fn(&Threads) -> &Handle,
+        work: Box<dyn FnOnce() -> T + Send>,
+    ) -> JoinHandle<T> {
+        match &self.0.threads {
+            Some(threads) => runtime(threads).spawn_blocking(work),
+            None => task::spawn_blocking(work),
+        }
+    }
+
+    /// Runs a task among Raft's own, where openraft's timers and the connections to the other nodes are.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.spawn(Box::pin(task));
+        drop(self.spawn_on(|threads| &threads.raft, Box::pin(task)));
     }
 
-    /// See [`Executor::spawn_watchdog`].
+    /// Runs a task that ends with Raft's own, and continues while a hung disk blocks those.
     pub(crate) fn spawn_watchdog(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.spawn_watchdog(Box::pin(task));
+        drop(self.spawn_on(|threads| &threads.watchdog, Box::pin(task)));
     }
 
-    /// Runs a task among Raft's own and waits for its end. It runs on if its caller gives up.
+    /// Runs a task among Raft's own and waits for its end. It continues if its caller gives up.
     ///
     /// # Errors
     /// When the node has ended, before it or meanwhile.
@@ -72,15 +75,13 @@ impl Tasks {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Ended> {
-        if self.0.has_ended() {
+        if self.0.has_ended.load(Ordering::Acquire) {
             return Err(Ended::Before);
         }
-        let (sender, receiver) = oneshot::channel();
-        self.spawn(async move { drop(sender.send(task.await)) });
-        receiver.await.map_err(|_| Ended::Meanwhile)
+        self.spawn_on(|threads| &threads.raft, Box::pin(task)).await.map_err(|_| Ended::Meanwhile)
     }
 
-    /// As [`Self::run`], for a task of the floor above.
+    /// As [`Self::run`], for a task of the layer above. It may take long without delaying Raft.
     ///
     /// # Errors
     /// When it was dropped before its end, or panicked.
@@ -88,12 +89,10 @@ impl Tasks {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Ended> {
-        let (sender, receiver) = oneshot::channel();
-        self.0.spawn_service(Box::pin(async move { drop(sender.send(task.await)) }));
-        receiver.await.map_err(|_| Ended::Meanwhile)
+        self.spawn_on(|threads| &threads.service, Box::pin(task)).await.map_err(|_| Ended::Meanwhile)
     }
 
-    /// The result of work that blocks. It goes on if its caller gives up.
+    /// The result of Raft's blocking work. It continues if its caller gives up.
     ///
     /// # Errors
     /// When the node ended before it began, or it panicked.
@@ -101,23 +100,18 @@ impl Tasks {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Ended> {
-        let (sender, receiver) = oneshot::channel();
-        self.0.run_blocking(Box::new(move || drop(sender.send(work()))));
-        receiver.await.map_err(|_| Ended::Meanwhile)
+        self.spawn_blocking_on(|threads| &threads.raft, Box::new(work)).await.map_err(|_| Ended::Meanwhile)
     }
 
-    /// As [`Self::blocking`], on behalf of the floor above.
-    ///
-    /// # Errors
-    /// When it was never begun, or panicked.
-    pub(crate) async fn query<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Ended> {
-        let (sender, receiver) = oneshot::channel();
-        self.0.run_query(Box::new(move || drop(sender.send(work()))));
-        receiver.await.map_err(|_| Ended::Meanwhile)
+    /// Starts blocking work of the layer above, on a pool that Raft does not use.
+    pub(crate) fn query<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+        self.spawn_blocking_on(|threads| &threads.service, Box::new(work))
     }
 
-    /// See [`Executor::end`]. It blocks.
+    /// Drops Raft's tasks where they wait next, as a crash would, and blocks until they are gone. In a simulated process
+    /// they end with the process instead.
     pub(crate) fn end(&self) {
-        self.0.end();
+        self.0.has_ended.store(true, Ordering::Release);
+        self.0.threads.iter().for_each(Threads::end);
     }
 }

@@ -1,6 +1,5 @@
 //! Whose data directory this is: `node.json`, and the lock that keeps a second process out.
 
-use std::fs::{self, File, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -14,7 +13,8 @@ use super::super::options::Member;
 use super::super::transport::KnownCluster;
 use super::lineage::{Lineage, STAGING, superseded};
 use ringmaster_domain::{ClusterId, NodeId, Schema};
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, File, Space, TryLockError};
+use ringmaster_platform::host;
 use ringmaster_types::Generation;
 
 pub(crate) const IDENTITY: &str = "node.json";
@@ -33,39 +33,17 @@ pub(crate) struct DataDir {
     _lock: File,
 }
 
-/// Where a node keeps who it is.
-pub(crate) trait Home: Send + Sync + 'static {
-    /// Writes it down, durably.
-    ///
-    /// # Errors
-    /// When the disk fails.
-    fn save(&self, identity: &Identity) -> anyhow::Result<()>;
-
-    /// The directory of all that this node has, for people.
-    fn path(&self) -> &Path;
-
-    /// Nothing where it cannot be measured.
-    fn space(&self) -> Option<Space>;
-}
-
-/// Bytes of a disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Space {
-    pub free: u64,
-    pub whole: u64,
-}
-
 /// What this node is part of, and the place where that is written down.
 pub(crate) struct OwnIdentity {
     identity: Mutex<Identity>,
     /// Shared with the transport, which puts it in every call.
     cluster: KnownCluster,
-    home: Box<dyn Home>,
+    home: DataDir,
 }
 
 impl OwnIdentity {
     /// Tells the transport of the cluster, where there is one.
-    pub(crate) fn new(identity: Identity, cluster: KnownCluster, home: Box<dyn Home>) -> Self {
+    pub(crate) fn new(identity: Identity, cluster: KnownCluster, home: DataDir) -> Self {
         cluster.set(identity.cluster.as_ref().map(|formed| formed.id), identity.lineage.generation);
         Self { identity: Mutex::new(identity), cluster, home }
     }
@@ -106,7 +84,7 @@ impl OwnIdentity {
 
     /// What there is of its disk. Nothing where it cannot be measured.
     pub(crate) fn space(&self) -> Option<Space> {
-        self.home.space()
+        fs::space(self.path()).ok()
     }
 }
 
@@ -195,17 +173,19 @@ impl DataDir {
     /// # Errors
     /// When another process has it, or it belongs to a file server.
     pub(crate) fn take(path: &Path) -> anyhow::Result<Self> {
-        ringmaster_legacy::require_upgraded(path)?;
+        if !host::is_simulated() {
+            ringmaster_legacy::require_upgraded(path)?;
+        }
         files::make_dir(path)?;
-        local::close_folder(path)?;
-        if path.join(FILE_SERVER_IDENTITY).exists() {
+        fs::close_folder(path)?;
+        if fs::exists(path.join(FILE_SERVER_IDENTITY)) {
             bail!(
                 "{} is the data directory of a file server: give this directory node its own data_dir",
                 path.display()
             );
         }
         let lock_path = path.join(LOCK);
-        let lock = local::private()
+        let lock = fs::private()
             .create(true)
             .truncate(true)
             .open(&lock_path)
@@ -234,7 +214,7 @@ impl DataDir {
         let stored = Self::stored(&self.path)?;
         let is_interrupted = match &stored {
             Some(identity) => identity.lineage.unfinished,
-            None => self.path.join(STAGING).exists(),
+            None => fs::exists(self.path.join(STAGING)),
         };
         if is_interrupted {
             bail!(
@@ -335,10 +315,12 @@ impl DataDir {
         self.save(&identity)?;
         Ok(identity)
     }
-}
 
-impl Home for DataDir {
-    fn save(&self, identity: &Identity) -> anyhow::Result<()> {
+    /// Stores the identity durably.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub(crate) fn save(&self, identity: &Identity) -> anyhow::Result<()> {
         let cluster = identity.cluster.as_ref();
         let lineage = Some(identity.lineage.clone()).filter(|lineage| *lineage != Lineage::default());
         let file = IdentityFile {
@@ -355,15 +337,5 @@ impl Home for DataDir {
         };
         let text = serde_json::to_string_pretty(&file).context("cannot encode the node identity as JSON")?;
         files::write_atomically(&self.path.join(IDENTITY), |out| writeln!(out, "{text}"))
-    }
-
-    fn path(&self) -> &Path {
-        &self.path
-    }
-
-    fn space(&self) -> Option<Space> {
-        let stat = rustix::fs::statvfs(&self.path).ok()?;
-        let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-        Some(Space { free: bytes(stat.f_bavail), whole: bytes(stat.f_blocks) })
     }
 }

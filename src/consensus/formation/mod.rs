@@ -19,9 +19,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-#[cfg(test)]
-pub(crate) use self::identity::Space;
-pub(crate) use self::identity::{DataDir, Formed, Home, IDENTITY, Identity, MemberFile, OwnIdentity};
+pub(crate) use self::identity::{DataDir, Formed, IDENTITY, Identity, MemberFile, OwnIdentity};
 pub(crate) use self::lineage::{Lineage, STAGING, superseded};
 use super::options::Member;
 use super::transport::{Call, CallError, Peers, Target, decode, encode};

@@ -13,6 +13,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::super::hooks::RarePath;
 use super::super::status::{MemberStatus, Room};
 use super::node::Node;
 
@@ -61,7 +62,7 @@ impl Node {
 /// Measures this node's disk. What cannot be measured stays as it was.
 pub(super) fn measure(node: &Node) {
     if let Some(space) = node.identity.space() {
-        let floor = node.settings.tuning.disk_reserve.unwrap_or_else(|| floor_of(space.whole));
+        let floor = node.settings.tuning.disk_reserve.unwrap_or_else(|| floor_of(space.total));
         node.board.disk_floor.store(floor, Ordering::Relaxed);
         node.board.disk_free.store(space.free, Ordering::Relaxed);
     }
@@ -78,6 +79,7 @@ pub(super) fn judge(node: &Node) {
     let short = members.iter().filter(|member| member.room == Room::Full).map(|member| member.id.to_string());
     let short = short.collect::<Vec<_>>().join(", ");
     if full {
+        RarePath::DirectoryFull.reached();
         tracing::error!(
             nodes = short,
             "the directory is full: too few directory nodes are up with free disk space to form a quorum, so only \

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::super::formation::{Hello, Identity, Lineage, superseded};
+use super::super::hooks::RarePath;
 use super::super::transport::{Call, KnownCluster, Target, decode, encode};
 use super::Handle;
 use super::node::Node;
@@ -47,6 +48,7 @@ async fn supersede(node: &Arc<Node>, other: Generation, witness: &str) {
     if let Ok(Err(error)) = node.environment.tasks.blocking(save).await {
         tracing::warn!(%error, "cannot record that the cluster was recovered without this node");
     }
+    RarePath::NodeSuperseded.reached();
     node.stopper.stop(format!("according to {witness}, {}", superseded(node.identity.generation(), other)));
 }
 

@@ -8,6 +8,7 @@ use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::super::formation::Identity;
+use super::super::hooks::RarePath;
 use super::super::log::KeepLog;
 use super::super::status::{MemberStatus, Metrics, Role, Room, Status};
 use super::super::transport::{Call, decode, encode};
@@ -367,6 +368,7 @@ async fn leave_for_good(node: &Arc<Node>) {
     if let Ok(Err(error)) = node.environment.tasks.blocking(save).await {
         tracing::warn!(%error, "cannot record that this node was removed");
     }
+    RarePath::NodeRemoved.reached();
     node.stopper.stop(farewell);
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 
+use super::super::hooks::Bug;
 use super::super::membership::{MembershipChange, Obstacle};
 use super::membership::{Task, membership};
 use super::node::Node;
@@ -55,7 +56,9 @@ impl Task<'_> {
     pub(super) async fn promote(&self, ids: impl IntoIterator<Item = u64>) -> Result<(), Obstacle> {
         let (voters, ids): (BTreeSet<u64>, BTreeSet<u64>) =
             ids.into_iter().partition(|id| transfer::is_voter(self.raft, *id));
-        if ids.is_empty() && (voters.is_empty() || self.membership_is_final()) {
+        if ids.is_empty()
+            && (voters.is_empty() || self.membership_is_final() || Bug::AddReturnsWhileJoint.is_injected())
+        {
             return Ok(());
         }
         // An election may have interrupted an earlier attempt. Its node is then listed as a voter, but the cluster still

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::formation::{Form, Hello, MemberFile};
+use super::super::hooks::RarePath;
 use super::super::membership::{Attempt, MembershipChange, MembershipError, MembershipProgress, Obstacle, Stage};
 use super::super::status::StepDownReason;
 use super::super::transport::{Call, CallError, Target, decode, encode};
@@ -29,6 +30,7 @@ use super::leaders::Leader;
 use super::node::Node;
 use super::transfer;
 use ringmaster_domain::{NodeId, Schema};
+use ringmaster_types::simulation::tuned;
 
 /// How long an answer waits for the end of a change before it says how far it is.
 const PATIENCE: Duration = Duration::from_millis(800);
@@ -164,6 +166,7 @@ impl Node {
         if !is_joint(raft) {
             return self.promote_due_learners(raft);
         }
+        RarePath::JointMembershipInherited.reached();
         let raft = raft.clone();
         self.environment.tasks.spawn(async move {
             let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
@@ -348,7 +351,7 @@ impl Task<'_> {
             };
             let lag = matched.map(|at| last.saturating_sub(at));
             // It also has to be there: the vote of a node that has just died could cost the cluster its majority.
-            if lag.is_some_and(|lag| lag <= CLOSE_ENOUGH) && self.is_up(id) {
+            if lag.is_some_and(|lag| lag <= tuned("lag of a new voter", CLOSE_ENOUGH, 2..=100)) && self.is_up(id) {
                 return Ok(());
             }
             let snapshot = self.node.storage.sending.to(NodeId(id));

@@ -47,11 +47,9 @@ use self::node::Node;
 pub use self::slots::QueryKind;
 use self::slots::Slots;
 use super::apply::StateMachine;
-use super::machine::{Machine, Replicated};
-use super::media::{Media, OnDisk};
+use super::machine::Replicated;
 use super::membership::{MembershipChange, MembershipError, MembershipProgress};
-use super::options::Options;
-use super::production;
+use super::options::{Options, Setup};
 use super::state::StateDb;
 use super::status::{AskError, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck, Status};
 use super::tasks::Tasks;
@@ -60,7 +58,7 @@ use ringmaster_domain::{ClusterId, ClusterTime, CommandResult, Fault, NodeId, Pr
 use ringmaster_rocks::Backlog;
 use ringmaster_telemetry::Histogram;
 
-pub(crate) use self::start::{Start, start};
+pub(crate) use self::start::start;
 
 /// openraft's handle.
 type RaftNode = Raft<TypeConfig, StateMachine>;
@@ -97,21 +95,14 @@ impl Handle {
     /// # Errors
     /// When the data directory is in use, of another node, role or cluster, or damaged. The message says what to do.
     pub async fn start(options: Options, service: Arc<dyn PeerService>) -> anyhow::Result<Self> {
-        let machine = Arc::new(Replicated { policy: options.policy.clone() });
-        let shared =
-            ringmaster_rocks::Shared::with_cache(usize::try_from(options.tuning.cache_bytes).unwrap_or(usize::MAX));
-        Self::start_with(options, service, machine, Arc::new(OnDisk::new(shared))).await
+        Self::start_on(options.into_setup()?, service).await
     }
 
-    /// Starts a node with another state machine, on other media.
-    pub(crate) async fn start_with(
-        options: Options,
-        service: Arc<dyn PeerService>,
-        machine: Arc<dyn Machine>,
-        media: Arc<dyn Media>,
-    ) -> anyhow::Result<Self> {
-        let (settings, environment, listen, open) = production::ground(options, media)?;
-        start(Start { settings, environment, listen, open, service, machine }).await
+    /// As [`Self::start`], with a listener that may be simulated.
+    #[doc(hidden)]
+    pub async fn start_on(setup: Setup, service: Arc<dyn PeerService>) -> anyhow::Result<Self> {
+        let machine = Arc::new(Replicated::new(setup.policy.clone()));
+        start(setup, service, machine).await
     }
 
     fn new(node: Arc<Node>) -> Self {
@@ -144,9 +135,13 @@ impl Handle {
         self.node.propose(proposal, repeatable).await
     }
 
+    pub(crate) fn state(&self) -> Arc<StateDb> {
+        self.node.storage.state.db()
+    }
+
     /// The state for a query, unless it is damaged. The error sends clients to another node.
     fn sound_state(&self) -> Result<Arc<StateDb>, ReadError> {
-        let db = self.node.storage.state.db();
+        let db = self.state();
         if db.is_damaged() { Err(ReadError::NoLeader(self.node.refusal().unwrap_or_default())) } else { Ok(db) }
     }
 

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::apply::apply_to;
+use super::super::hooks::RarePath;
 use super::super::records::AppliedRecord;
 use super::super::snapshot::{self, Destination, Offer, Piece, Pieces, SnapshotFiles};
 use super::super::state::Pace;
@@ -197,6 +198,7 @@ impl Node {
         }
         let mark = AppliedRecord::new(Some(&last), &meta.last_membership);
         self.blocking(move |node| node.install_rebuilt(&node.storage.receiver.finish(from.0, &name)?, &mark)).await?;
+        RarePath::StateRebuilt.reached();
         tracing::warn!("the state of this node was rebuilt from a snapshot of node {from}");
         Ok(())
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::super::damage;
+use super::super::hooks::{Bug, RarePath};
 use super::super::state::StateDb;
 use super::super::status::{MemberCheck, ReplicaCheck};
 use super::comparison::{Comparison, Rebuild};
@@ -16,6 +17,7 @@ use super::verdicts::{Own, Report, Verdicts, Want};
 use ringmaster_domain::command::{CheckState, SetSafeMode};
 use ringmaster_domain::safe_mode::SafeModeReason;
 use ringmaster_domain::{ClusterTime, Command, NodeId, Proposal, Schema};
+use ringmaster_types::simulation::tuned;
 
 /// Cluster time between two routine full checks.
 const CHECK_INTERVAL_MS: u64 = 24 * 60 * 60 * 1000;
@@ -64,11 +66,15 @@ impl Node {
 
     /// Compares a member's report with this node's state.
     pub(super) fn compare_replica(&self, id: NodeId, report: &Report) {
+        if Bug::NoReplicaComparison.is_injected() {
+            return;
+        }
         let (db, mut comparison) = self.comparison();
         let check = db.verification().result;
         let applied = db.hashes().newest().map(|(index, _)| index);
         let own = Own { applied, hash_at: &|index| db.hashes().at(index), check: check.as_ref() };
         if let Some(mismatch) = comparison.verdicts.hear(id.0, report.clone(), &own) {
+            RarePath::DivergenceDetected.reached();
             raise(&mut comparison, format!("the states of nodes {} and {id} disagree: {mismatch}", self.id()));
         }
     }
@@ -90,7 +96,7 @@ impl Node {
         let unverified = verification.unverified && self.storage.state.applied().schema >= Schema::SECOND;
         let unreadable = verification.result.is_some_and(|result| result.digest.is_none());
         let disputed = comparison.alarm.is_some() || comparison.verdicts.is_disputed(self.id().0, &voters);
-        !(db.is_damaged() || unverified || unreadable || disputed)
+        !(db.is_damaged() || unverified || unreadable || disputed) || Bug::NoReplicaComparison.is_injected()
     }
 
     /// Why this node serves no requests, while its state is damaged.
@@ -131,6 +137,7 @@ impl Node {
         {
             let reason = format!("the state of node {} disagrees with that of nodes {quorum:?}: {mismatch}", self.id());
             tracing::error!("{reason}. This node stops serving, moves its state aside and fetches a snapshot");
+            RarePath::StateOutvoted.reached();
             db.set_incomplete();
             comparison.rebuild.sources = quorum;
             comparison.outvoted += 1;
@@ -199,7 +206,8 @@ impl Node {
         }
         let Ok(Some(last)) = db.last_check() else { return true };
         last.schema < schema.0
-            || self.cluster_time() >= ClusterTime(last.time).plus_ms(CHECK_INTERVAL_MS)
+            || self.cluster_time()
+                >= ClusterTime(last.time).plus_ms(tuned("full check interval", CHECK_INTERVAL_MS, 4_000..=40_000))
             || reports.iter().any(|report| report.lacks_check >= Some(last.index))
     }
 

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::super::acknowledged::Acknowledged;
 use super::super::formation::{Hello, Identity};
+use super::super::hooks::{Bug, RarePath};
 use super::super::transport::{Call, CallError, Introduction, Target, decode, encode};
 use super::generation;
 use super::node::Node;
@@ -109,7 +110,10 @@ impl Node {
         held: Acknowledged,
         acknowledged: Option<Acknowledged>,
     ) -> bool {
-        let Some(owed) = acknowledged.filter(|known| held < *known) else { return true };
+        let Some(owed) = acknowledged.filter(|known| held < *known && !Bug::NoRollbackCheck.is_injected()) else {
+            return true;
+        };
+        RarePath::RollbackDetected.reached();
         let saver = Arc::clone(self);
         let save = move || {
             saver.identity.change(|identity| Ok(Identity { owed: identity.owed.max(Some(owed)), ..identity.clone() }))

@@ -51,5 +51,8 @@ impl Slots {
 
 /// Half of the cores: a listing computes most of the time, and the other half is for those who ask for little.
 fn listings() -> usize {
+    if ringmaster_platform::host::is_simulated() {
+        return 2;
+    }
     std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).max(1))
 }

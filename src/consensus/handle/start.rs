@@ -13,15 +13,19 @@ use tokio::sync::{mpsc, watch};
 use super::super::apply::StateMachine;
 use super::super::damage;
 use super::super::deferral::Deferral;
-use super::super::environment::{Environment, Listen};
+use super::super::environment::Environment;
 use super::super::formation::{Formed, Forming, Identity, OwnIdentity, PAUSE, Survey};
 use super::super::machine::Machine;
-use super::super::options::{Settings, Tuning};
+use super::super::options::{Settings, Setup, Tuning};
 use super::super::snapshot::Pieces;
 use super::super::status::{PeerService, Role, Status};
 use super::super::stopper::Stopper;
-use super::super::storage::{Open, Opening};
-use super::super::transport::{AddressBook, Introduction, Network, Pacing, SNAPSHOT_FILES_AT_ONCE};
+use super::super::storage::{self, Opening};
+use super::super::tasks::Tasks;
+use super::super::transport::client::HttpPeers;
+use super::super::transport::{
+    AddressBook, Introduction, KnownCluster, Network, Pacing, SNAPSHOT_FILES_AT_ONCE, server,
+};
 use super::super::types::PeerNode;
 use super::changes::MembershipChanges;
 use super::introductions::Introductions;
@@ -46,32 +50,30 @@ struct Queues {
     reads: mpsc::Receiver<ReadWaiter>,
 }
 
-/// What a node is started with.
-pub(crate) struct Start {
-    pub settings: Settings,
-    pub environment: Environment,
-    pub listen: Listen,
-    pub open: Open,
-    pub service: Arc<dyn PeerService>,
-    pub machine: Arc<dyn Machine>,
-}
-
 /// Opens what the node has, and begins. It returns before the cluster has formed.
 ///
 /// # Errors
 /// When the settings make no sense, or what the node has cannot be opened.
-pub(crate) async fn start(start: Start) -> anyhow::Result<Handle> {
-    let Start { mut settings, mut environment, listen, open, service, machine } = start;
+pub(crate) async fn start(
+    setup: Setup,
+    service: Arc<dyn PeerService>,
+    machine: Arc<dyn Machine>,
+) -> anyhow::Result<Handle> {
+    let Setup { node_id, url, peer_url, cluster_name, members, join, tuning, .. } = setup;
+    let Setup { data_dir, peer_listener, credentials, others: member_calls, clock, .. } = setup;
+    let mut settings = Settings { node_id, url, peer_url, cluster_name, members, join, tuning };
     check(&settings)?;
     settings.members.sort_by_key(|member| member.id);
     let others = settings.members.iter().filter(|member| member.id != settings.node_id);
     let listed = others.map(|member| (member.id, member.peer.clone())).collect();
-    environment.peers = Arc::new(AddressBook::new(environment.peers, listed));
+    let cluster = KnownCluster::default();
+    let peers = AddressBook::new(Arc::new(HttpPeers::new(node_id, &credentials, cluster.clone())), listed);
+    let environment = Environment { clock, tasks: Tasks::start()?, peers: Arc::new(peers), cluster };
     let stopper = Stopper::new();
     let (opened, settings) = {
         let (machine, stopper, tasks) = (Arc::clone(&machine), stopper.clone(), environment.tasks.clone());
         let open = move || {
-            let opened = open(Opening { settings: &settings, machine: &*machine, stopper, tasks })?;
+            let opened = storage::open(&data_dir, Opening { settings: &settings, machine: &*machine, stopper, tasks })?;
             Ok::<_, anyhow::Error>((opened, settings))
         };
         let opened = environment.tasks.blocking(open).await.context("cannot open the data directory")?;
@@ -115,7 +117,9 @@ pub(crate) async fn start(start: Start) -> anyhow::Result<Handle> {
     let task = Arc::clone(&node);
     node.environment.tasks.spawn(async move {
         let result = async {
-            listen(Arc::new(RebuildGate { node: Arc::clone(&task), next: Gate(Arc::clone(&task)) }))?;
+            let inbound = Arc::new(RebuildGate { node: Arc::clone(&task), next: Gate(Arc::clone(&task)) });
+            let port = (peer_listener, task.settings.tuning.gate.clone());
+            server::start(port, credentials, node_id, inbound, member_calls)?;
             run(Arc::clone(&task), Queues { proposals, reads: waiting }).await
         };
         if let Err(error) = result.await {

@@ -13,6 +13,7 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 
+use super::super::hooks::RarePath;
 use super::super::log::SyncPace;
 use super::super::status::StepDownReason;
 use super::RaftNode;
@@ -67,6 +68,7 @@ impl StepDown {
             return;
         };
         self.tried = Some(Instant::now());
+        RarePath::SlowLeaderStepsDown.reached();
         let (node, raft) = (Arc::clone(node), raft.clone());
         node.environment.tasks.clone().spawn(async move {
             match transfer::hand_over(&node, &raft, Some(to), StepDownReason::SlowDisk).await {

@@ -7,6 +7,7 @@ use anyhow::{Context, bail, ensure};
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 
+use super::super::hooks::RarePath;
 use super::super::status::StepDownReason;
 use super::RaftNode;
 use super::node::Node;
@@ -59,6 +60,7 @@ pub(super) async fn hand_over(
         loop {
             let leader = metrics.borrow_watched().current_leader;
             if let Some(leader) = leader.filter(|leader| *leader != node.id().0) {
+                RarePath::LeadershipTransferred.reached();
                 return Ok(leader);
             }
             metrics.changed().await.context("consensus has stopped")?;

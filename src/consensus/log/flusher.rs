@@ -8,7 +8,7 @@
 //! A sync that failed is never tried again: the kernel may have dropped the dirty pages and would report success for
 //! data that is gone. The process ends instead.
 //!
-//! A medium whose sync is modelled gets a task in the thread's place, which does the same in the same order.
+//! In the simulator a task takes the thread's place.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,18 +16,20 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-use openraft::async_runtime::AsyncRuntime;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::super::damage;
-use super::super::runtime::Runtime;
+use super::super::hooks::Bug;
 use super::super::stopper::Stopper;
 use super::super::types::IoFlushed;
-use super::medium::Syncs;
 use super::pace::{Pace, SyncPace};
+use ringmaster_platform::{host, task};
 use ringmaster_telemetry::Histogram;
+use ringmaster_types::simulation::tuned;
+
+/// Blocks until everything that was written before the call is durable. An error says what failed.
+type SyncLog = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 pub(super) struct Flusher {
     shared: Arc<Shared>,
@@ -83,8 +85,7 @@ impl Waiter {
 }
 
 impl Flusher {
-    /// Each sync of `syncs` makes durable all that was written before it was called; an error says what failed.
-    pub(super) fn start(syncs: Syncs, options: FlusherOptions) -> Self {
+    pub(super) fn start(sync: SyncLog, options: FlusherOptions) -> Self {
         let shared = Arc::new(Shared {
             queue: Mutex::default(),
             arrived: Condvar::new(),
@@ -95,23 +96,21 @@ impl Flusher {
             options,
         });
         let rounds = SyncRounds { shared: Arc::clone(&shared), failure: None };
-        let thread = match syncs {
-            Syncs::Blocking(sync) => {
-                let thread = std::thread::Builder::new().name("raft-log-sync".into());
-                let started = thread.spawn(move || on_thread(rounds, sync));
-                Some(started.expect("a process that can start can start one more thread"))
-            }
-            Syncs::Modelled(sync) => {
-                drop(Runtime::spawn(in_task(rounds, sync)));
-                None
-            }
+        let thread = if host::is_simulated() {
+            drop(task::spawn(in_task(rounds, sync)));
+            None
+        } else {
+            let thread = std::thread::Builder::new().name("raft-log-sync".into());
+            let started = thread.spawn(move || on_thread(rounds, &sync));
+            Some(started.expect("a process that can start can start one more thread"))
         };
         Self { shared, thread }
     }
 
     /// Calls back once everything written before this call is on the disk.
     pub(super) fn sync_then(&self, callback: IoFlushed, last: Option<u64>) {
-        self.enqueue(Waiter::Append(callback, last));
+        let waiter = Waiter::Append(callback, last);
+        if Bug::NoAppendSync.is_injected() { waiter.complete(&self.shared, Ok(())) } else { self.enqueue(waiter) }
     }
 
     /// The last entry that is on the disk, of those that this process has appended.
@@ -208,7 +207,7 @@ impl SyncRounds {
     }
 }
 
-fn on_thread(mut rounds: SyncRounds, mut sync: Box<dyn FnMut() -> Result<(), String> + Send>) {
+fn on_thread(mut rounds: SyncRounds, sync: &SyncLog) {
     let shared = Arc::clone(&rounds.shared);
     loop {
         let waiting = {
@@ -231,7 +230,7 @@ fn on_thread(mut rounds: SyncRounds, mut sync: Box<dyn FnMut() -> Result<(), Str
     }
 }
 
-async fn in_task(mut rounds: SyncRounds, mut sync: Box<dyn FnMut() -> BoxFuture<'static, Result<(), String>> + Send>) {
+async fn in_task(mut rounds: SyncRounds, sync: SyncLog) {
     let shared = Arc::clone(&rounds.shared);
     loop {
         let (waiting, closed) = {
@@ -247,11 +246,14 @@ async fn in_task(mut rounds: SyncRounds, mut sync: Box<dyn FnMut() -> BoxFuture<
             continue;
         }
         if rounds.begin() {
-            if let Some(delay) = shared.options.sync_delay {
-                tokio::time::sleep(delay).await;
-            }
-            let result = sync().await;
-            rounds.end(result);
+            // A power cut during the first delay loses the writes, and the sync misses those made during the second.
+            let [before, after] = [("log sync start", 1..=4), ("log sync end", 0..=2)]
+                .map(|(name, range)| Duration::from_millis(tuned(name, 0, range)));
+            tokio::time::sleep(before + shared.options.sync_delay.unwrap_or_default()).await;
+            let sync = Arc::clone(&sync);
+            let result = task::spawn_blocking(move || sync()).await;
+            tokio::time::sleep(after).await;
+            rounds.end(result.unwrap_or_else(|error| Err(error.to_string())));
         }
         rounds.tell(waiting);
     }
@@ -272,7 +274,7 @@ mod tests {
             _ => Ok(()),
         };
         let options = FlusherOptions { sync_delay: None, stopper: stopper.clone() };
-        let flusher = Flusher::start(Syncs::Blocking(Box::new(sync)), options);
+        let flusher = Flusher::start(Arc::new(sync), options);
         flusher.sync().await.unwrap();
         for _ in 0..3 {
             let error = flusher.sync().await.unwrap_err().to_string();

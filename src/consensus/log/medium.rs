@@ -1,13 +1,10 @@
-//! What the log lies on: RocksDB (`on_disk`), or memory with a modelled sync (`in_memory`).
+//! What the log lies on: RocksDB (`on_disk`), or its stand-in in the simulator (`model`).
 //!
 //! A medium keeps rows and knows nothing of what is in them. It promises this: a batch is written whole or not at all;
 //! batches become durable in the order in which they were written; after a sync, everything that was written before it
 //! began is durable. A power cut leaves what was synced, and of the rest a prefix.
 
 use std::ops::Range;
-use std::sync::Arc;
-
-use futures_util::future::BoxFuture;
 
 /// The marks beside the entries. Each is one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,14 +81,6 @@ pub(super) trait Medium: Send + Sync + 'static {
     /// How often work in the background failed since the medium was opened.
     fn background_errors(&self) -> u64;
 
-    fn syncs(self: Arc<Self>) -> Syncs;
-}
-
-/// How a medium is synced, by one sync after another.
-pub(super) enum Syncs {
-    /// Blocks, so it gets a thread of its own.
-    Blocking(Box<dyn FnMut() -> Result<(), String> + Send>),
-    /// Takes modelled time, on the runtime that opens the log.
-    #[cfg_attr(not(test), expect(dead_code, reason = "only a simulation has one"))]
-    Modelled(Box<dyn FnMut() -> BoxFuture<'static, Result<(), String>> + Send>),
+    /// Blocks until everything that was written before the call is durable.
+    fn sync(&self) -> Result<(), String>;
 }

@@ -7,10 +7,10 @@
 //! What it lies on is behind `medium`. All rows are sealed records (`records`), whatever keeps them.
 
 mod flusher;
-#[cfg(test)]
-pub(crate) mod in_memory;
 mod length;
 mod medium;
+#[cfg(feature = "simulation")]
+mod model;
 mod on_disk;
 mod pace;
 mod reader;
@@ -22,7 +22,7 @@ mod torn_tail;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -42,12 +42,14 @@ use self::reader::Whole;
 use self::recent::Recent;
 use super::acknowledged::Acknowledged;
 use super::damage;
+use super::hooks::{Bug, RarePath};
 use super::records::{self, AcknowledgedRecord, EntryRecord, LogIdRecord, RecollectionsRecord, VoteRecord};
 use super::stopper::Stopper;
 use super::tasks::Tasks;
 use super::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
 use ringmaster_domain::NodeId;
 use ringmaster_telemetry::Histogram;
+use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::record::Message;
 
 /// What the log is opened with.
@@ -119,9 +121,8 @@ impl LogStore {
     /// As [`Self::on`], and when RocksDB cannot be opened.
     pub(crate) fn open(shared: &ringmaster_rocks::Shared, options: LogOptions) -> anyhow::Result<Self> {
         let damage = Damage::of(&options);
-        let medium =
-            OnDisk::open(shared, &options.dir).map_err(|error| anyhow::anyhow!(damage.explain_open(&error)))?;
-        Self::on(Arc::new(medium), options)
+        let medium = open_medium(shared, &options.dir).map_err(|error| anyhow::anyhow!(damage.explain_open(&error)))?;
+        Self::on(medium, options)
     }
 
     /// Takes up the log on a medium, reads it once from end to end and checks every entry: damage that is found at the
@@ -129,14 +130,20 @@ impl LogStore {
     ///
     /// # Errors
     /// When the log cannot be read or is damaged. Nothing is deleted or repaired then.
-    fn on(medium: Arc<impl Medium>, options: LogOptions) -> anyhow::Result<Self> {
+    fn on(medium: Arc<dyn Medium>, options: LogOptions) -> anyhow::Result<Self> {
         let damage = Damage::of(&options);
         let Whole { ends, milestones, bytes } =
             reader::check_whole(&*medium).map_err(|what| anyhow::anyhow!(damage.explain(&what)))?;
-        let syncs = Arc::clone(&medium).syncs();
+        // Weak, so that the medium closes with the log even where the flusher is a task that ends later.
+        let weak = Arc::downgrade(&medium);
+        let sync = move || match weak.upgrade() {
+            Some(medium) if !is_injected(InjectedBug::NoLogSync) => medium.sync(),
+            Some(_) => Ok(()),
+            None => Err("the Raft log is closed".to_owned()),
+        };
         let LogOptions { sync_delay, stopper, max_read_bytes, tasks, .. } = options;
         Ok(Self(Arc::new(Inner {
-            flusher: Flusher::start(syncs, FlusherOptions { sync_delay, stopper }),
+            flusher: Flusher::start(Arc::new(sync), FlusherOptions { sync_delay, stopper }),
             medium,
             ends: Mutex::new(ends),
             grown: Notify::new(),
@@ -147,6 +154,18 @@ impl LogStore {
             tasks,
             appended_bytes: Arc::new(AtomicU64::new(bytes)),
         })))
+    }
+
+    /// Stores the vote and the purge mark with which the empty log of a recovered cluster begins. Blocks.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub(crate) fn initialize(self, vote: &Vote, purged: LogId) -> io::Result<()> {
+        let mut batch = Batch::default();
+        batch.set_mark(Mark::Vote, seal_mark(Mark::Vote, &VoteRecord::from(vote)));
+        batch.set_mark(Mark::Purged, seal_mark(Mark::Purged, &LogIdRecord::from(&purged)));
+        self.write(batch)?;
+        if Bug::NoRecoveredLogSync.is_injected() { Ok(()) } else { self.0.medium.sync().map_err(io::Error::other) }
     }
 
     /// How often the log was synced since it was opened.
@@ -278,6 +297,10 @@ impl LogStore {
         change(&mut self.0.ends.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
+    async fn sync_unless(&self, bug: Bug) -> io::Result<()> {
+        if bug.is_injected() { Ok(()) } else { self.0.flusher.sync().await }
+    }
+
     fn write(&self, batch: Batch) -> io::Result<()> {
         self.0.medium.write(batch).map_err(|error| {
             let dir = self.0.damage.dir.display();
@@ -304,8 +327,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut batch = Batch::default();
         batch.set_mark(Mark::Vote, seal_mark(Mark::Vote, &VoteRecord::from(vote)));
         self.write(batch)?;
-        self.0.flusher.sync().await?;
+        self.sync_unless(Bug::NoVoteSync).await?;
         self.set_ends(|ends| ends.vote = Some(*vote));
+        RarePath::VoteSaved.reached();
         Ok(())
     }
 
@@ -372,8 +396,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut batch = Batch::default();
         batch.delete(cut..u64::MAX);
         self.write(batch)?;
-        self.0.flusher.sync().await?;
+        self.sync_unless(Bug::NoTruncationSync).await?;
         self.0.flusher.cut(last.map(|id| id.index));
+        RarePath::LogTruncated.reached();
         Ok(())
     }
 
@@ -393,12 +418,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.write(batch)?;
         // Not before the mark is on the disk: the medium may delete whole files, durably and at once, and a log whose
         // entries are gone and whose mark is old is a damaged one.
-        self.0.flusher.sync().await?;
+        self.sync_unless(Bug::NoPurgeSync).await?;
         // It may delete many files and sync what it has done, so not on Raft's thread. Waited for all the same: nothing
         // must hold the medium open that whoever closes the log does not know of. Room that a node which ends does not get
         // back comes with its next purge.
         let medium = Arc::clone(&self.0.medium);
         let _ = self.0.tasks.blocking(move || medium.reclaim(end)).await;
+        RarePath::LogPurged.reached();
         Ok(())
     }
 }
@@ -432,6 +458,14 @@ impl Damage {
         self.stopper.stop(message.clone());
         io::Error::other(message)
     }
+}
+
+fn open_medium(shared: &ringmaster_rocks::Shared, dir: &Path) -> anyhow::Result<Arc<dyn Medium>> {
+    #[cfg(feature = "simulation")]
+    if ringmaster_platform::host::is_simulated() {
+        return Ok(Arc::new(model::Model::open(dir)?));
+    }
+    Ok(Arc::new(OnDisk::open(shared, dir)?))
 }
 
 fn seal_mark(mark: Mark, record: &impl Message) -> Vec<u8> {

@@ -6,14 +6,12 @@
 
 use std::ops::Range;
 use std::path::Path;
-use std::sync::Arc;
 
 use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
 use super::super::damage::{self, Damaged};
-use super::medium::{Batch, Look, Mark, Medium, Step, Syncs};
+use super::medium::{Batch, Look, Mark, Medium, Step};
 use super::torn_tail::{self, Removed};
-use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 const ENTRIES: &str = "entries";
 const MARKS: &str = "marks";
@@ -138,12 +136,10 @@ impl Medium for OnDisk {
         ringmaster_rocks::background_errors(&self.0)
     }
 
-    fn syncs(self: Arc<Self>) -> Syncs {
-        let dir = self.0.path().display().to_string();
-        Syncs::Blocking(Box::new(move || {
-            let sync = !is_injected(InjectedBug::NoLogSync);
-            self.0.flush_wal(sync).map_err(|error| format!("cannot sync the Raft log in {dir}: {error}"))
-        }))
+    fn sync(&self) -> Result<(), String> {
+        self.0
+            .flush_wal(true)
+            .map_err(|error| format!("cannot sync the Raft log in {}: {error}", self.0.path().display()))
     }
 }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::super::types::Entry;
+use ringmaster_types::simulation::tuned;
 
 /// As many bytes of entries as are kept: some thousand small ones, and two of the largest batches.
 const MAX_BYTES: usize = 4 << 20;
@@ -30,7 +31,7 @@ impl Recent {
             kept.bytes += size;
             kept.entries.push_back((entry, size));
         }
-        while kept.bytes > MAX_BYTES {
+        while kept.bytes > tuned("log bytes in memory", MAX_BYTES as u64, 0..=32 << 10) as usize {
             let Some((_, size)) = kept.entries.pop_front() else { break };
             kept.bytes -= size;
         }

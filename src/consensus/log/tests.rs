@@ -1,4 +1,3 @@
-use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -15,39 +14,17 @@ use super::super::deferral::Deferral;
 use super::super::machine::tests::shared_machine;
 use super::super::snapshot::Snapshots;
 use super::super::state::StateStore;
-use super::super::state::in_memory::MemoryTables;
 use super::super::stopper::Stopper;
-use super::super::tests::executor::tasks;
+use super::super::tasks::Tasks;
 use super::super::types::{Blob, Entry, LeaderId, LogId, TypeConfig, Vote};
-use super::in_memory::MemoryDisk;
-use super::medium::{Batch, Medium};
+use super::medium::{Batch, Medium, Step};
 use super::on_disk::OnDisk;
 use super::{LogOptions, LogStore};
 
 /// Where a test's log lies: it is opened there again and again.
-trait Home: Send + Sync + 'static {
-    fn new() -> Self;
-
-    fn dir(&self) -> &Path;
-
-    fn open_with(&self, options: LogOptions) -> anyhow::Result<LogStore>;
-
-    fn open(&self) -> anyhow::Result<LogStore> {
-        self.open_with(options(self.dir()))
-    }
-
-    /// Changes the sealed record of an entry, or removes it, where it lies.
-    fn tamper(&self, log: LogStore, index: u64, change: impl FnOnce(Vec<u8>) -> Option<Vec<u8>>);
-
-    fn put_back(&self, index: u64, record: Vec<u8>);
-
-    /// A state on the same medium.
-    fn state(dir: &Path) -> StateStore;
-}
-
 struct Disk(tempfile::TempDir);
 
-impl Home for Disk {
+impl Disk {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -60,6 +37,11 @@ impl Home for Disk {
         LogStore::open(&ringmaster_rocks::Shared::new(), options)
     }
 
+    fn open(&self) -> anyhow::Result<LogStore> {
+        self.open_with(options(self.dir()))
+    }
+
+    /// Changes the sealed record of an entry, or removes it.
     fn tamper(&self, log: LogStore, index: u64, change: impl FnOnce(Vec<u8>) -> Option<Vec<u8>>) {
         drop(log);
         let medium = OnDisk::open(&ringmaster_rocks::Shared::new(), self.dir()).unwrap();
@@ -82,61 +64,6 @@ impl Home for Disk {
     }
 }
 
-struct Memory(MemoryDisk);
-
-impl Home for Memory {
-    fn new() -> Self {
-        Self(MemoryDisk::new(|| Duration::from_millis(1)))
-    }
-
-    fn dir(&self) -> &Path {
-        Path::new("/in/memory")
-    }
-
-    fn open_with(&self, options: LogOptions) -> anyhow::Result<LogStore> {
-        self.0.open(options)
-    }
-
-    fn tamper(&self, _: LogStore, index: u64, change: impl FnOnce(Vec<u8>) -> Option<Vec<u8>>) {
-        self.0.tamper(|entries| {
-            let record = entries.remove(&index).unwrap();
-            entries.extend(change(record).map(|record| (index, record)));
-        });
-    }
-
-    fn put_back(&self, index: u64, record: Vec<u8>) {
-        self.0.tamper(|entries| drop(entries.insert(index, record)));
-    }
-
-    fn state(_: &Path) -> StateStore {
-        MemoryTables::new().open(&*shared_machine()).unwrap()
-    }
-}
-
-/// Each of these once on a disk and once in memory.
-macro_rules! over_both_media {
-    ($($name:ident),* $(,)?) => {
-        mod on_disk {
-            use super::Home;
-            $(#[tokio::test] async fn $name() { super::$name(&super::Disk::new()).await; })*
-        }
-
-        mod in_memory {
-            use super::Home;
-            $(#[tokio::test] async fn $name() { super::$name(&super::Memory::new()).await; })*
-        }
-    };
-}
-
-over_both_media!(
-    everything_is_there_after_a_restart,
-    a_read_for_replication_is_bounded_in_bytes_and_never_empty,
-    many_appends_share_syncs,
-    an_entry_damaged_under_a_valid_block_checksum_stops_the_node,
-    a_missing_entry_is_an_error,
-    an_entry_of_an_earlier_leader_than_the_one_before_it_is_an_error,
-);
-
 fn options(dir: &Path) -> LogOptions {
     LogOptions {
         dir: dir.to_owned(),
@@ -144,7 +71,7 @@ fn options(dir: &Path) -> LogOptions {
         max_read_bytes: 1000,
         sync_delay: None,
         stopper: Stopper::new(),
-        tasks: tasks(),
+        tasks: Tasks::default(),
     }
 }
 
@@ -152,13 +79,13 @@ fn open(dir: &Path) -> anyhow::Result<LogStore> {
     LogStore::open(&ringmaster_rocks::Shared::new(), options(dir))
 }
 
-struct SuiteOver<H>(PhantomData<H>);
+struct Stores;
 
-impl<H: Home> StoreBuilder<TypeConfig, LogStore, StateMachine, (H, tempfile::TempDir)> for SuiteOver<H> {
-    async fn build(&self) -> Result<((H, tempfile::TempDir), LogStore, StateMachine), StorageError<TypeConfig>> {
-        let (home, dir) = (H::new(), tempfile::tempdir().unwrap());
+impl StoreBuilder<TypeConfig, LogStore, StateMachine, (Disk, tempfile::TempDir)> for Stores {
+    async fn build(&self) -> Result<((Disk, tempfile::TempDir), LogStore, StateMachine), StorageError<TypeConfig>> {
+        let (home, dir) = (Disk::new(), tempfile::tempdir().unwrap());
         let machine = StateMachine {
-            store: Arc::new(H::state(dir.path())),
+            store: Arc::new(Disk::state(dir.path())),
             machine: shared_machine(),
             snapshots: Arc::new(Snapshots::open(dir.path().join("snapshots")).unwrap()),
             max_batch_entries: 3,
@@ -168,7 +95,7 @@ impl<H: Home> StoreBuilder<TypeConfig, LogStore, StateMachine, (H, tempfile::Tem
             deferral: Deferral::default(),
             commits: Arc::new(AtomicU64::new(0)),
             stopper: Stopper::new(),
-            tasks: tasks(),
+            tasks: Tasks::default(),
         };
         let log = home.open().unwrap();
         Ok(((home, dir), log, machine))
@@ -178,8 +105,7 @@ impl<H: Home> StoreBuilder<TypeConfig, LogStore, StateMachine, (H, tempfile::Tem
 #[test]
 fn openraft_s_own_suite_passes() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    runtime.block_on(Suite::test_all(SuiteOver::<Disk>(PhantomData))).unwrap();
-    runtime.block_on(Suite::test_all(SuiteOver::<Memory>(PhantomData))).unwrap();
+    runtime.block_on(Suite::test_all(Stores)).unwrap();
 }
 
 fn id(index: u64) -> LogId {
@@ -202,7 +128,9 @@ async fn indexes(log: &mut LogStore) -> Vec<u64> {
     log.try_get_log_entries(..).await.unwrap().iter().map(|entry| entry.log_id.index).collect()
 }
 
-async fn everything_is_there_after_a_restart(home: &impl Home) {
+#[tokio::test]
+async fn everything_is_there_after_a_restart() {
+    let home = Disk::new();
     let mut log = home.open().unwrap();
     assert!(log.is_pristine());
     log.save_vote(&Vote::new_committed(4, 2)).await.unwrap();
@@ -222,7 +150,9 @@ async fn everything_is_there_after_a_restart(home: &impl Home) {
     assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(id(3)), Some(id(7))));
 }
 
-async fn a_read_for_replication_is_bounded_in_bytes_and_never_empty(home: &impl Home) {
+#[tokio::test]
+async fn a_read_for_replication_is_bounded_in_bytes_and_never_empty() {
+    let home = Disk::new();
     let mut log = home.open().unwrap();
     fill(&mut log, 0..20).await;
     log.blocking_append([entry(20, 5000)]).await.unwrap();
@@ -231,7 +161,9 @@ async fn a_read_for_replication_is_bounded_in_bytes_and_never_empty(home: &impl 
     assert_eq!(log.limited_get_log_entries(20, 21).await.unwrap().len(), 1);
 }
 
-async fn many_appends_share_syncs(home: &impl Home) {
+#[tokio::test]
+async fn many_appends_share_syncs() {
+    let home = Disk::new();
     let delayed = LogOptions { sync_delay: Some(Duration::from_millis(20)), ..options(home.dir()) };
     let mut log = home.open_with(delayed).unwrap();
     let mut waiting = Vec::new();
@@ -248,7 +180,9 @@ async fn many_appends_share_syncs(home: &impl Home) {
     assert!(log.syncs() <= 3, "{} syncs", log.syncs());
 }
 
-async fn an_entry_damaged_under_a_valid_block_checksum_stops_the_node(home: &impl Home) {
+#[tokio::test]
+async fn an_entry_damaged_under_a_valid_block_checksum_stops_the_node() {
+    let home = Disk::new();
     let mut log = home.open().unwrap();
     fill(&mut log, 0..5).await;
     home.tamper(log, 3, |mut record| {
@@ -258,7 +192,9 @@ async fn an_entry_damaged_under_a_valid_block_checksum_stops_the_node(home: &imp
     assert_explains(&home.open().err().unwrap(), home.dir());
 }
 
-async fn a_missing_entry_is_an_error(home: &impl Home) {
+#[tokio::test]
+async fn a_missing_entry_is_an_error() {
+    let home = Disk::new();
     for missing in [0_u64, 3] {
         let mut log = home.open().unwrap();
         log.truncate_after(None).await.unwrap();
@@ -275,7 +211,9 @@ async fn a_missing_entry_is_an_error(home: &impl Home) {
     }
 }
 
-async fn an_entry_of_an_earlier_leader_than_the_one_before_it_is_an_error(home: &impl Home) {
+#[tokio::test]
+async fn an_entry_of_an_earlier_leader_than_the_one_before_it_is_an_error() {
+    let home = Disk::new();
     let mut log = home.open().unwrap();
     fill(&mut log, 0..3).await;
     let of = |term, index| Entry {
@@ -350,24 +288,22 @@ async fn a_flipped_bit_in_a_table_file_is_an_error() {
     assert!(path.exists());
 }
 
-/// A log in memory can be spoilt while it is open.
 #[tokio::test]
 async fn damage_is_seen_by_whoever_reads_and_stops_the_node() {
-    type Spoil = fn(&mut std::collections::BTreeMap<u64, Vec<u8>>);
-    let cases: [(Spoil, &str); 5] = [
-        (|entries| entries.get_mut(&3).unwrap()[20] ^= 1, "entry 3: the record is damaged"),
-        (|entries| drop(entries.remove(&3)), "entries 3 to 3 are missing"),
+    let cases = [
+        (Step::Put(3, b"not a sealed record".to_vec()), "entry 3: "),
+        (Step::Delete(3..4), "entries 3 to 3 are missing"),
         // At either end of what is read nothing but the range tells that something is missing.
-        (|entries| entries.retain(|index, _| *index >= 4), "entries 2 to 3 are missing"),
-        (|entries| entries.retain(|index, _| *index < 6), "entries 6 to 7 are missing"),
-        (|entries| entries.clear(), "entries 2 to 7 are missing"),
+        (Step::Delete(0..4), "entries 2 to 3 are missing"),
+        (Step::Delete(6..10), "entries 6 to 7 are missing"),
+        (Step::Delete(0..10), "entries 2 to 7 are missing"),
     ];
     for (spoil, says) in cases {
-        let (disk, stopper) = (Memory::new(), Stopper::new());
+        let (disk, stopper) = (Disk::new(), Stopper::new());
         let mut log = disk.open_with(LogOptions { stopper: stopper.clone(), ..options(disk.dir()) }).unwrap();
         fill(&mut log, 0..10).await;
         assert_eq!(log.try_get_log_entries(2..8).await.unwrap().len(), 6);
-        disk.0.tamper(spoil);
+        log.0.medium.write(Batch { steps: vec![spoil] }).unwrap();
         // As of entries from further behind.
         log.0.recent.cut(0);
         assert!(log.try_get_log_entries(2..8).await.is_err());
@@ -402,38 +338,15 @@ async fn a_reader_that_is_overtaken_by_a_purge_or_a_truncation_is_no_damage() {
     assert_eq!(stopper.message(), None);
 }
 
+/// A snapshot may be installed right after a truncation, and files are deleted right after a purge.
 #[tokio::test]
-async fn a_power_cut_leaves_what_was_synced_and_of_the_rest_what_was_written_first() {
-    for stay in 0..=3 {
-        let disk = MemoryDisk::new(|| Duration::from_secs(600));
-        let home = Memory(disk.clone());
-        let mut log = home.open().unwrap();
-        let (sender, _never) = <TypeConfig as TypeConfigExt>::oneshot();
-        log.append([entry(0, 10)], super::IoFlushed::signal(sender)).await.unwrap();
-        log.save_committed(Some(id(0))).await.unwrap();
-        for index in 1..3 {
-            let (sender, _never) = <TypeConfig as TypeConfigExt>::oneshot();
-            log.append([entry(index, 10)], super::IoFlushed::signal(sender)).await.unwrap();
-        }
-        disk.cut_power(|unsynced| {
-            assert_eq!(unsynced, 3, "the mark goes with the next entry");
-            stay
-        });
-        assert!(log.truncate_after(None).await.is_err(), "the power is off");
-        let mut log = home.open().unwrap();
-        assert_eq!(indexes(&mut log).await, [0, 1, 2][..stay]);
-        assert_eq!(log.read_committed().await.unwrap(), (stay >= 2).then(|| id(0)));
-    }
-}
-
-/// A snapshot may be installed right after it, durably: entries that contradict it must not come back.
-#[tokio::test]
-async fn a_truncation_outlives_a_power_cut() {
-    let home = Memory::new();
+async fn truncations_and_purges_are_synced() {
+    let home = Disk::new();
     let mut log = home.open().unwrap();
     fill(&mut log, 0..10).await;
+    let before = log.syncs();
     log.truncate_after(Some(id(4))).await.unwrap();
-    home.0.cut_power(|_| 0);
-    let mut log = home.open().unwrap();
-    assert_eq!(indexes(&mut log).await, [0, 1, 2, 3, 4]);
+    assert_eq!(log.syncs(), before + 1);
+    log.purge(id(2)).await.unwrap();
+    assert_eq!(log.syncs(), before + 2);
 }

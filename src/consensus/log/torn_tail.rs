@@ -5,7 +5,6 @@
 //! never synced, and therefore never acknowledged. If a disk zeroed synced sectors instead, the rollback check against
 //! the other nodes (`handle/rollback.rs`) finds that entries are missing.
 
-use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -13,6 +12,7 @@ use anyhow::Context;
 
 use super::super::files;
 use super::super::fragments::{BLOCK, HEADER, Header};
+use ringmaster_platform::fs::{self, File};
 
 /// The smallest unit that a disk writes.
 const SECTOR: usize = 512;
@@ -31,8 +31,8 @@ impl Removed {
     /// Restores the file, because the tail was not the only damage.
     pub(super) fn put_back(&self) -> anyhow::Result<()> {
         let append = || {
-            let mut file = File::options().append(true).open(&self.file)?;
-            file.write_all(&self.bytes)?;
+            let file = File::options().write(true).open(&self.file)?;
+            file.write_all_at(&self.bytes, file.metadata()?.len())?;
             file.sync_all()?;
             fs::remove_file(&self.saved)
         };
@@ -77,7 +77,7 @@ fn link_data_files(dir: &Path, saved: &Path) -> anyhow::Result<()> {
     files::make_dir(saved)?;
     for name in files::list_names(dir)?.iter().filter(|name| name.ends_with(".sst") || name.ends_with(".log")) {
         let (from, to) = (dir.join(name), saved.join(name));
-        if !to.exists() {
+        if !fs::exists(&to) {
             fs::hard_link(&from, &to).with_context(|| format!("cannot link {} to {}", from.display(), to.display()))?;
         }
     }

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::super::records::{self, CheckRecord};
 use super::{CHECK_KEY, Machine};
@@ -17,7 +18,22 @@ use ringmaster_types::record::Record;
 
 pub(crate) struct Replicated {
     /// The policy of a cluster that is set up by this node.
-    pub policy: Policy,
+    policy: Policy,
+    /// For [`InjectedBug::ApplyDropsRow`]. It is an index, because an entry is applied again when its first attempt would
+    /// have to wait for the disk.
+    dropped_at: OnceLock<u64>,
+}
+
+impl Replicated {
+    pub(crate) const fn new(policy: Policy) -> Self {
+        Self { policy, dropped_at: OnceLock::new() }
+    }
+
+    /// Whether the entry at `index` is the one that loses a row. Only one of the nodes in a process loses one.
+    fn drops_a_row_at(&self, index: u64) -> bool {
+        static IS_DROPPED: AtomicBool = AtomicBool::new(false);
+        *self.dropped_at.get_or_init(|| if IS_DROPPED.swap(true, Ordering::Relaxed) { 0 } else { index }) == index
+    }
 }
 
 impl Machine for Replicated {
@@ -65,8 +81,11 @@ impl Machine for Replicated {
             Command::Bootstrap(_) => Some(0),
             _ => None,
         });
-        let apply = if is_injected(InjectedBug::ApplyDropsRow) { apply_and_drop_a_row } else { apply };
-        let answers = entry.into_stamped().map(|stamped| Ok(encode_answer(&apply(store, index, &stamped)?)));
+        let mut apply = |stamped: &Stamped| match is_injected(InjectedBug::ApplyDropsRow) {
+            true => apply_and_drop_a_row(store, index, stamped, || self.drops_a_row_at(index)),
+            false => apply(store, index, stamped),
+        };
+        let answers = entry.into_stamped().map(|stamped| Ok(encode_answer(&apply(&stamped)?)));
         let answers = answers.collect::<Result<_, Fault>>()?;
         if let Some(index) = check
             && let schema = self.schema(store)?
@@ -119,15 +138,14 @@ fn apply_and_drop_a_row(
     store: &mut dyn Store,
     index: u64,
     stamped: &Stamped,
+    is_due: impl Fn() -> bool,
 ) -> Result<ringmaster_domain::CommandResult, Fault> {
-    // The index, because an entry is applied again when its first attempt would have to wait for the disk.
-    static DROPPED_AT: OnceLock<u64> = OnceLock::new();
     let mut overlay = Overlay::new(&*store);
     let result = apply(&mut overlay, index, stamped)?;
     let mut dropped = false;
     for (table, key, value) in overlay.into_changes() {
         match value {
-            Some(_) if table == Table::Placements && !dropped && *DROPPED_AT.get_or_init(|| index) == index => {
+            Some(_) if table == Table::Placements && !dropped && is_due() => {
                 dropped = true;
             }
             Some(value) => store.put(table, &key, &value)?,
@@ -144,7 +162,7 @@ mod tests {
 
     #[test]
     fn the_text_of_a_stored_rejection_is_not_compared_but_its_kind_is() {
-        let machine = Replicated { policy: Policy::default() };
+        let machine = Replicated::new(Policy::default());
         for table in [Table::Operations, Table::Expiries] {
             let comparable = |kind, detail: &str| {
                 let kept = Kept::Whole(Err(Rejection { kind, detail: detail.to_owned() }));

@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use openraft::storage::RaftLogStorage;
 use openraft::vote::RaftLeaderId;
 
 use self::staging::Staging;
-use super::formation::{DataDir, Formed, Home, Identity, Lineage};
+use super::formation::{DataDir, Formed, Identity, Lineage};
+use super::hooks::RarePath;
 use super::machine::{Machine, Replicated};
 use super::options::Member;
 use super::records::AppliedRecord;
@@ -105,7 +105,7 @@ pub struct Recovery {
 }
 
 fn machine() -> Replicated {
-    Replicated { policy: Policy::default() }
+    Replicated::new(Policy::default())
 }
 
 impl Recovery {
@@ -227,12 +227,8 @@ impl Recovery {
         let (last, schema) = self.begin_generation(generation, &own, wall)?;
         // New members receive this snapshot, since the new log has no entries.
         Snapshots::open(self.staging.join("snapshots"))?.take(&self.state.db())?;
-        let mut log = source::open_log(self.staging.join("raft"), own.id)?;
-        source::block_on(async {
-            log.save_vote(&Vote::new_committed(last.committed_leader_id().term, own.id.0)).await?;
-            Ok(log.purge(last).await?)
-        })?;
-        drop(log);
+        let vote = Vote::new_committed(last.committed_leader_id().term, own.id.0);
+        source::open_log(self.staging.join("raft"), own.id)?.initialize(&vote, last)?;
         drop(self.state);
         let lineage = Lineage { generation, superseded_by: None, unfinished: true, ..self.identity.lineage };
         let identity = Identity {
@@ -302,5 +298,6 @@ fn swap(data: &DataDir, mut identity: Identity) -> anyhow::Result<Recovered> {
     identity.lineage.unfinished = false;
     data.save(&identity)?;
     staging::remove(data.path())?;
+    RarePath::ClusterRecovered.reached();
     Ok(Recovered { generation, kept })
 }

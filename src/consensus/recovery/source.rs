@@ -3,8 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use futures_util::future::BoxFuture;
-use openraft::storage::RaftLogReader;
 
 use super::super::apply::apply_to;
 use super::super::damage::Damaged;
@@ -14,10 +12,11 @@ use super::super::records::AppliedRecord;
 use super::super::snapshot::Snapshots;
 use super::super::state::{Pace, StateStore};
 use super::super::stopper::Stopper;
-use super::super::tasks::{Executor, Tasks, Work};
+use super::super::tasks::Tasks;
 use super::staging::Staging;
 use super::{Summary, machine};
 use ringmaster_domain::{NodeId, ReadStore, Table};
+use ringmaster_platform::fs;
 use ringmaster_rocks::Shared;
 
 /// Bytes of log entries that are applied in one write.
@@ -25,35 +24,8 @@ const BATCH_BYTES: usize = 1 << 20;
 /// Rows of a backup that are stored in one write.
 const BATCH_ROWS: usize = 4096;
 
-/// Runs the log's blocking work on the caller's thread. The log starts no tasks.
-struct Inline;
-
-impl Executor for Inline {
-    fn spawn(&self, _: BoxFuture<'static, ()>) {}
-
-    fn spawn_service(&self, _: BoxFuture<'static, ()>) {}
-
-    fn run_blocking(&self, work: Work) {
-        work();
-    }
-
-    fn run_query(&self, work: Work) {
-        work();
-    }
-
-    fn has_ended(&self) -> bool {
-        false
-    }
-
-    fn end(&self) {}
-}
-
-pub(super) fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    tokio::runtime::Builder::new_current_thread().enable_time().build()?.block_on(work)
-}
-
 pub(super) fn open_log(dir: PathBuf, node: NodeId) -> anyhow::Result<LogStore> {
-    let (stopper, tasks) = (Stopper::new(), Tasks::new(Inline));
+    let (stopper, tasks) = (Stopper::new(), Tasks::default());
     let options = LogOptions { dir, node_id: node.0, max_read_bytes: BATCH_BYTES, sync_delay: None, stopper, tasks };
     LogStore::open(&Shared::new(), options)
 }
@@ -109,17 +81,14 @@ pub(super) fn replay(
     };
     let applied = state.applied().index;
     summary.committed_index = applied.max(log.as_ref().and_then(|log| Some(log.committed()?.index))).unwrap_or(0);
-    let Some(mut log) = log else { return Ok((state, 0)) };
+    let Some(log) = log else { return Ok((state, 0)) };
     let (mut next, end) = (applied.map_or(0, |index| index + 1), log.last_index().map_or(0, |index| index + 1));
-    block_on(async {
-        while next < end {
-            let entries = log.limited_get_log_entries(next, end).await?;
-            let is_next = entries.first().is_some_and(|entry| entry.log_id.index == next);
-            ensure!(is_next, "entry {next} is missing from the log");
-            next += apply_to(&state.db(), &machine(), &entries, Pace::Patient)?.answers.len() as u64;
-        }
-        Ok(())
-    })?;
+    while next < end {
+        let entries = log.read_batch(next, end)?;
+        let is_next = entries.first().is_some_and(|entry| entry.log_id.index == next);
+        ensure!(is_next, "entry {next} is missing from the log");
+        next += apply_to(&state.db(), &machine(), &entries, Pace::Patient)?.answers.len() as u64;
+    }
     Ok((state, log.held().term))
 }
 
@@ -127,7 +96,7 @@ pub(super) fn replay(
 fn rebuild(dir: Option<&Path>, staging: &Staging, node: NodeId, purged: Option<u64>) -> anyhow::Result<StateStore> {
     files::remove_dir(&staging.join("state"))?;
     let state = open_state(staging, node)?;
-    if let Some(snapshots) = dir.map(|dir| dir.join("snapshots")).filter(|snapshots| snapshots.is_dir())
+    if let Some(snapshots) = dir.map(|dir| dir.join("snapshots")).filter(|snapshots| fs::is_dir(snapshots))
         && let Some(newest) = Snapshots::open(staging.copy(&snapshots, "old-snapshots")?)?.current()
     {
         let mark = AppliedRecord::new(newest.meta.last_log_id.as_ref(), &newest.meta.last_membership);

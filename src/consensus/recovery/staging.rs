@@ -1,13 +1,12 @@
 //! The folder in which a recovery builds the new log and state, and their exchange with the old ones.
 
-use std::fs::{self, File};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 
 use super::super::files;
 use super::super::formation::{DataDir, IDENTITY, STAGING};
+use ringmaster_platform::fs::{self, File};
 use ringmaster_types::Generation;
 
 /// The folders of a data directory that a recovery replaces.
@@ -126,7 +125,7 @@ pub(super) fn remove(dir: &Path) -> anyhow::Result<()> {
 }
 
 fn exists(path: &Path) -> anyhow::Result<bool> {
-    path.try_exists().with_context(|| format!("cannot look for {}", path.display()))
+    fs::try_exists(path).with_context(|| format!("cannot look for {}", path.display()))
 }
 
 fn rename(from: &Path, to: &Path) -> anyhow::Result<()> {
@@ -140,7 +139,7 @@ fn copy_tree(source: &Path, target: &Path) -> anyhow::Result<()> {
     files::make_dir(target)?;
     for name in names {
         let (from, to) = (source.join(&name), target.join(&name));
-        if from.is_dir() {
+        if fs::is_dir(&from) {
             copy_tree(&from, &to)?;
         } else if !name.ends_with(".sst") || fs::hard_link(&from, &to).is_err() {
             copy_file(&from, &to)?;

@@ -1,12 +1,7 @@
-//! The asynchronous runtime that openraft runs on: tokio, with two differences that make a run repeatable.
+//! The asynchronous runtime that openraft runs on: tokio, except that in the simulator its tasks belong to the simulated
+//! process and its election timeouts come from that process's randomness.
 //!
-//! openraft takes everything that could differ from run to run from its runtime: its timeouts are drawn from
-//! `thread_rng`, its `select` looks at its branches in a fixed order. What is left is tokio's `watch`, which spreads its
-//! waiters over eight lists at random and so wakes them in another order each time; `watch` here keeps them in one list.
-//! That is the production code's, too: openraft has a handful of waiters on each of these, and one list is as good.
-//!
-//! In a test a simulation can take hold of a thread (`tests/simulated`): its nodes' tasks then belong to their node, which
-//! can lose power, and draw from its seed.
+//! `watch` keeps its waiters in one list, where tokio's has eight. openraft has only a few waiters on each channel.
 
 mod watch;
 
@@ -19,8 +14,7 @@ use openraft::async_runtime::AsyncRuntime;
 use openraft::impls::TokioRuntime as Tokio;
 use tokio::task::{JoinError, JoinHandle};
 
-#[cfg(test)]
-use super::tests::simulated;
+use ringmaster_platform::{host, task};
 
 /// What `TypeConfig` names as its runtime. Only tests make one: openraft takes the tokio runtime that it finds itself on.
 #[derive(Debug)]
@@ -44,11 +38,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        #[cfg(test)]
-        if let Some(node) = simulated::Node::current() {
-            return node.spawn(future);
-        }
-        Tokio::spawn(future)
+        task::spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -93,11 +83,10 @@ pub(crate) struct Random;
 
 impl Random {
     fn draw() -> u64 {
-        #[cfg(test)]
-        if let Some(node) = simulated::Node::current() {
-            return node.draw();
-        }
-        rand_core::Rng::next_u64(&mut Tokio::thread_rng())
+        let Some(host) = host::current() else { return rand_core::Rng::next_u64(&mut Tokio::thread_rng()) };
+        let mut bytes = [0; size_of::<u64>()];
+        host.clock().fill_random(&mut bytes);
+        u64::from_be_bytes(bytes)
     }
 }
 

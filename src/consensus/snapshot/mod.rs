@@ -12,7 +12,6 @@ mod send;
 #[cfg(test)]
 mod tests;
 
-use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,10 +19,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context;
 
+use super::hooks::RarePath;
 use super::records::{self, AppliedRecord};
 use super::state::StateDb;
 use super::types::{SnapshotMeta, TypeConfig};
 use super::{damage, files};
+use ringmaster_platform::fs;
 
 pub(crate) use self::receive::{Offer, Piece, Receiver};
 pub(crate) use self::send::{Destination, Pieces, send};
@@ -150,6 +151,7 @@ impl Snapshots {
         let mark = db.checkpoint(&dir.join(DATABASE))?;
         let snapshot = self.finish(&dir, &mark)?;
         self.taken.fetch_add(1, Ordering::Relaxed);
+        RarePath::SnapshotTaken.reached();
         Ok(snapshot)
     }
 

@@ -8,7 +8,6 @@
 //! its name and loses it when it is complete and synced. So after a crash of the machine whatever has its own name is
 //! whole; and of a part every byte is covered by the checksum that comes with the next piece.
 
-use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,9 +19,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::super::files;
+use super::super::hooks::RarePath;
 use super::super::types::Blob;
 use super::{DATABASE, INCOMING, SnapshotFiles, Snapshots, covered_index};
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, File};
 
 /// More files than a database of a hundred million rows has; a limit against nonsense.
 const MAX_FILES: usize = 100_000;
@@ -123,6 +123,9 @@ impl Receiver {
         };
         let there: Vec<u64> = incoming.progress.iter().map(|file| file.received).collect();
         self.resumed.fetch_add(there.iter().sum(), Ordering::Relaxed);
+        if there.iter().any(|bytes| *bytes > 0) {
+            RarePath::SnapshotResumed.reached();
+        }
         *slot = Some(incoming);
         Ok(there)
     }
@@ -261,7 +264,7 @@ fn check(offer: &Offer) -> anyhow::Result<()> {
 
 fn write_at(path: &Path, offset: u64, data: &[u8], last: bool) -> io::Result<()> {
     let part = path.with_file_name(format!("{}{PART}", path.file_name().unwrap_or_default().to_string_lossy()));
-    let mut file = local::private().create(offset == 0).truncate(offset == 0).open(&part)?;
+    let mut file = fs::private().create(offset == 0).truncate(offset == 0).open(&part)?;
     file.seek(SeekFrom::Start(offset))?;
     file.write_all(data)?;
     if last {
@@ -275,7 +278,7 @@ fn write_at(path: &Path, offset: u64, data: &[u8], last: bool) -> io::Result<()>
 /// not synced.
 fn part_left(path: &Path, size: u64) -> Option<Progress> {
     let mut file = File::open(path).ok()?.take(size.saturating_sub(1));
-    let (mut buffer, mut received, mut crc) = (vec![0; 1 << 20], 0, 0);
+    let (mut buffer, mut received, mut crc) = (vec![0; size.min(1 << 20) as usize], 0, 0);
     loop {
         let count = file.read(&mut buffer).ok()?;
         if count == 0 {

@@ -3,7 +3,6 @@
 //! The state is derived data: a snapshot and the log entries after it reproduce it, and so does a log that was never
 //! purged. A node that has neither gets a snapshot from another node (`handle/rebuild.rs`).
 
-use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -11,10 +10,12 @@ use anyhow::Context;
 
 use super::super::damage::{self, Damaged};
 use super::super::files;
+use super::super::hooks::RarePath;
 use super::super::machine::Machine;
 use super::super::records::{self, AppliedRecord};
 use super::super::state::{self, StateStore};
 use super::{DATABASE, INCOMING, MARK, Snapshots, TEMPORARY};
+use ringmaster_platform::fs;
 
 /// Opens the state in `state_root` with `open_state`, and the snapshots in `root`. The Raft log is purged up to `purged`.
 ///
@@ -40,6 +41,7 @@ pub(crate) fn open(
             }
             let aside = state::move_aside(state_root)?;
             tracing::error!("{error:#}. It was moved to {} and is being rebuilt", aside.display());
+            RarePath::StateMovedAside.reached();
             open_state()?
         }
     };
@@ -63,11 +65,13 @@ pub(crate) fn open(
     {
         let mark = AppliedRecord::new(snapshot.meta.last_log_id.as_ref(), &snapshot.meta.last_membership);
         state.replace(&snapshot.snapshot.database(), &mark, machine)?;
+        RarePath::StateRestored.reached();
         tracing::info!(index = state.applied().index, "the state was restored from this node's snapshot");
     }
     if state.applied().index < purged {
         state.db().set_incomplete();
     }
+    state::report_change(&state.db(), Vec::new);
     Ok((state, snapshots))
 }
 
@@ -75,7 +79,7 @@ pub(crate) fn open(
 fn finished(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut names = files::list_names(root)?;
     names.retain(|name| name != INCOMING && !name.starts_with(TEMPORARY) && !name.starts_with(damage::ASIDE));
-    names.retain(|name| root.join(name).is_dir());
+    names.retain(|name| fs::is_dir(root.join(name)));
     Ok(names)
 }
 

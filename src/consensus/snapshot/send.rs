@@ -1,6 +1,5 @@
 //! Sending a snapshot: some files at once, each in bounded pieces.
 
-use std::fs::File;
 use std::io::Read;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -9,10 +8,12 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 
+use super::super::hooks::RarePath;
 use super::super::tasks::Tasks;
 use super::super::types::Blob;
 use super::SnapshotFiles;
 use super::receive::{FileOffer, Offer, Piece, offer_of};
+use ringmaster_platform::fs::File;
 
 /// The other side of a transfer.
 pub(crate) trait Destination: Sync {
@@ -55,6 +56,7 @@ pub(crate) async fn send(
     // All are waited for: a piece that came after the next offer would not be what the other side expects then.
     let results: Vec<anyhow::Result<()>> = sent.collect().await;
     results.into_iter().collect::<anyhow::Result<()>>()?;
+    RarePath::SnapshotSent.reached();
     Ok(offer.name)
 }
 

@@ -8,6 +8,7 @@
 //!
 //! `atomic_flush` would not detect this, and would flush every table whenever the 1 MiB memtable of a queue is full.
 
+use super::super::hooks::Bug;
 use super::medium::Change;
 use ringmaster_domain::{Fault, ReadStore, Table};
 
@@ -29,7 +30,7 @@ pub(super) fn last(store: &dyn ReadStore) -> Result<Option<u64>, Fault> {
     Ok(match &store.scan(Table::Meta, PREFIX, Some(END), 3)?[..] {
         [] => Some(0),
         [(first, _), (last, _)] if *first == key(0) => last[PREFIX.len()..].try_into().ok().map(u64::from_be_bytes),
-        _ => None,
+        _ => Bug::NoContinuityCheck.is_injected().then_some(0),
     })
 }
 

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::super::hooks::RarePath;
 use super::super::machine::Machine;
-use super::medium::Rows;
+use super::generations::Generation;
 use super::{StateDb, is_local};
 use ringmaster_domain::{Fault, ReadStore, Table};
 use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::host;
 
 /// The note that stores a generation's [`Verification`].
 const NOTE: &str = "CHECK";
@@ -59,7 +61,7 @@ pub(super) struct Checks {
 }
 
 impl Checks {
-    pub(super) fn load(rows: &dyn Rows) -> Self {
+    pub(super) fn load(rows: &Generation) -> Self {
         let parse = |bytes: &[u8]| serde_json::from_slice(bytes).ok().filter(|(format, _)| *format == FORMAT);
         let stored: Option<(u32, Verification)> = match rows.note(NOTE) {
             Ok(None) => Some((FORMAT, Verification::default())),
@@ -109,7 +111,9 @@ impl StateDb {
         let view = self.view_once();
         pinned();
         let pause = |bytes: u64| {
-            std::thread::sleep(Duration::from_micros(bytes * 1_000_000 / BYTES_PER_SECOND));
+            if !host::is_simulated() {
+                std::thread::sleep(Duration::from_micros(bytes * 1_000_000 / BYTES_PER_SECOND));
+            }
             self.running_check() == Some(index)
         };
         let result = match digest(&view, machine, pause) {
@@ -125,6 +129,7 @@ impl StateDb {
                 verification.result = Some(result);
             }
         })?;
+        RarePath::FullCheck.reached();
         // It fails when a newer check was announced, which then stays announced.
         let _ = self.checks.running.compare_exchange(index, 0, Ordering::AcqRel, Ordering::Acquire);
         Ok(())

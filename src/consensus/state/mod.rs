@@ -3,9 +3,11 @@
 mod cache;
 mod continuity;
 mod full_check;
-#[cfg(test)]
-pub(crate) mod in_memory;
+mod generations;
 mod medium;
+#[cfg(feature = "simulation")]
+mod model;
+mod observed;
 mod on_disk;
 pub(crate) mod running_hash;
 #[cfg(test)]
@@ -22,10 +24,14 @@ use anyhow::Context;
 use self::cache::{BesideHeld, Held};
 use self::full_check::Checks;
 pub(crate) use self::full_check::{CheckResult, Verification};
+#[cfg(feature = "simulation")]
+pub use self::generations::lose_writes;
+pub(crate) use self::generations::move_aside;
+use self::generations::{DISAGREES, Generation, Generations};
 pub(crate) use self::medium::Pace;
-use self::medium::{Change, DISAGREES, Medium, Rows, Walk};
-use self::on_disk::OnDisk;
-pub(crate) use self::on_disk::move_aside;
+use self::medium::{Change, Walk};
+pub(crate) use self::observed::report_change;
+pub use self::observed::{AppliedEntry, State, StateChanged};
 use self::running_hash::Recent;
 use super::damage::{self, Damaged};
 use super::machine::{CHECK_KEY, Machine};
@@ -75,7 +81,7 @@ impl Roster {
 
 /// The state, whichever generation it is at.
 pub(crate) struct StateStore {
-    medium: Box<dyn Medium>,
+    generations: Generations,
     current: RwLock<Arc<StateDb>>,
     applied: Published<Applied>,
     /// Held while entries are applied or the generation is replaced.
@@ -84,7 +90,7 @@ pub(crate) struct StateStore {
 
 /// One generation of the state.
 pub(crate) struct StateDb {
-    rows: Box<dyn Rows>,
+    rows: Generation,
     held: Held,
     number: u64,
     /// The continuity token of the last write.
@@ -122,20 +128,16 @@ impl StateStore {
         node_id: u64,
         machine: &dyn Machine,
     ) -> anyhow::Result<Self> {
-        Self::on(Box::new(OnDisk::new(shared, root)), machine)
+        Self::on(Generations::new(shared, root), machine)
             .with_context(|| format!("cannot open the state database of node {node_id}"))
     }
 
-    /// Takes up the state on a medium.
-    ///
-    /// # Errors
-    /// When it cannot be opened or is damaged.
-    fn on(medium: Box<dyn Medium>, machine: &dyn Machine) -> anyhow::Result<Self> {
-        let db = StateDb::of(medium.open()?)?;
+    fn on(generations: Generations, machine: &dyn Machine) -> anyhow::Result<Self> {
+        let db = StateDb::of(generations.open()?)?;
         let applied = db.progress(machine)?;
-        medium.sweep()?;
+        generations.sweep()?;
         let current = RwLock::new(Arc::new(db));
-        Ok(Self { medium, current, applied: Published::new(applied), writer: Mutex::default() })
+        Ok(Self { generations, current, applied: Published::new(applied), writer: Mutex::default() })
     }
 
     /// Opens the state in the directory `root` to be looked at: nothing is made, swept away or written.
@@ -143,7 +145,7 @@ impl StateStore {
     /// # Errors
     /// When there is none, or it cannot be read.
     pub(crate) fn look(shared: &ringmaster_rocks::Shared, root: &Path) -> anyhow::Result<StateDb> {
-        StateDb::of(on_disk::look(shared, root)?)
+        StateDb::of(generations::look(shared, root)?)
     }
 
     /// The generation of now. A caller keeps it for one query or one batch.
@@ -190,7 +192,8 @@ impl StateStore {
     /// # Errors
     /// [`Damaged`], or the reason why it cannot be read.
     pub(crate) fn verify_checkpoint(&self, dir: &Path, expected: &AppliedRecord) -> anyhow::Result<()> {
-        let copy = self.medium.read(dir)?;
+        let checkpoint = self.generations.read(dir)?;
+        let copy = checkpoint.latest(Pace::Patient);
         let classify = |fault: Fault| damage::classify(dir, &fault.0);
         let mark = copy.get(Table::Meta, APPLIED_KEY).map_err(classify)?;
         let mark = mark.map_or(Ok(AppliedRecord::default()), |bytes| records::open(APPLIED_KEY, &bytes));
@@ -225,6 +228,7 @@ impl StateStore {
             // As if it went row by row into the old database, the mark first, and were cut short there.
             self.db().write(std::iter::empty(), expected, None, Pace::Patient)?;
             self.set_applied(db.progress(machine)?);
+            report_change(&self.db(), Vec::new);
             return Ok(());
         }
         self.switch(db, machine)
@@ -240,7 +244,7 @@ impl StateStore {
         expected: &AppliedRecord,
         sender: Option<u64>,
     ) -> anyhow::Result<StateDb> {
-        let db = StateDb::of(self.medium.build(source)?)?;
+        let db = StateDb::of(self.generations.build(source)?)?;
         anyhow::ensure!(
             db.applied_record()? == *expected,
             "the contents of the snapshot in {} do not match its applied mark: it was not installed",
@@ -257,7 +261,7 @@ impl StateStore {
     pub(crate) fn switch(&self, mut db: StateDb, machine: &dyn Machine) -> anyhow::Result<()> {
         let applied = db.progress(machine)?;
         db.number = self.db().number + 1;
-        self.medium.switch()?;
+        self.generations.switch()?;
         let old = {
             let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
             std::mem::replace(&mut *current, Arc::new(db))
@@ -265,13 +269,14 @@ impl StateStore {
         old.set_running_check(None);
         old.rows.retire();
         drop(old);
+        report_change(&self.db(), Vec::new);
         self.set_applied(applied);
         Ok(())
     }
 }
 
 impl StateDb {
-    fn of(rows: Box<dyn Rows>) -> anyhow::Result<Self> {
+    fn of(rows: Generation) -> anyhow::Result<Self> {
         let classify = |fault: Fault| damage::classify(rows.place(), &fault.0);
         let held = Held::load(&*rows.latest(Pace::Patient)).map_err(classify)?;
         let Some(token) = continuity::last(&*rows.latest(Pace::Patient)).map_err(classify)? else {
@@ -280,7 +285,7 @@ impl StateDb {
                 "writes are missing, as when a write-ahead log is lost or truncated",
             ));
         };
-        let (checks, token) = (Checks::load(&*rows), AtomicU64::new(token));
+        let (checks, token) = (Checks::load(&rows), AtomicU64::new(token));
         let db = Self { rows, held, token, checks, number: 0, hashes: Mutex::default(), damaged: false.into() };
         let hash = running_hash::stored(&db.latest(Pace::Patient))?;
         if let (Some(last), Some(hash)) = (db.applied_record()?.last, hash) {
@@ -383,7 +388,7 @@ impl StateDb {
     /// snapshot.
     pub(crate) fn checkpoint(&self, dir: &Path) -> anyhow::Result<AppliedRecord> {
         let copy = self.rows.checkpoint(dir)?;
-        Ok(self.record_in(&*copy)?)
+        Ok(self.record_in(&*copy.latest(Pace::Patient))?)
     }
 
     #[cfg(test)]

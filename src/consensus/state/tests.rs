@@ -9,79 +9,22 @@ use super::super::files;
 use super::super::machine::tests::Registers;
 use super::super::records::AppliedRecord;
 use super::super::types::{LeaderId, LogId, StoredMembership};
-use super::in_memory::MemoryTables;
 use super::{Pace, StateStore};
 use ringmaster_domain::{ReadStore, Table};
 
-/// Where a test's state lies: it is opened there again and again.
-trait Home {
-    fn new() -> Self;
-
-    fn open(&self) -> StateStore;
-
-    /// How many generations there are.
-    fn generations(&self) -> usize;
+/// The number of generations in a state's folder, which also holds the file that names one.
+fn generations(dir: &Path) -> usize {
+    files::list_names(dir).unwrap().len() - 1
 }
-
-impl Home for tempfile::TempDir {
-    fn new() -> Self {
-        tempfile::tempdir().unwrap()
-    }
-
-    fn open(&self) -> StateStore {
-        open(self.path())
-    }
-
-    fn generations(&self) -> usize {
-        // Beside them is the file that names one.
-        files::list_names(self.path()).unwrap().len() - 1
-    }
-}
-
-impl Home for MemoryTables {
-    fn new() -> Self {
-        Self::new()
-    }
-
-    fn open(&self) -> StateStore {
-        Self::open(self, &Registers).unwrap()
-    }
-
-    fn generations(&self) -> usize {
-        Self::generations(self)
-    }
-}
-
-/// Each of these once on a disk and once in memory.
-macro_rules! over_both_media {
-    ($($name:ident),* $(,)?) => {
-        mod on_disk {
-            $(#[test] fn $name() { super::$name::<tempfile::TempDir>(); })*
-        }
-
-        mod in_memory {
-            $(#[test] fn $name() { super::$name::<super::MemoryTables>(); })*
-        }
-    };
-}
-
-over_both_media!(
-    a_view_shows_one_state_whatever_is_written_after,
-    a_replaced_database_serves_its_last_reader_and_is_gone_then,
-    rows_that_were_read_are_those_of_the_last_write,
-    a_snapshot_that_is_not_what_it_says_is_not_installed,
-    rows_held_in_memory_are_those_of_the_medium,
-    a_checkpoint_is_of_one_moment_whatever_is_written_meanwhile,
-);
 
 fn open(dir: &Path) -> StateStore {
     StateStore::open(&ringmaster_rocks::Shared::new(), dir.to_owned(), 1, &Registers).unwrap()
 }
 
 /// A checkpoint of a state with one row, in a directory that it is given.
-fn checkpoint_of<H: Home>(dir: &tempfile::TempDir, key: &[u8], index: u64) -> std::path::PathBuf {
-    let home = H::new();
-    let source = home.open();
+fn checkpoint_of(dir: &tempfile::TempDir, key: &[u8], index: u64) -> std::path::PathBuf {
+    let home = tempfile::tempdir().unwrap();
+    let source = open(home.path());
     put(&source, key, index);
     let checkpoint = dir.path().join("checkpoint");
     source.db().checkpoint(&checkpoint).unwrap();
@@ -101,9 +44,10 @@ fn has(store: &StateStore, key: &[u8]) -> bool {
     store.db().view().get(Table::Names, key).unwrap().is_some()
 }
 
-fn a_view_shows_one_state_whatever_is_written_after<H: Home>() {
-    let home = H::new();
-    let store = home.open();
+#[test]
+fn a_view_shows_one_state_whatever_is_written_after() {
+    let home = tempfile::tempdir().unwrap();
+    let store = open(home.path());
     for (index, key) in [b"a", b"b", b"d"].into_iter().enumerate() {
         put(&store, key, index as u64);
     }
@@ -118,37 +62,40 @@ fn a_view_shows_one_state_whatever_is_written_after<H: Home>() {
     assert!(db.latest(Pace::Patient).get(Table::Names, b"c").unwrap().is_some());
 }
 
-fn a_replaced_database_serves_its_last_reader_and_is_gone_then<H: Home>() {
-    let (home, dir) = (H::new(), tempfile::tempdir().unwrap());
-    let store = home.open();
+#[test]
+fn a_replaced_database_serves_its_last_reader_and_is_gone_then() {
+    let (home, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let store = open(home.path());
     put(&store, b"old", 1);
-    let checkpoint = checkpoint_of::<H>(&dir, b"new", 7);
+    let checkpoint = checkpoint_of(&dir, b"new", 7);
     let reader = store.db();
     store.replace(&checkpoint, &mark(7), &Registers).unwrap();
     assert!(has(&store, b"new") && !has(&store, b"old"));
     assert_eq!(store.applied().index, Some(7));
     assert!(reader.view().get(Table::Names, b"old").unwrap().is_some());
-    assert_eq!(home.generations(), 2);
+    assert_eq!(generations(home.path()), 2);
     drop(reader);
-    assert_eq!(home.generations(), 1);
+    assert_eq!(generations(home.path()), 1);
     drop(store);
-    assert!(has(&home.open(), b"new"));
+    assert!(has(&open(home.path()), b"new"));
 }
 
-fn a_snapshot_that_is_not_what_it_says_is_not_installed<H: Home>() {
-    let (home, dir) = (H::new(), tempfile::tempdir().unwrap());
-    let store = home.open();
+#[test]
+fn a_snapshot_that_is_not_what_it_says_is_not_installed() {
+    let (home, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let store = open(home.path());
     put(&store, b"old", 1);
-    let checkpoint = checkpoint_of::<H>(&dir, b"new", 7);
+    let checkpoint = checkpoint_of(&dir, b"new", 7);
     assert!(store.replace(&checkpoint, &mark(8), &Registers).is_err());
     assert!(has(&store, b"old"));
     drop(store);
-    assert!(has(&home.open(), b"old"));
-    assert_eq!(home.generations(), 1);
+    assert!(has(&open(home.path()), b"old"));
+    assert_eq!(generations(home.path()), 1);
 }
 
-fn rows_held_in_memory_are_those_of_the_medium<H: Home>() {
-    let (home, dir) = (H::new(), tempfile::tempdir().unwrap());
+#[test]
+fn rows_held_in_memory_are_those_of_the_medium() {
+    let (home, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let same = |store: &StateStore, value: Option<&[u8]>| {
         let db = store.db();
         for reads in [db.latest(Pace::Patient), db.view()] {
@@ -156,7 +103,7 @@ fn rows_held_in_memory_are_those_of_the_medium<H: Home>() {
             assert_eq!(reads.scan(Table::Servers, b"", None, 2).unwrap().len(), usize::from(value.is_some()));
         }
     };
-    let store = home.open();
+    let store = open(home.path());
     let write = |value: Option<&[u8]>, index| {
         let change = (Table::Servers, b"s".to_vec(), value.map(<[u8]>::to_vec));
         store.db().write([change].into_iter(), &mark(index), None, Pace::Patient).unwrap();
@@ -170,12 +117,13 @@ fn rows_held_in_memory_are_those_of_the_medium<H: Home>() {
     store.replace(&dir.path().join("checkpoint"), &mark(3), &Registers).unwrap();
     same(&store, Some(b"2"));
     drop(store);
-    same(&home.open(), Some(b"2"));
+    same(&open(home.path()), Some(b"2"));
 }
 
-fn rows_that_were_read_are_those_of_the_last_write<H: Home>() {
-    let home = H::new();
-    let store = home.open();
+#[test]
+fn rows_that_were_read_are_those_of_the_last_write() {
+    let home = tempfile::tempdir().unwrap();
+    let store = open(home.path());
     let write = |index, value: Option<&[u8]>| {
         let row = (Table::Users, b"user".to_vec(), value.map(<[u8]>::to_vec));
         store.db().write(std::iter::once(row), &mark(index), None, Pace::AtOnce).unwrap();
@@ -189,14 +137,15 @@ fn rows_that_were_read_are_those_of_the_last_write<H: Home>() {
     }
     // Of the generation that takes the place of this one, nothing is known yet.
     let dir = tempfile::tempdir().unwrap();
-    store.replace(&checkpoint_of::<H>(&dir, b"new", 7), &mark(7), &Registers).unwrap();
+    store.replace(&checkpoint_of(&dir, b"new", 7), &mark(7), &Registers).unwrap();
     assert_eq!(store.db().latest(Pace::Patient).get(Table::Users, b"user").unwrap(), None);
 }
 
-fn a_checkpoint_is_of_one_moment_whatever_is_written_meanwhile<H: Home>() {
+#[test]
+fn a_checkpoint_is_of_one_moment_whatever_is_written_meanwhile() {
     const TABLES: [Table; 4] = [Table::Servers, Table::Names, Table::Entries, Table::Operations];
-    let (home, dir) = (H::new(), tempfile::tempdir().unwrap());
-    let store = home.open();
+    let (home, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let store = open(home.path());
     let (written, done) = (AtomicU64::new(0), AtomicBool::new(false));
     let copies: Vec<_> = std::thread::scope(|threads| {
         threads.spawn(|| {
@@ -229,35 +178,10 @@ fn a_checkpoint_is_of_one_moment_whatever_is_written_meanwhile<H: Home>() {
     }
 }
 
-/// A crash of the process takes nothing, a power cut what was written last.
-#[test]
-fn a_power_cut_leaves_the_state_at_some_point_after_its_last_checkpoint() {
-    for stay in 0..=3 {
-        let (home, dir) = (MemoryTables::new(), tempfile::tempdir().unwrap());
-        let store = home.open(&Registers).unwrap();
-        put(&store, b"0", 1);
-        store.db().checkpoint(&dir.path().join("checkpoint")).unwrap();
-        for (index, key) in [b"1", b"2", b"3"].into_iter().enumerate() {
-            put(&store, key, index as u64 + 2);
-        }
-        home.cut_power(|unsynced| {
-            assert_eq!(unsynced, 3);
-            stay
-        });
-        let row = (Table::Names, b"late".to_vec(), None);
-        assert!(store.db().write(std::iter::once(row), &mark(9), None, Pace::Patient).is_err(), "the power is off");
-        let store = home.open(&Registers).unwrap();
-        assert_eq!(store.applied().index, Some(1 + stay as u64));
-        for (number, key) in [b"0", b"1", b"2", b"3"].into_iter().enumerate() {
-            assert_eq!(has(&store, key), number <= stay);
-        }
-    }
-}
-
 #[test]
 fn a_crash_while_installing_leaves_the_old_or_the_new_state() {
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let checkpoint = checkpoint_of::<tempfile::TempDir>(&other, b"new", 7);
+    let checkpoint = checkpoint_of(&other, b"new", 7);
     let store = open(dir.path());
     put(&store, b"old", 1);
     drop(store);

@@ -2,19 +2,9 @@ use std::collections::BTreeMap;
 
 use super::*;
 
-over_both_media!(
-    acknowledged_proposals_survive_killed_leaders_and_a_restart_of_all,
-    leadership_is_handed_over_at_shutdown_without_an_outage,
-    cluster_time_goes_on_across_leaders,
-    followers_know_the_time_while_nobody_writes,
-    a_proposal_that_must_not_be_repeated_says_that_its_outcome_is_unknown,
-    a_killed_leader_is_replaced_soon,
-    a_leader_without_a_majority_says_so_long_before_the_deadlines,
-    a_follower_without_a_leader_says_so_long_before_the_deadlines,
-);
-
-async fn acknowledged_proposals_survive_killed_leaders_and_a_restart_of_all(on: On) {
-    let mut cluster = Cluster::started(on, 3, Tuning::default()).await;
+#[tokio::test(flavor = "multi_thread")]
+async fn acknowledged_proposals_survive_killed_leaders_and_a_restart_of_all() {
+    let mut cluster = Cluster::started(3, Tuning::default()).await;
     let mut acknowledged = BTreeMap::new();
     for round in 0..3 {
         let leader = cluster.leader().await;
@@ -65,8 +55,9 @@ async fn acknowledged_proposals_survive_killed_leaders_and_a_restart_of_all(on: 
     }
 }
 
-async fn leadership_is_handed_over_at_shutdown_without_an_outage(on: On) {
-    let mut cluster = Cluster::started(on, 3, Tuning::default()).await;
+#[tokio::test(flavor = "multi_thread")]
+async fn leadership_is_handed_over_at_shutdown_without_an_outage() {
+    let mut cluster = Cluster::started(3, Tuning::default()).await;
     let leader = cluster.leader().await;
     let follower = cluster.follower().await;
     let old = cluster.node(leader).clone();
@@ -84,8 +75,9 @@ async fn leadership_is_handed_over_at_shutdown_without_an_outage(on: On) {
     assert_ne!(cluster.leader().await, next);
 }
 
-async fn cluster_time_goes_on_across_leaders(on: On) {
-    let mut cluster = Cluster::started(on, 3, Tuning::default()).await;
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_time_goes_on_across_leaders() {
+    let mut cluster = Cluster::started(3, Tuning::default()).await;
     let mut last = 0;
     for _ in 0..3 {
         let leader = cluster.leader().await;
@@ -109,8 +101,9 @@ async fn cluster_time_goes_on_across_leaders(on: On) {
 }
 
 /// An hour without a change is one in which a follower applies nothing.
-async fn followers_know_the_time_while_nobody_writes(on: On) {
-    let cluster = Cluster::started(on, 3, Tuning::default()).await;
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_know_the_time_while_nobody_writes() {
+    let cluster = Cluster::started(3, Tuning::default()).await;
     let leader = cluster.leader().await;
     set(cluster.node(leader), "a", "1").await.unwrap();
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -125,14 +118,15 @@ async fn followers_know_the_time_while_nobody_writes(on: On) {
     }
 }
 
-async fn a_proposal_that_must_not_be_repeated_says_that_its_outcome_is_unknown(on: On) {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proposal_that_must_not_be_repeated_says_that_its_outcome_is_unknown() {
     let tuning = Tuning {
         sync_delay: Some(Duration::from_millis(150)),
         election_min: Duration::from_millis(1000),
         election_max: Duration::from_millis(1500),
         ..Tuning::default()
     };
-    let mut cluster = Cluster::started(on, 3, tuning).await;
+    let mut cluster = Cluster::started(3, tuning).await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
     let node = cluster.node(follower).clone();
     let before = cluster.node(leader).status().last_log_index;
@@ -143,8 +137,9 @@ async fn a_proposal_that_must_not_be_repeated_says_that_its_outcome_is_unknown(o
     assert!(matches!(result, Err(ProposeError::OutcomeUnknown(_))), "{result:?}");
 }
 
-async fn a_killed_leader_is_replaced_soon(on: On) {
-    let mut cluster = Cluster::started(on, 3, Tuning::default()).await;
+#[tokio::test(flavor = "multi_thread")]
+async fn a_killed_leader_is_replaced_soon() {
+    let mut cluster = Cluster::started(3, Tuning::default()).await;
     let mut outages = Vec::new();
     for round in 0..5 {
         let (leader, follower) = (cluster.leader().await, cluster.follower().await);
@@ -161,10 +156,11 @@ async fn a_killed_leader_is_replaced_soon(on: On) {
     assert!(outages[2] < Duration::from_secs(4), "{outages:?}");
 }
 
-async fn a_leader_without_a_majority_says_so_long_before_the_deadlines(on: On) {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_without_a_majority_says_so_long_before_the_deadlines() {
     let long = Duration::from_secs(600);
     let tuning = Tuning { propose_deadline: long, read_deadline: long, ..Tuning::default() };
-    let mut cluster = Cluster::started(on, 3, tuning).await;
+    let mut cluster = Cluster::started(3, tuning).await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader).clone();
     set(&node, "a", "1").await.unwrap();
@@ -193,10 +189,11 @@ async fn a_leader_without_a_majority_says_so_long_before_the_deadlines(on: On) {
     assert!(matches!(now.as_deref(), Some("1" | "2")), "{now:?}");
 }
 
-async fn a_follower_without_a_leader_says_so_long_before_the_deadlines(on: On) {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_without_a_leader_says_so_long_before_the_deadlines() {
     let long = Duration::from_secs(600);
     let tuning = Tuning { propose_deadline: long, read_deadline: long, ..Tuning::default() };
-    let mut cluster = Cluster::started(on, 3, tuning).await;
+    let mut cluster = Cluster::started(3, tuning).await;
     let alone = cluster.follower().await;
     let node = cluster.node(alone).clone();
     for id in (1..=3).filter(|id| *id != alone) {

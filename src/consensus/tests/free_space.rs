@@ -5,7 +5,7 @@ use super::*;
 async fn with_a_full_disk_only_what_frees_room_is_proposed() {
     // More than any disk has.
     let tuning = Tuning { disk_reserve: Some(u64::MAX), ..Tuning::default() };
-    let mut cluster = Cluster::of(On::Disk, 1, tuning);
+    let mut cluster = Cluster::of(1, tuning);
     cluster.start(1).await;
     cluster.leader().await;
     let node = cluster.node(1);

@@ -1,18 +1,15 @@
-//! Whole nodes on real sockets, over a state machine of registers; on real disks, and most of it again in memory.
+//! Whole nodes on real sockets, over a state machine of registers and real disks.
 
 mod commits;
 mod crashes;
-pub(crate) mod executor;
 mod failover;
 mod forming;
 mod free_space;
 mod membership;
-mod memory;
 mod messages;
 mod reads;
 mod replicas;
 mod rollback;
-pub(crate) mod simulated;
 mod slots;
 mod snapshots;
 mod sockets;
@@ -26,10 +23,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use self::memory::Memory;
 use super::machine::tests::Registers;
-use super::media::{Media, OnDisk};
-use super::state::in_memory::MemoryTables;
 use super::{Handle, KeepLog, Member, Options, PeerService, ProposeError, ReadError, Status, Tuning};
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{Fault, NodeId, ReadStore, Table};
@@ -39,49 +33,6 @@ use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
 /// Far more than anything here takes, also on a machine that does much else.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// What the nodes of a test keep their logs and states on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum On {
-    Disk,
-    Memory,
-}
-
-/// What one node has of them.
-enum Kept {
-    OnDisk,
-    InMemory(Memory),
-}
-
-impl Kept {
-    fn new(on: On) -> Self {
-        match on {
-            On::Disk => Self::OnDisk,
-            On::Memory => Self::InMemory(Memory::new(|| Duration::from_millis(1))),
-        }
-    }
-
-    fn media(&self) -> Arc<dyn Media> {
-        match self {
-            Self::OnDisk => Arc::new(OnDisk::new(ringmaster_rocks::Shared::new())),
-            Self::InMemory(memory) => Arc::new(memory.clone()),
-        }
-    }
-}
-
-/// Each of these once on disks and once in memory.
-macro_rules! over_both_media {
-    ($($name:ident),* $(,)?) => {
-        mod on_disk {
-            $(#[tokio::test(flavor = "multi_thread")] async fn $name() { super::$name(super::On::Disk).await; })*
-        }
-
-        mod in_memory {
-            $(#[tokio::test(flavor = "multi_thread")] async fn $name() { super::$name(super::On::Memory).await; })*
-        }
-    };
-}
-use over_both_media;
 
 /// Answers with who asked and what.
 struct Echo;
@@ -107,7 +58,6 @@ struct Cluster {
     first: u64,
     listeners: Vec<Option<TcpListener>>,
     nodes: Vec<Option<Handle>>,
-    kept: Vec<Kept>,
     tuning: Tuning,
 }
 
@@ -119,11 +69,11 @@ fn credentials(secret: u8, node: u64) -> Credentials {
 
 impl Cluster {
     /// Bound to their ports, not started.
-    fn of(on: On, count: u64, tuning: Tuning) -> Self {
-        Self::with_spares(on, count, 0, tuning)
+    fn of(count: u64, tuning: Tuning) -> Self {
+        Self::with_spares(count, 0, tuning)
     }
 
-    fn with_spares(on: On, first: u64, spares: u64, tuning: Tuning) -> Self {
+    fn with_spares(first: u64, spares: u64, tuning: Tuning) -> Self {
         let count = first + spares;
         let listeners: Vec<TcpListener> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let members = listeners
@@ -137,12 +87,11 @@ impl Cluster {
             .collect();
         let nodes = (0..count).map(|_| None).collect();
         let listeners = listeners.into_iter().map(Some).collect();
-        let kept = (0..count).map(|_| Kept::new(on)).collect();
-        Self { dir: tempfile::tempdir().unwrap(), members, first, listeners, nodes, kept, tuning }
+        Self { dir: tempfile::tempdir().unwrap(), members, first, listeners, nodes, tuning }
     }
 
-    async fn started(on: On, count: u64, tuning: Tuning) -> Self {
-        let mut cluster = Self::of(on, count, tuning);
+    async fn started(count: u64, tuning: Tuning) -> Self {
+        let mut cluster = Self::of(count, tuning);
         for id in 1..=count {
             cluster.start(id).await;
         }
@@ -179,10 +128,7 @@ impl Cluster {
     }
 
     async fn try_start(&mut self, options: Options) -> anyhow::Result<Handle> {
-        // Some tests start a node under an id that is none.
-        let slot = self.kept.len().min(options.node_id.0 as usize) - 1;
-        let media = self.kept[slot].media();
-        Handle::start_with(options, Arc::new(Echo), Arc::new(Registers), media).await
+        super::handle::start(options.into_setup()?, Arc::new(Echo), Arc::new(Registers)).await
     }
 
     /// Starts a node, again if it ran before: the old one may take a moment to let go of its directory.
@@ -211,13 +157,10 @@ impl Cluster {
     /// Takes away the state of a node that does not run, as if a power failure had taken everything that it had not
     /// synced: nothing is the extreme of it.
     async fn lose_state(&mut self, id: u64) {
-        let (data, kept) = (self.data_dir(id), &mut self.kept[id as usize - 1]);
+        let data = self.data_dir(id);
         // It lets go of its files a moment later.
         until(|| super::formation::DataDir::take(&data).ok()).await;
-        match kept {
-            Kept::OnDisk => std::fs::remove_dir_all(data.join("state")).unwrap(),
-            Kept::InMemory(memory) => memory.state = MemoryTables::new(),
-        }
+        std::fs::remove_dir_all(data.join("state")).unwrap();
     }
 
     fn node(&self, id: u64) -> &Handle {

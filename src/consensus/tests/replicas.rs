@@ -16,7 +16,7 @@ async fn start(cluster: &mut Cluster, id: u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fetched_state_is_no_witness_until_a_full_check_has_matched_a_third_node() {
     let tuning = Tuning { snapshot_after: 5, keep_log: KeepLog::NOTHING, ..Tuning::default() };
-    let mut cluster = Cluster::of(On::Disk, 3, tuning);
+    let mut cluster = Cluster::of(3, tuning);
     for id in 1..=3 {
         start(&mut cluster, id).await;
     }
@@ -72,7 +72,7 @@ impl Clock for Skipping {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_check_runs_once_a_day() {
-    let (mut cluster, hours) = (Cluster::of(On::Disk, 1, Tuning::default()), Arc::new(AtomicU64::new(0)));
+    let (mut cluster, hours) = (Cluster::of(1, Tuning::default()), Arc::new(AtomicU64::new(0)));
     let clock = SharedClock::new(Skipping(SharedClock::system(), Arc::clone(&hours)));
     let options = Options { clock, ..cluster.options(1).await };
     let node = Handle::start(options, Arc::new(Echo)).await.unwrap();

@@ -21,7 +21,7 @@ async fn put_back(cluster: &Cluster, id: u64, kept: &Path, part: &str) {
 
 /// A node that is kept as it is, takes part in some more, and is down then.
 async fn one_with_a_past(id_of: impl AsyncFn(&Cluster) -> u64) -> (Cluster, u64, tempfile::TempDir) {
-    let mut cluster = Cluster::started(On::Disk, 3, Tuning::default()).await;
+    let mut cluster = Cluster::started(3, Tuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     let id = id_of(&cluster).await;
     until_status(cluster.node(id), |status| status.ready && status.lag == 0).await;
@@ -128,7 +128,7 @@ async fn one_that_went_back_and_is_up_first_ends_when_it_hears_of_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_that_went_back_end_both_and_nothing_is_elected_on_them() {
-    let mut cluster = Cluster::started(On::Disk, 3, Tuning::default()).await;
+    let mut cluster = Cluster::started(3, Tuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     let leader = cluster.leader().await;
     let two: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
@@ -172,7 +172,7 @@ async fn a_state_that_went_back_alone_catches_up() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_that_runs_beside_the_original_ends() {
-    let mut cluster = Cluster::started(On::Disk, 3, Tuning::default()).await;
+    let mut cluster = Cluster::started(3, Tuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     let id = cluster.follower().await;
     cluster.kill(id);

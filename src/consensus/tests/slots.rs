@@ -27,7 +27,7 @@ impl Gate {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn listings_that_take_for_ever_keep_neither_jobs_nor_points_waiting() {
-    let cluster = Cluster::started(On::Disk, 1, Tuning::default()).await;
+    let cluster = Cluster::started(1, Tuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     let node = cluster.node(1);
     let (gate, begun) = (Arc::new(Gate::default()), Arc::new(AtomicUsize::new(0)));

@@ -1,15 +1,10 @@
 use super::*;
 
-over_both_media!(
-    a_node_that_was_away_for_long_gets_a_snapshot,
-    a_node_that_was_away_for_a_while_gets_what_it_lacks,
-    the_log_is_replayed_from_where_the_state_was,
-);
-
-async fn a_node_that_was_away_for_long_gets_a_snapshot(on: On) {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_was_away_for_long_gets_a_snapshot() {
     let tuning =
         Tuning { snapshot_after: 200, keep_log: KeepLog::NOTHING, snapshot_chunk_bytes: 1000, ..Tuning::default() };
-    let mut cluster = Cluster::started(on, 3, tuning).await;
+    let mut cluster = Cluster::started(3, tuning).await;
     let away = cluster.follower().await;
     set(cluster.node(1), "before", "1").await.unwrap();
     cluster.kill(away);
@@ -31,10 +26,8 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot(on: On) {
         let dir = cluster.data_dir(id).join("snapshots");
         until(|| (std::fs::read_dir(&dir).unwrap().count() == 1).then_some(())).await;
     }
-    if on == On::Disk {
-        let state = cluster.data_dir(away).join("state");
-        assert_eq!(std::fs::read_dir(state).unwrap().count(), 2, "one database and its name");
-    }
+    let state = cluster.data_dir(away).join("state");
+    assert_eq!(std::fs::read_dir(state).unwrap().count(), 2, "one database and its name");
     // And again after a restart, from its own disk.
     cluster.kill(away);
     cluster.start(away).await;
@@ -43,10 +36,11 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot(on: On) {
 }
 
 /// Snapshots come and go meanwhile; the log behind them stays.
-async fn a_node_that_was_away_for_a_while_gets_what_it_lacks(on: On) {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_was_away_for_a_while_gets_what_it_lacks() {
     // With the default reserve, a machine with less than a tenth of its disk free keeps no log.
     let tuning = Tuning { snapshot_after: 100, disk_reserve: Some(1 << 20), ..Tuning::default() };
-    let mut cluster = Cluster::started(on, 3, tuning).await;
+    let mut cluster = Cluster::started(3, tuning).await;
     let away = cluster.follower().await;
     cluster.kill(away);
     let leader = cluster.leader().await;
@@ -61,9 +55,10 @@ async fn a_node_that_was_away_for_a_while_gets_what_it_lacks(on: On) {
     assert!(metrics.commits > 200, "{} entries were applied", metrics.commits);
 }
 
-async fn the_log_is_replayed_from_where_the_state_was(on: On) {
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_is_replayed_from_where_the_state_was() {
     let tuning = Tuning { snapshot_after: 300, keep_log: KeepLog::NOTHING, max_batch_entries: 7, ..Tuning::default() };
-    let mut cluster = Cluster::started(on, 1, tuning).await;
+    let mut cluster = Cluster::started(1, tuning).await;
     for round in 0..100 {
         set(cluster.node(1), &format!("k{round}"), "1").await.unwrap();
     }
@@ -88,10 +83,10 @@ async fn the_log_is_replayed_from_where_the_state_was(on: On) {
 
 /// The log stands for what the state had not synced, and behind its purge mark the snapshot does.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_power_cut_after_the_log_was_purged_takes_nothing_that_was_acknowledged() {
+async fn losing_the_state_after_the_log_was_purged_takes_nothing_that_was_acknowledged() {
     const WRITERS: u64 = 8;
     let tuning = Tuning { snapshot_after: 40, keep_log: KeepLog::NOTHING, ..Tuning::default() };
-    let mut cluster = Cluster::started(On::Memory, 1, tuning).await;
+    let mut cluster = Cluster::started(1, tuning).await;
     for round in 1..=3 {
         let writers = (0..WRITERS).map(|writer| {
             let node = cluster.node(1).clone();
@@ -106,9 +101,7 @@ async fn a_power_cut_after_the_log_was_purged_takes_nothing_that_was_acknowledge
         });
         let counts = futures_util::future::join_all(writers).await;
         cluster.kill(1);
-        let Kept::InMemory(memory) = &cluster.kept[0] else { unreachable!("it is in memory") };
-        memory.log.cut_power(|_| 0);
-        memory.state.cut_power(|_| 0);
+        cluster.lose_state(1).await;
         cluster.start(1).await;
         cluster.leader().await;
         for (writer, count) in counts.into_iter().enumerate() {
@@ -139,7 +132,7 @@ async fn the_disk_holds_what_is_in_use_and_not_what_was_ever_written() {
     const BYTES: usize = 32 << 10;
     // By size alone: far fewer entries than the count asks for.
     let tuning = Tuning { snapshot_after_bytes: 16 << 20, keep_log: KeepLog::NOTHING, ..Tuning::default() };
-    let cluster = Cluster::started(On::Disk, 1, tuning).await;
+    let cluster = Cluster::started(1, tuning).await;
     let writers: Vec<_> = (0..WRITERS)
         .map(|writer| {
             let node = cluster.node(1).clone();

@@ -1,0 +1,54 @@
+//! The rare paths that the simulator counts in this crate, and the bugs that it can inject.
+
+ringmaster_types::rare_paths! {
+    /// Paths of consensus that a long simulation must reach.
+    pub enum RarePath {
+        SnapshotTaken = "snapshot taken",
+        SnapshotSent = "snapshot sent",
+        SnapshotResumed = "snapshot transfer resumed",
+        SnapshotInstalled = "snapshot installed",
+        VoteSaved = "vote saved",
+        LogTruncated = "log truncated",
+        LogPurged = "log purged",
+        StateMovedAside = "damaged state moved aside",
+        StateRestored = "state restored from own snapshot",
+        StateRebuilt = "state rebuilt from a peer",
+        FullCheck = "full check",
+        DivergenceDetected = "divergence detected",
+        StateOutvoted = "state outvoted",
+        RollbackDetected = "rollback detected",
+        /// A node applies the first of the two entries that change the voters.
+        JointMembership = "joint membership",
+        JointMembershipInherited = "joint membership inherited",
+        NodeRemoved = "removed node stopped",
+        LeadershipTransferred = "leadership transferred",
+        SlowLeaderStepsDown = "slow leader steps down",
+        DirectoryFull = "directory full",
+        ClusterRecovered = "cluster recovered",
+        NodeSuperseded = "node superseded",
+    }
+}
+
+ringmaster_types::simulated_bugs! {
+    /// Mistakes in consensus that the simulator must catch, and switches for the second layers that would hide them.
+    pub enum Bug {
+        /// Log entries are acknowledged without a sync.
+        NoAppendSync = "no_append_sync",
+        /// A vote is granted without a sync.
+        NoVoteSync = "no_vote_sync",
+        /// A truncation of the log is not synced.
+        NoTruncationSync = "no_truncation_sync",
+        /// The files of purged entries are deleted before the purge mark is synced.
+        NoPurgeSync = "no_purge_sync",
+        /// The first log of a recovered cluster is not synced.
+        NoRecoveredLogSync = "no_recovered_log_sync",
+        /// A node takes part although it has less than it has acknowledged.
+        NoRollbackCheck = "no_rollback_check",
+        /// A state opens although writes are missing from its history.
+        NoContinuityCheck = "no_continuity_check",
+        /// Nodes compare neither their running hashes nor their full checks.
+        NoReplicaComparison = "no_replica_comparison",
+        /// A repeated `cluster add` succeeds while the membership is still joint.
+        AddReturnsWhileJoint = "add_returns_while_joint",
+    }
+}

@@ -1,0 +1,87 @@
+//! The log in the simulator's stand-in for RocksDB.
+
+use std::io::ErrorKind;
+use std::ops::{Bound, Range};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+
+use super::super::damage;
+use super::medium::{Batch, Look, Mark, Medium, Step};
+use ringmaster_platform::fs;
+use ringmaster_rocks::model::{self, Database};
+
+const ENTRIES: &str = "entries";
+const MARKS: &str = "marks";
+/// RocksDB deletes the files of purged entries durably, whether or not the purge mark is synced. This file stands for that:
+/// the entries below the index in it are gone.
+const RECLAIMED: &str = "RECLAIMED";
+
+pub(super) struct Model {
+    db: Database,
+    dir: PathBuf,
+    /// As of the open. Later purges have deleted their entries in `db` as well.
+    reclaimed: u64,
+}
+
+impl Model {
+    pub(super) fn open(dir: &Path) -> anyhow::Result<Self> {
+        let db = Database::open(dir).map_err(|error| damage::classify_model(dir, &error))?;
+        let reclaimed = match fs::read(dir.join(RECLAIMED)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => 0,
+            read => decode(&read.with_context(|| format!("cannot read {RECLAIMED}"))?).unwrap_or(0),
+        };
+        Ok(Self { db, dir: dir.to_owned(), reclaimed })
+    }
+}
+
+/// The index is stored twice, so that a torn or rotten file counts as absent.
+fn decode(bytes: &[u8]) -> Option<u64> {
+    let (index, copy) = bytes.split_first_chunk()?;
+    (index == copy).then(|| u64::from_be_bytes(*index))
+}
+
+impl Medium for Model {
+    fn write(&self, batch: Batch) -> Result<(), String> {
+        let mut rows = model::Batch::default();
+        for step in batch.steps {
+            match step {
+                Step::Put(index, record) => rows.put(ENTRIES, index.to_be_bytes(), record),
+                Step::Delete(range) => rows.delete_range(ENTRIES, range.start.to_be_bytes(), range.end.to_be_bytes()),
+                Step::SetMark(mark, record) => rows.put(MARKS, mark.key(), record),
+            }
+        }
+        self.db.write(rows).map_err(|error| error.to_string())
+    }
+
+    fn mark(&self, mark: Mark) -> Result<Option<Vec<u8>>, String> {
+        Ok(self.db.get(MARKS, mark.key()).map(|record| record.to_vec()))
+    }
+
+    fn scan(&self, range: Range<u64>, look: &mut Look<'_>) -> Result<(), String> {
+        let (start, end) = (range.start.max(self.reclaimed).min(range.end).to_be_bytes(), range.end.to_be_bytes());
+        let snapshot = self.db.snapshot();
+        for (key, record) in snapshot.range(ENTRIES, Bound::Included(&start[..]), Bound::Excluded(&end[..])) {
+            let index = key[..].try_into().map_err(|_| "a key is not a valid log index".to_owned())?;
+            if !look(u64::from_be_bytes(index), record)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The file is not synced, because a power cut may as well come before the deletion.
+    fn reclaim(&self, end: u64) {
+        if let Err(error) = fs::write(self.dir.join(RECLAIMED), [end.to_be_bytes(); 2].concat()) {
+            tracing::warn!(%error, "cannot delete purged log files yet");
+        }
+    }
+
+    fn background_errors(&self) -> u64 {
+        0
+    }
+
+    fn sync(&self) -> Result<(), String> {
+        self.db.sync().map_err(|error| format!("cannot sync the Raft log in {}: {error}", self.dir.display()))
+    }
+}

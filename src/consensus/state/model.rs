@@ -1,0 +1,121 @@
+//! One generation of the state in the simulator's stand-in for RocksDB.
+
+use std::cell::Cell;
+use std::ops::Bound;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use anyhow::Context;
+
+use super::super::damage;
+use super::medium::{Access, Change, Pace, Rows, Walk};
+use ringmaster_domain::store::Row;
+use ringmaster_domain::{Fault, ReadStore, Scope, Table};
+use ringmaster_rocks::Backlog;
+use ringmaster_rocks::model::{Batch, Database, Snapshot};
+use ringmaster_types::simulation::tuned;
+
+struct Model {
+    db: Database,
+    dir: PathBuf,
+    /// How many readers were not allowed to wait for the disk.
+    hurried: AtomicU64,
+}
+
+/// As [`on_disk::open`](super::on_disk::open).
+pub(super) fn open(dir: &Path, access: Access) -> anyhow::Result<Box<dyn Rows>> {
+    let db = if access == Access::Write { Database::open(dir) } else { Database::open_read_only(dir) };
+    let db = db.map_err(|error| damage::classify_model(dir, &error))?;
+    Ok(Box::new(Model { db, dir: dir.to_owned(), hurried: AtomicU64::new(0) }))
+}
+
+impl Model {
+    /// Some of the readers that must not wait for the disk miss the cache after a few reads, so that both paths run.
+    fn reader(&self, snapshot: Option<Snapshot>, is_hurried: bool) -> Box<dyn ReadStore + '_> {
+        let mut cached_reads = u64::MAX;
+        if is_hurried {
+            let number = self.hurried.fetch_add(1, Ordering::Relaxed);
+            let period = tuned("readers per cache miss", u64::MAX, 2..=24);
+            if number.is_multiple_of(period) {
+                cached_reads = number / period % 4;
+            }
+        }
+        Box::new(Reader { db: &self.db, snapshot, cached_reads: Cell::new(cached_reads) })
+    }
+}
+
+impl Rows for Model {
+    fn view(&self, walk: Walk) -> Box<dyn ReadStore + '_> {
+        self.reader(Some(self.db.snapshot()), walk == Walk::Cached)
+    }
+
+    fn latest(&self, pace: Pace) -> Box<dyn ReadStore + '_> {
+        self.reader(None, pace == Pace::AtOnce)
+    }
+
+    fn write(&self, changes: &mut dyn Iterator<Item = Change>, _: Pace) -> Result<(), Fault> {
+        let mut batch = Batch::default();
+        for (table, key, value) in changes {
+            match value {
+                Some(value) => batch.put(table.name(), key, value),
+                None => batch.delete(table.name(), key),
+            }
+        }
+        self.db
+            .write(batch)
+            .map_err(|error| Fault(format!("cannot write to the state database in {}: {error}", self.dir.display())))
+    }
+
+    fn checkpoint(&self, dir: &Path) -> anyhow::Result<Box<dyn Rows>> {
+        let made = self.db.checkpoint(dir);
+        made.with_context(|| format!("cannot take a checkpoint of {} into {}", self.dir.display(), dir.display()))?;
+        open(dir, Access::Read)
+    }
+
+    fn background_errors(&self) -> u64 {
+        0
+    }
+
+    fn backlog(&self) -> Backlog {
+        Backlog::default()
+    }
+}
+
+struct Reader<'a> {
+    db: &'a Database,
+    /// `None` to read the latest rows.
+    snapshot: Option<Snapshot>,
+    /// The number of reads that succeed.
+    cached_reads: Cell<u64>,
+}
+
+impl Reader<'_> {
+    fn count_read(&self) -> Result<(), Fault> {
+        let left = self.cached_reads.get().checked_sub(1).ok_or_else(|| Fault("the row is not cached".to_owned()))?;
+        self.cached_reads.set(left);
+        Ok(())
+    }
+}
+
+impl ReadStore for Reader<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        self.count_read()?;
+        let value = match &self.snapshot {
+            Some(snapshot) => snapshot.get(table.name(), key),
+            None => self.db.get(table.name(), key),
+        };
+        Ok(value.map(|value| value.to_vec()))
+    }
+
+    fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
+        self.count_read()?;
+        let snapshot = self.snapshot.clone().unwrap_or_else(|| self.db.snapshot());
+        let end = to.map_or(Bound::Unbounded, |to| Bound::Excluded(to.max(from)));
+        let rows = snapshot.range(table.name(), Bound::Included(from), end);
+        Ok(rows.take(limit).map(|(key, value)| (key.to_vec(), value.to_vec())).collect())
+    }
+
+    fn scope(&self) -> Option<&Scope> {
+        None
+    }
+}

@@ -1,0 +1,59 @@
+//! The threads on which Raft runs outside the simulator.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use anyhow::Context;
+use tokio::runtime::{Builder, Handle, Runtime};
+
+/// Applying, snapshots: a few at a time at most.
+const BLOCKING_THREADS: usize = 16;
+/// How long Raft's tasks may take to end.
+const END_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A thread for Raft and one for its watchdog, beside the runtime that the floor above runs on.
+///
+/// Raft has one, because an entry passes through half a dozen of its tasks one after the other: with two threads each step woke the
+/// other one. So no task of it may take more than some milliseconds at a stretch.
+pub(crate) struct Threads {
+    runtimes: Mutex<Option<[Runtime; 2]>>,
+    pub raft: Handle,
+    pub watchdog: Handle,
+    pub service: Handle,
+}
+
+impl Threads {
+    pub(crate) fn start() -> anyhow::Result<Self> {
+        let start = |name| {
+            Builder::new_multi_thread()
+                .worker_threads(1)
+                .max_blocking_threads(BLOCKING_THREADS)
+                .thread_name(name)
+                .enable_all()
+                .build()
+                .context("cannot start the Raft threads")
+        };
+        let runtimes = [start("raft-watchdog")?, start("raft")?];
+        let [watchdog, raft] = runtimes.each_ref().map(|runtime| runtime.handle().clone());
+        Ok(Self { runtimes: Mutex::new(Some(runtimes)), raft, watchdog, service: Handle::current() })
+    }
+
+    /// Waits until the tasks are gone and with them the databases are closed. RocksDB must not be closing when the
+    /// process exits: it locks a mutex that C++ has destroyed by then, and aborts.
+    pub(crate) fn end(&self) {
+        let Some(runtimes) = self.runtimes.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
+        // On a thread of its own, because a runtime may not be waited for on another one's worker.
+        let ending = std::thread::Builder::new().name("raft-end".into());
+        if let Ok(thread) = ending.spawn(move || runtimes.map(|runtime| runtime.shutdown_timeout(END_TIMEOUT)))
+            && thread.join().is_err()
+        {
+            tracing::warn!("the Raft threads did not stop cleanly");
+        }
+    }
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        self.end();
+    }
+}
