@@ -1,6 +1,9 @@
 //! RocksDB settings that the Raft stores and the file server's pack index share: bounded memory, a bounded number of open
 //! files, and checksums. This crate knows nothing about the data. Start with [`Shared`].
 
+#[cfg(feature = "simulation")]
+pub mod model;
+
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options, WriteOptions, properties,
 };

@@ -1,0 +1,287 @@
+//! Open files.
+
+use std::fmt;
+use std::fs::TryLockError;
+use std::io::{self, ErrorKind, IoSlice, Read, Seek, SeekFrom, Write};
+use std::num::NonZeroU64;
+use std::ops::Range;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::panic::Location;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
+
+use super::disk::{Access, Lock, OpenFile, simulated};
+use super::metadata::Metadata;
+
+/// As [`std::fs::OpenOptions`].
+#[derive(Clone, Debug, Default)]
+pub struct OpenOptions {
+    access: Access,
+    mode: Option<u32>,
+}
+
+impl OpenOptions {
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    pub fn read(&mut self, read: bool) -> &mut Self {
+        self.access.read = read;
+        self
+    }
+
+    pub fn write(&mut self, write: bool) -> &mut Self {
+        self.access.write = write;
+        self
+    }
+
+    pub fn create(&mut self, create: bool) -> &mut Self {
+        self.access.create = create;
+        self
+    }
+
+    pub fn create_new(&mut self, create_new: bool) -> &mut Self {
+        self.access.create_new = create_new;
+        self
+    }
+
+    pub fn truncate(&mut self, truncate: bool) -> &mut Self {
+        self.access.truncate = truncate;
+        self
+    }
+
+    /// The permissions of a new file, before the umask is applied.
+    pub fn mode(&mut self, mode: u32) -> &mut Self {
+        self.mode = Some(mode);
+        self
+    }
+
+    pub fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
+        if let Some(host) = simulated()? {
+            let file = host.disk().open(path.as_ref(), self.access)?;
+            return Ok(File(Handle::Simulated(Simulated { file, position: AtomicU64::new(0) })));
+        }
+        let Access { read, write, create, create_new, truncate } = self.access;
+        let mut options = std::fs::OpenOptions::new();
+        options.read(read).write(write).create(create).create_new(create_new).truncate(truncate);
+        if let Some(mode) = self.mode {
+            options.mode(mode);
+        }
+        options.open(path).map(File::from)
+    }
+}
+
+/// As [`std::fs::File`] with [`std::os::unix::fs::FileExt`].
+#[derive(Debug)]
+pub struct File(Handle);
+
+#[derive(Debug)]
+enum Handle {
+    Real(std::fs::File),
+    Simulated(Simulated),
+}
+
+impl From<std::fs::File> for File {
+    fn from(file: std::fs::File) -> Self {
+        Self(Handle::Real(file))
+    }
+}
+
+impl File {
+    pub fn open(path: impl AsRef<Path>) -> io::Result<Self> {
+        Self::options().read(true).open(path)
+    }
+
+    pub fn create(path: impl AsRef<Path>) -> io::Result<Self> {
+        Self::options().write(true).create(true).truncate(true).open(path)
+    }
+
+    pub fn options() -> OpenOptions {
+        OpenOptions::new()
+    }
+
+    pub fn metadata(&self) -> io::Result<Metadata> {
+        match &self.0 {
+            Handle::Real(file) => file.metadata().map(Metadata::from),
+            Handle::Simulated(open) => open.file.metadata(),
+        }
+    }
+
+    pub fn set_len(&self, length: u64) -> io::Result<()> {
+        match &self.0 {
+            Handle::Real(file) => file.set_len(length),
+            Handle::Simulated(open) => open.file.set_len(length),
+        }
+    }
+
+    /// As `fchown`.
+    pub fn set_owner(&self, user: u32, group: u32) -> io::Result<()> {
+        match &self.0 {
+            Handle::Real(file) => std::os::unix::fs::fchown(file, Some(user), Some(group)),
+            Handle::Simulated(_) => Ok(()),
+        }
+    }
+
+    /// The simulator identifies a sync by the location of its caller, so that a trial can leave it out.
+    #[track_caller]
+    pub fn sync_all(&self) -> io::Result<()> {
+        match &self.0 {
+            Handle::Real(file) => file.sync_all(),
+            Handle::Simulated(open) => open.file.sync(Location::caller()),
+        }
+    }
+
+    #[track_caller]
+    pub fn sync_data(&self) -> io::Result<()> {
+        match &self.0 {
+            Handle::Real(file) => file.sync_data(),
+            Handle::Simulated(open) => open.file.sync(Location::caller()),
+        }
+    }
+
+    pub fn try_lock(&self) -> Result<(), TryLockError> {
+        match &self.0 {
+            Handle::Real(file) => file.try_lock(),
+            Handle::Simulated(open) => open.file.try_lock(Lock::Exclusive),
+        }
+    }
+
+    pub fn try_lock_shared(&self) -> Result<(), TryLockError> {
+        match &self.0 {
+            Handle::Real(file) => file.try_lock_shared(),
+            Handle::Simulated(open) => open.file.try_lock(Lock::Shared),
+        }
+    }
+
+    pub fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        match &self.0 {
+            Handle::Real(file) => file.read_at(buffer, offset),
+            Handle::Simulated(open) => open.file.read_at(buffer, offset),
+        }
+    }
+
+    pub fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        match &self.0 {
+            Handle::Real(file) => file.read_exact_at(buffer, offset),
+            Handle::Simulated(open) => Cursor { file: &*open.file, position: &offset.into() }.read_exact(buffer),
+        }
+    }
+
+    pub fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        match &self.0 {
+            Handle::Real(file) => file.write_all_at(bytes, offset),
+            Handle::Simulated(open) => Cursor { file: &*open.file, position: &offset.into() }.write_all(bytes),
+        }
+    }
+
+    /// Allocates space for a part of the file without changing its length.
+    ///
+    /// # Errors
+    /// Those of `fallocate`, including `EOPNOTSUPP`, `ENOSYS` and `EINVAL` where it is not supported.
+    pub fn preallocate(&self, part: Range<u64>) -> io::Result<()> {
+        match &self.0 {
+            Handle::Real(file) => Ok(fallocate(file, FallocateFlags::KEEP_SIZE, part.start, part.end - part.start)?),
+            Handle::Simulated(open) => open.file.preallocate(part),
+        }
+    }
+
+    /// Advises the kernel to drop the clean pages of a part from its cache, and to start writing the dirty ones. Zero `bytes`
+    /// means up to the end of the file.
+    pub fn forget_cached(&self, start: u64, bytes: u64) {
+        match &self.0 {
+            Handle::Real(file) => _ = fadvise(file, start, NonZeroU64::new(bytes), Advice::DontNeed),
+            Handle::Simulated(open) => open.file.forget_cached(),
+        }
+    }
+}
+
+macro_rules! forward {
+    ($method:ident($($argument:ident: $type:ty)?) -> $result:ty) => {
+        fn $method(&mut self $(, $argument: $type)?) -> io::Result<$result> {
+            match &self.0 {
+                Handle::Real(file) => (&mut &*file).$method($($argument)?),
+                Handle::Simulated(open) => Cursor { file: &*open.file, position: &open.position }.$method($($argument)?),
+            }
+        }
+    };
+}
+
+/// Implements the I/O traits. Methods that std specialises for files are forwarded, so that the system calls stay the same.
+macro_rules! streams {
+    ($file:ty) => {
+        impl Read for $file {
+            forward!(read(buffer: &mut [u8]) -> usize);
+            forward!(read_to_end(buffer: &mut Vec<u8>) -> usize);
+            forward!(read_to_string(buffer: &mut String) -> usize);
+        }
+
+        impl Write for $file {
+            forward!(write(bytes: &[u8]) -> usize);
+            forward!(write_vectored(parts: &[IoSlice<'_>]) -> usize);
+            forward!(flush() -> ());
+        }
+
+        impl Seek for $file {
+            forward!(seek(to: SeekFrom) -> u64);
+        }
+    };
+}
+
+streams!(File);
+streams!(&File);
+
+struct Simulated {
+    file: Box<dyn OpenFile>,
+    position: AtomicU64,
+}
+
+impl fmt::Debug for Simulated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Simulated").field("position", &self.position).finish_non_exhaustive()
+    }
+}
+
+/// Sequential access to a simulated file.
+struct Cursor<'a> {
+    file: &'a dyn OpenFile,
+    position: &'a AtomicU64,
+}
+
+impl Cursor<'_> {
+    fn advance(&self, transfer: impl FnOnce(u64) -> io::Result<usize>) -> io::Result<usize> {
+        let bytes = transfer(self.position.load(Relaxed))?;
+        self.position.fetch_add(bytes as u64, Relaxed);
+        Ok(bytes)
+    }
+}
+
+impl Read for Cursor<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.advance(|position| self.file.read_at(buffer, position))
+    }
+}
+
+impl Write for Cursor<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.advance(|position| self.file.write_at(bytes, position))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Seek for Cursor<'_> {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        let (base, distance) = match to {
+            SeekFrom::Start(position) => (position, 0),
+            SeekFrom::Current(distance) => (self.position.load(Relaxed), distance),
+            SeekFrom::End(distance) => (self.file.metadata()?.len(), distance),
+        };
+        let position = base.checked_add_signed(distance).ok_or(ErrorKind::InvalidInput)?;
+        self.position.store(position, Relaxed);
+        Ok(position)
+    }
+}

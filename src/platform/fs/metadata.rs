@@ -1,0 +1,109 @@
+//! The attributes of a file, whether it is real or simulated.
+
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::time::{Duration, SystemTime};
+
+use crate::local::Kind;
+
+/// The unit of [`Metadata::blocks`], as in `stat`.
+const BLOCK_BYTES: u64 = 512;
+
+/// As [`std::fs::Metadata`] with [`std::os::unix::fs::MetadataExt`].
+#[derive(Clone, Copy, Debug)]
+pub struct Metadata {
+    kind: Kind,
+    len: u64,
+    blocks: u64,
+    ino: u64,
+    dev: u64,
+    /// `None` for a simulated file, which belongs to whoever runs the simulator.
+    owner: Option<(u32, u32)>,
+    /// Seconds and nanoseconds since 1970.
+    modified: (i64, i64),
+    changed: (i64, i64),
+}
+
+impl From<std::fs::Metadata> for Metadata {
+    fn from(found: std::fs::Metadata) -> Self {
+        Self {
+            kind: Kind::of(found.file_type()),
+            len: found.len(),
+            blocks: found.blocks(),
+            ino: found.ino(),
+            dev: found.dev(),
+            owner: Some((found.uid(), found.gid())),
+            modified: (found.mtime(), found.mtime_nsec()),
+            changed: (found.ctime(), found.ctime_nsec()),
+        }
+    }
+}
+
+impl Metadata {
+    /// The attributes of a file on a simulated disk. `modified` is the time since 1970.
+    pub fn simulated(kind: Kind, ino: u64, len: u64, allocated_bytes: u64, modified: Duration) -> Self {
+        let modified = (modified.as_secs().cast_signed(), i64::from(modified.subsec_nanos()));
+        let blocks = allocated_bytes.div_ceil(BLOCK_BYTES);
+        Self { kind, len, blocks, ino, dev: 1, owner: None, modified, changed: modified }
+    }
+
+    pub fn is_file(&self) -> bool {
+        self.kind == Kind::File
+    }
+
+    pub fn is_dir(&self) -> bool {
+        self.kind == Kind::Directory
+    }
+
+    pub fn is_symlink(&self) -> bool {
+        self.kind == Kind::Link
+    }
+
+    #[expect(clippy::len_without_is_empty, reason = "as in std")]
+    pub fn len(&self) -> u64 {
+        self.len
+    }
+
+    /// The allocated space, in units of 512 bytes.
+    pub fn blocks(&self) -> u64 {
+        self.blocks
+    }
+
+    pub fn ino(&self) -> u64 {
+        self.ino
+    }
+
+    pub fn dev(&self) -> u64 {
+        self.dev
+    }
+
+    pub fn uid(&self) -> u32 {
+        self.owner.map_or_else(|| rustix::process::geteuid().as_raw(), |(user, _)| user)
+    }
+
+    pub fn gid(&self) -> u32 {
+        self.owner.map_or_else(|| rustix::process::getegid().as_raw(), |(_, group)| group)
+    }
+
+    pub fn mtime(&self) -> i64 {
+        self.modified.0
+    }
+
+    pub fn ctime(&self) -> i64 {
+        self.changed.0
+    }
+
+    pub fn ctime_nsec(&self) -> i64 {
+        self.changed.1
+    }
+
+    pub fn modified(&self) -> io::Result<SystemTime> {
+        let (seconds, nanoseconds) = self.modified;
+        let distance = Duration::from_secs(seconds.unsigned_abs());
+        let epoch = SystemTime::UNIX_EPOCH;
+        let second = if seconds < 0 { epoch.checked_sub(distance) } else { epoch.checked_add(distance) };
+        second
+            .and_then(|second| second.checked_add(Duration::from_nanos(nanoseconds.unsigned_abs())))
+            .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the modification time is out of range"))
+    }
+}
