@@ -6,7 +6,7 @@ use crate::rows::{Extent, Garbage, Placement, Recount, Repair, RepairReason, Ser
 use crate::stop::{Stop, reject};
 use crate::tables::{self, MAX_COPIES};
 use crate::terms::{NewContent, Receipt};
-use crate::{BlobId, ClusterTime, CopyId, ExtentAt, Fault, RejectionKind, Replica, ServerId, Sha256};
+use crate::{BlobId, ClusterTime, CopyId, ExtentAt, Fault, RejectionKind, Replica, Schema, ServerId, Sha256};
 
 impl Change<'_> {
     /// An extent of the copies that a commit names.
@@ -29,9 +29,13 @@ impl Change<'_> {
         let mut holders = Vec::with_capacity(receipts.len());
         for receipt in receipts {
             let (replica, holder) = self.judge_at(blob_id, receipt)?;
+            let id = receipt.server_id;
+            // The write was placed before the drain, and the operator may already have been told to stop the server.
+            if holder.is_drained() && tables::schema(self.store)? >= Some(Schema::SECOND) {
+                return Err(reject(stale, format!("file server {id} is drained: copy the blob to another one")));
+            }
             replicas.push(replica);
             holders.push(holder);
-            let id = receipt.server_id;
             if tables::placement(self.store, id, blob_id)?.is_some() {
                 return Err(reject(
                     stale,

@@ -246,6 +246,12 @@ impl Server {
         self.named() == 0 && self.recount.is_none()
     }
 
+    /// Whether a drain has emptied it, so that the operator may stop it.
+    #[doc(hidden)]
+    pub fn is_drained(&self) -> bool {
+        self.leaving && self.named() == 0
+    }
+
     /// Whether records name copies on it that have to be replaced, moved or verified.
     pub fn is_unsound(&self) -> bool {
         self.stale > 0 || (self.state != ServerState::Up && self.named() > 0)

@@ -62,7 +62,7 @@ impl Node {
             awaited_ms: awaited,
             stale: server.stale,
             leaving: server.leaving,
-            drained: server.leaving && server.named() == 0,
+            drained: server.is_drained(),
             moving: if server.state == rows::ServerState::Up || waits { 0 } else { server.named() },
             held_up: self.emptying_held_up(ring, server),
             checking: self.servers.last(server.server_id).and_then(|heartbeat| {

@@ -96,6 +96,14 @@ fn a_late_move_does_not_refill_a_drained_server() {
 }
 
 #[test]
+fn a_write_in_flight_does_not_refill_a_drained_server() {
+    for (mut cluster, is_stored) in [(on(&["a", "b", "c"]), false), (at_first_schema(&["a", "b", "c"]), true)] {
+        cluster.must(command::Drain { server_id: ServerId(3) }.into());
+        assert_eq!(write(&mut cluster, &[1, 3]).is_ok(), is_stored);
+    }
+}
+
+#[test]
 fn min_copies_counts_machines_in_the_commit() {
     let mut cluster = on(&["a", "a", "b"]);
     cluster.change_policy(PolicyAsked { min_copies: Some(2), ..PolicyAsked::default() });
