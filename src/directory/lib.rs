@@ -18,9 +18,11 @@
 //! | `security` | the cluster secret, certificates, the setup code |
 //! | `metrics` | Prometheus metrics |
 //! | `node` | the state that all of these share |
+//! | `simulation`, `hooks` | the entry points of the simulator, and its hooks in the other modules |
 
 pub mod error;
 mod health;
+mod hooks;
 pub mod membership;
 pub mod metrics;
 pub mod node;
@@ -28,6 +30,9 @@ pub mod placement;
 mod repair;
 mod security;
 pub mod service;
+#[doc(hidden)]
+pub mod simulation;
+mod task_set;
 pub mod transfer;
 
 use std::net::SocketAddr;
@@ -55,8 +60,9 @@ use ringmaster_client::blobs::http::HttpBlobs;
 use ringmaster_config::DirectoryConfig;
 use ringmaster_consensus::{Handle, KeepLog, Tuning};
 use ringmaster_listener::monitoring::Monitoring;
-use ringmaster_listener::{Gate, Limits, Port, Proxies, Purpose};
+use ringmaster_listener::{Gate, Limits, Proxies, Purpose, Socket, Tls};
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::task;
 use ringmaster_protocol::generation::Stamp;
 use ringmaster_telemetry::Metrics;
 pub use security::reload::Reload;
@@ -122,16 +128,34 @@ pub struct Directory {
     close: CancellationToken,
     /// What serves each of its ports.
     servers: Vec<JoinHandle<()>>,
-    leader: JoinHandle<()>,
-    endings: JoinHandle<()>,
-    detection: JoinHandle<()>,
-    clocks: JoinHandle<()>,
-    secrets: JoinHandle<()>,
-    witness: JoinHandle<()>,
-    generations: JoinHandle<()>,
+    /// The loops that run for the lifetime of the node.
+    loops: Vec<JoinHandle<()>>,
     switchboard: Arc<PeerRouter>,
-    monitoring: Watch,
+    monitoring: Option<Watch>,
     users_certificate: Option<UsersCertificate>,
+}
+
+/// The ports of a node, real or simulated.
+struct Ports {
+    users: ClosedPort,
+    s3: Option<ClosedPort>,
+    peers: Socket,
+    monitoring: Option<Monitoring>,
+}
+
+/// A port for clients, which refuses connections until the node can serve.
+enum ClosedPort {
+    Tcp(tokio::net::TcpSocket),
+    Simulated(u16),
+}
+
+impl ClosedPort {
+    fn listen(self) -> std::io::Result<Socket> {
+        match self {
+            Self::Tcp(socket) => socket.listen(BACKLOG).map(Socket::from),
+            Self::Simulated(port) => Socket::simulated(port),
+        }
+    }
 }
 
 /// Starts a directory node. It returns when the node listens, which is before the cluster has a leader.
@@ -140,6 +164,21 @@ pub struct Directory {
 /// When the data directory is in use, damaged, or of another node, cluster or role. The message says what to do.
 pub async fn start(options: Options) -> anyhow::Result<Directory> {
     let Options { config, clock, socket, s3, peer_listener, monitoring, doors } = options;
+    let ports = Ports {
+        users: ClosedPort::Tcp(socket),
+        s3: s3.map(ClosedPort::Tcp),
+        peers: Socket::from_std(peer_listener).context("cannot listen")?,
+        monitoring: Some(monitoring),
+    };
+    start_on(ports, config, clock, doors).await
+}
+
+async fn start_on(
+    ports: Ports,
+    config: DirectoryConfig,
+    clock: SharedClock,
+    routers: Routers,
+) -> anyhow::Result<Directory> {
     let servers = Arc::new(ServerWatch::new(config.detection.heartbeat));
     let secrets = Arc::new(Secrets::open(&config.cluster.secret_file, config.node.node_id(), clock.clone())?);
     let lookout = Arc::new(HealthMonitor::new(servers.clone(), Prober::new(secrets.credentials.clone())));
@@ -149,7 +188,7 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
         UsersCertificate::start(certificate.to_owned(), key.to_owned(), clock.clone(), &metrics)
     });
     let users_certificate = users_certificate.transpose()?;
-    let handshake = users_certificate.as_ref().map(UsersCertificate::handshake);
+    let tls = users_certificate.as_ref().map(|certificate| Tls::users(certificate.handshake()));
     let progress = Arc::new(Progress::new(&metrics));
     let reads = Reads::default();
     let told = (progress.clone(), reads.clone());
@@ -161,8 +200,8 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
     let proxies = Proxies::new(&config.trusted_proxies);
     let gate = Gate::behind(proxies, "users", Limits::new(Purpose::Users, &config.connections), connections.clone());
     let members = Arc::new(MembersPort::new());
-    let consensus = consensus_options(&config, &secrets, (&clock, members.clone()), peer_listener, peers);
-    let handle = Handle::start(consensus, Arc::new(PeerCalls(switchboard.clone()))).await?;
+    let consensus = consensus_setup(&config, &secrets, (&clock, members.clone()), ports.peers, peers);
+    let handle = Handle::start_on(consensus, Arc::new(PeerCalls(switchboard.clone()))).await?;
     switchboard.open(handle.clone());
 
     metrics::consensus::observe(&metrics, &handle);
@@ -216,53 +255,42 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
         stopping: false.into(),
     });
 
-    members.open((doors.members)(node.clone()));
-    let monitoring = Watch::start(monitoring, connections, &node);
+    members.open((routers.members)(node.clone()));
+    let monitoring = ports.monitoring.map(|monitoring| Watch::start(monitoring, connections, &node));
     tokio::join!(caught_up(&handle), membership::generation::compare(&node));
     health::timekeeping::first(&node).await;
     security::rotation::first(&node).await;
     let (mut servers, close) = (Vec::new(), CancellationToken::new());
-    let mut open = |socket: tokio::net::TcpSocket, router: Router| -> anyhow::Result<SocketAddr> {
-        let listener = socket.listen(BACKLOG).context("cannot listen")?;
-        let address = listener.local_addr()?;
-        let port = Port { listener, gate: gate.clone(), handshake: handshake.clone() };
+    let mut open = |port: ClosedPort, router: Router| -> anyhow::Result<SocketAddr> {
+        let socket = port.listen().context("cannot listen")?;
+        let address = socket.local_addr()?;
         let service = TowerToHyperService::new(router);
-        servers.push(tokio::spawn(ringmaster_listener::serve(port, service, close.clone(), DRAIN_DEADLINE)));
+        let serving =
+            ringmaster_listener::serve_on(socket, gate.clone(), tls.clone(), service, close.clone(), DRAIN_DEADLINE);
+        servers.push(task::spawn(serving));
         Ok(address)
     };
-    let address = open(socket, (doors.users)(node.clone()))?;
-    if let Some(socket) = s3 {
-        let address = open(socket, (doors.s3)(node.clone(), config.s3.clone()))?;
+    let address = open(ports.users, (routers.users)(node.clone()))?;
+    if let Some(port) = ports.s3 {
+        let address = open(port, (routers.s3)(node.clone(), config.s3.clone()))?;
         tracing::info!(%address, "S3 API is listening");
     }
-    let leader = tokio::spawn(vital("the leader loop", node.clone(), repair::leader::run(node.clone())));
-    let endings = tokio::spawn(vital("the expiry task", node.clone(), repair::expiry::run(node.clone())));
-    let detection =
-        tokio::spawn(vital("the failure detector", node.clone(), health::detection::run(node.clone(), lookout)));
-    let clocks =
-        tokio::spawn(vital("the clock synchronization task", node.clone(), health::timekeeping::run(node.clone())));
-    let secrets = tokio::spawn(vital("the secret rotation task", node.clone(), security::rotation::run(node.clone())));
     tracing::info!(node_id = %node.node_id, %address, "directory node is listening");
-    tokio::spawn(security::setup_code::tell(node.clone()));
-    let witness = tokio::spawn(security::audit_head::run(node.clone()));
-    let generations = tokio::spawn(membership::generation::watch(node.clone()));
-    Ok(Directory {
-        handle,
-        node,
-        address,
-        close,
-        servers,
-        leader,
-        endings,
-        detection,
-        clocks,
-        secrets,
-        witness,
-        generations,
-        switchboard,
-        monitoring,
-        users_certificate,
-    })
+    let loops = start_loops(&node, lookout);
+    Ok(Directory { handle, node, address, close, servers, loops, switchboard, monitoring, users_certificate })
+}
+
+fn start_loops(node: &App, lookout: Arc<HealthMonitor>) -> Vec<JoinHandle<()>> {
+    vec![
+        task::spawn(vital("the leader loop", node.clone(), repair::leader::run(node.clone()))),
+        task::spawn(vital("the expiry task", node.clone(), repair::expiry::run(node.clone()))),
+        task::spawn(vital("the failure detector", node.clone(), health::detection::run(node.clone(), lookout))),
+        task::spawn(vital("the clock synchronization task", node.clone(), health::timekeeping::run(node.clone()))),
+        task::spawn(vital("the secret rotation task", node.clone(), security::rotation::run(node.clone()))),
+        task::spawn(security::setup_code::tell(node.clone())),
+        task::spawn(security::audit_head::run(node.clone())),
+        task::spawn(membership::generation::watch(node.clone())),
+    ]
 }
 
 /// Waits until a node of a cluster that has formed before can serve, or for `CATCH_UP_LIMIT`.
@@ -313,29 +341,17 @@ impl Directory {
                 tracing::error!(%error, "the request listener stopped unexpectedly: this is a bug");
             }
         }
-        self.leader.abort();
-        self.endings.abort();
-        self.detection.abort();
-        self.clocks.abort();
-        self.secrets.abort();
-        self.witness.abort();
-        self.generations.abort();
+        self.loops.iter().for_each(JoinHandle::abort);
         self.switchboard.close();
         self.handle.shutdown().await;
-        self.monitoring.end();
+        drop(self.monitoring);
     }
 
     /// Ends all tasks at once, as a crash would: for tests.
     pub async fn abort(self) {
-        self.servers.iter().for_each(JoinHandle::abort);
-        self.leader.abort();
-        self.detection.abort();
-        self.clocks.abort();
-        self.secrets.abort();
-        self.witness.abort();
-        self.generations.abort();
+        self.servers.iter().chain(&self.loops).for_each(JoinHandle::abort);
         self.switchboard.close();
-        self.monitoring.end();
+        drop(self.monitoring);
         self.handle.shutdown().await;
     }
 }
@@ -359,19 +375,19 @@ async fn vital(name: &'static str, node: App, run: impl Future<Output = ()> + Se
     ends.2 = !ends.1.is_stopping();
 }
 
-fn consensus_options(
+fn consensus_setup(
     config: &DirectoryConfig,
     secrets: &Secrets,
     (clock, others): (&SharedClock, Arc<MembersPort>),
-    peer_listener: std::net::TcpListener,
+    peer_listener: Socket,
     gate: Gate,
-) -> ringmaster_consensus::Options {
+) -> ringmaster_consensus::Setup {
     let member = |member: &ringmaster_config::Member| ringmaster_consensus::Member {
         id: ringmaster_domain::NodeId(member.id),
         url: member.url.as_str().to_owned(),
         peer: member.peer.as_str().to_owned(),
     };
-    ringmaster_consensus::Options {
+    ringmaster_consensus::Setup {
         node_id: config.node.node_id(),
         data_dir: config.node.data_dir.clone(),
         peer_listener,

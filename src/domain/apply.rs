@@ -17,6 +17,7 @@ use super::overlay::Overlay;
 use super::proposal::{Proposal, Stamped};
 use super::row_cache::Seen;
 use super::rows::Done;
+use super::simulation::RarePath;
 use super::stop::{Stop, reject, require, settle};
 use super::tables::{self, Ending};
 use super::terms::Operation;
@@ -65,6 +66,7 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
     if let Some(session) = session
         && let Err(refused) = settle(rules::standing_session(store, session, now))?
     {
+        RarePath::SessionEndedBeforeCommit.reached();
         // Nor is anything remembered of a login that has ended.
         return Ok(Err(refused));
     }
@@ -132,6 +134,7 @@ fn known_answer(
     Ok(match done {
         None => None,
         Some(done) if done.fingerprint == operation.fingerprint => {
+            RarePath::RetryAnswered.reached();
             Some(idempotency::answer(store, operation.user, &done, command)?)
         }
         Some(_) => Some(Err(idempotency::reused())),

@@ -32,6 +32,8 @@ pub mod rows;
 mod rules;
 pub mod safe_mode;
 mod scope;
+#[doc(hidden)]
+pub mod simulation;
 mod stop;
 pub mod store;
 mod tables;
@@ -49,7 +51,7 @@ pub use response::{CommandResult, Outcome, Rejection, RejectionKind, decode_answ
 pub use ringmaster_types::ids::*;
 pub use ringmaster_types::{CopySum, FilePath, Generation, PathError, Relation, Schema, ids, path};
 use ringmaster_types::{injected_bug, record};
-pub use rules::limits::MIN_EXTENT_BYTES;
+pub use rules::limits::min_extent_bytes;
 pub use rules::reach::NOT_BY_KEY;
 pub use scope::{Scope, Scoped};
 pub use store::{Fault, ReadStore, Store, Table};

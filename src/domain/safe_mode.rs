@@ -4,6 +4,7 @@
 
 use crate::record::Record as _;
 use crate::record::declare::{numbered, record};
+use crate::simulation::RarePath;
 use crate::tables::{self, keys};
 use crate::{ClusterTime, Fault, ReadStore, ServerId, Store, Table};
 
@@ -125,6 +126,13 @@ pub fn enter(store: &mut dyn Store, reason: SafeModeReason, detail: &str) -> Res
     let mut causes = causes(store)?;
     if causes.iter().any(|cause| cause.reason == reason) {
         return Ok(false);
+    }
+    match reason {
+        SafeModeReason::Operator => RarePath::SafeModeByOperator.reached(),
+        SafeModeReason::Recovered | SafeModeReason::IndexRestored => RarePath::SafeModeAfterRecovery.reached(),
+        SafeModeReason::ReplicasDisagree => RarePath::SafeModeForDisagreement.reached(),
+        SafeModeReason::DirectoryBehind => RarePath::SafeModeAfterRewind.reached(),
+        SafeModeReason::TooManyOrphans => RarePath::SafeModeForOrphans.reached(),
     }
     let detail = detail[..detail.floor_char_boundary(MAX_DETAIL_BYTES)].replace(char::is_control, " ");
     causes.push(Cause { reason, detail });

@@ -45,6 +45,13 @@ const HEAD: usize = 36;
 const PART: usize = 32;
 const DELETION: usize = 32;
 
+/// The largest copy that a sender puts into a batch: [`MAX_COPY_BYTES`], or less in the simulator.
+#[doc(hidden)]
+#[inline]
+pub fn small_copy_bytes() -> u64 {
+    ringmaster_types::simulation::tuned("largest batched copy", MAX_COPY_BYTES, 512..=24 * 1024)
+}
+
 /// One copy on its way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchedCopy {

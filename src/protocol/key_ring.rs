@@ -11,13 +11,12 @@
 use std::fmt::Write as _;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 
 use super::secret::ClusterSecret;
-use ringmaster_platform::local;
+use ringmaster_platform::fs;
 use ringmaster_types::SecretId;
 
 /// Keys that are believed at once: two while the secret is changed, one more where that was begun anew.
@@ -76,7 +75,7 @@ impl KeyRing {
     /// # Errors
     /// When the file cannot be read, others may read it, or it holds no key ring.
     pub fn read(file: &Path) -> anyhow::Result<Self> {
-        let text = local::read_secret(file).map_err(|error| {
+        let text = fs::read_secret(file).map_err(|error| {
             // A file that exists must be repaired, not replaced: a new secret locks the node out of its cluster.
             let advice = if error.kind() == io::ErrorKind::NotFound { format!(": {ADVICE}") } else { String::new() };
             anyhow::Error::new(error).context(format!("cannot read the cluster secret {}{advice}", file.display()))
@@ -90,22 +89,22 @@ impl KeyRing {
     /// When the file or its folder cannot be written, as where it is mounted to be read alone.
     pub fn write(&self, file: &Path) -> io::Result<()> {
         // Behind a link: the link stays one.
-        let file = file.canonicalize()?;
+        let file = fs::canonicalize(file)?;
         let next = next_to(&file);
-        let written = self.write_to(&next, &file).and_then(|()| std::fs::rename(&next, &file));
+        let written = self.write_to(&next, &file).and_then(|()| fs::rename(&next, &file));
         if written.is_err() {
-            let _ = std::fs::remove_file(&next);
+            let _ = fs::remove_file(&next);
         }
         written?;
-        local::sync_folder(local::folder_of(&file))
+        fs::sync_folder(fs::folder_of(&file))
     }
 
     fn write_to(&self, next: &Path, file: &Path) -> io::Result<()> {
-        let owner = std::fs::metadata(file)?;
-        let mut made = local::create_private(next)?;
+        let owner = fs::metadata(file)?;
+        let mut made = fs::create_private(next)?;
         let own = made.metadata()?;
         if (own.uid(), own.gid()) != (owner.uid(), owner.gid()) {
-            std::os::unix::fs::fchown(&made, Some(owner.uid()), Some(owner.gid()))?;
+            made.set_owner(owner.uid(), owner.gid())?;
         }
         made.write_all(self.text().as_bytes())?;
         made.sync_all()
@@ -116,9 +115,9 @@ impl KeyRing {
     /// # Errors
     /// Why not.
     pub fn check_writable(file: &Path) -> io::Result<()> {
-        let next = next_to(&file.canonicalize()?);
-        local::create_private(&next)?;
-        std::fs::remove_file(next)
+        let next = next_to(&fs::canonicalize(file)?);
+        fs::create_private(&next)?;
+        fs::remove_file(next)
     }
 
     fn text(&self) -> String {
@@ -174,7 +173,7 @@ impl KeyRing {
 /// At each writing another one: several nodes may have one file, each in a container where it is process 1.
 fn next_to(file: &Path) -> PathBuf {
     let mut name = file.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{:016x}.next", RandomState::new().hash_one(std::process::id())));
+    name.push(format!(".{:016x}.next", RandomState::new().hash_one(())));
     file.with_file_name(name)
 }
 

@@ -10,6 +10,7 @@ use ringmaster_directory::service::files::{Copy, Deletion, Move, Over, Paging};
 use ringmaster_directory::service::shedding::InFlightRequest;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::FileRef;
+use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
 const PAGE: usize = 500;
@@ -37,7 +38,7 @@ pub(super) async fn copy(
     // Short enough for any name that fits.
     let aside = parent.child(&format!(".copying-{random}"))?;
     // It goes on, and tidies up, when its client hangs up. Until then it counts among the requests in hand.
-    let work = tokio::spawn(async move {
+    let work = task::spawn(async move {
         let _in_hand = in_hand;
         let made = async {
             fill(&caller, &from, &aside, with_content).await?;

@@ -18,6 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::linger::Lingering;
 use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
 /// What a file is called where the client names no better type. Clients that send a file as if it were a form
@@ -72,7 +73,7 @@ pub(crate) async fn multipart_file(parts: Parts, body: Body) -> ApiResult<Multip
     let (head, found) = tokio::sync::oneshot::channel();
     let (sender, receiver) = tokio::sync::mpsc::channel(2);
     // A field borrows its form, so a task owns both; it ends with the request, when nobody receives any more.
-    tokio::spawn(feed(form, in_file, head, sender));
+    task::spawn(feed(form, in_file, head, sender));
     let content_type = found.await.map_err(ApiError::internal)??;
     let bytes = futures_util::stream::unfold(receiver, |mut receiver| async move {
         receiver.recv().await.map(|item| (item, receiver))

@@ -1,10 +1,9 @@
 //! The outermost layer: every request gets an id and a deadline, and what failed its problem document.
 
-use std::time::Instant;
-
 use axum::extract::{MatchedPath, Request};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use tokio::time::Instant;
 
 use super::auth::sent;
 use super::linger::Expectation;

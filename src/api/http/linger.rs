@@ -13,6 +13,8 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 
+use ringmaster_platform::task;
+
 /// How long the rest of a refused body is read and thrown away. A client that is still sending when its connection is
 /// closed often sees only a reset, and not the answer that tells it why.
 const LINGER: Duration = Duration::from_secs(30);
@@ -30,7 +32,7 @@ pub(crate) fn linger(body: Body, headers: &HeaderMap) {
     if expects_continue(headers) {
         return;
     }
-    tokio::spawn(drain(body.into_data_stream()));
+    task::spawn(drain(body.into_data_stream()));
 }
 
 /// Tracks a request whose client waits for `100 Continue`, which hyper sends when the body is first read.
@@ -103,8 +105,8 @@ impl Stream for Lingering {
 
 impl Drop for Lingering {
     fn drop(&mut self) {
-        if let (Some(rest), true, Ok(runtime)) = (self.body.take(), self.sends, tokio::runtime::Handle::try_current()) {
-            runtime.spawn(drain(rest));
+        if let (Some(rest), true, Ok(_)) = (self.body.take(), self.sends, tokio::runtime::Handle::try_current()) {
+            task::spawn(drain(rest));
         }
     }
 }

@@ -32,6 +32,7 @@ use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::response::{ContentStat, Stat};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{UserId, Version};
+use ringmaster_platform::task;
 use ringmaster_protocol::api::FileName;
 use ringmaster_protocol::problem::Code;
 
@@ -155,7 +156,7 @@ impl Thumbnails {
         }
         let shared = Arc::clone(&self);
         // The task holds the permit, because it runs to its end even if the client disconnects.
-        let task = tokio::task::spawn_blocking(move || {
+        let task = task::spawn_blocking(move || {
             let _decoder = decoder;
             let renderer = &shared.renderer;
             let rendered = catch_unwind(|| renderer.render(&bytes)).unwrap_or(Err(Refusal::Corrupt));

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
 
 use axum::Router;
 use axum::body::Body;
@@ -17,6 +16,7 @@ use s3s::config::{S3Config, S3ConfigProvider, StaticConfigProvider};
 use s3s::route::S3Route;
 use s3s::service::S3ServiceBuilder;
 use s3s::{S3Error, S3Request, S3Response, S3Result};
+use tokio::time::Instant;
 use tracing::Instrument as _;
 
 use super::context::RequestContext;

@@ -3,11 +3,12 @@
 use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Result, TrailingHeaders, s3_error};
+use tokio::time::Instant;
 
 use super::body::{Arriving, Claims, End};
 use super::buckets::{at, check_policy, file_at, find};

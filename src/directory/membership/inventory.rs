@@ -9,6 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use super::FileServer;
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::address;
+use crate::hooks::tuned_count;
 use crate::node::App;
 use crate::repair::adoption;
 use ringmaster_client::blobs::ServerAddress;
@@ -16,6 +17,7 @@ use ringmaster_consensus::QueryKind;
 use ringmaster_domain::command::Orphan;
 use ringmaster_domain::query::{self, BlobRange, Held, HeldCopy, Missing, Reporter};
 use ringmaster_domain::{BlobId, CopyAt, CopySum, ExtentAt};
+use ringmaster_platform::task;
 use ringmaster_protocol::blob::MAX_INVENTORY_ITEMS;
 use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
 use ringmaster_protocol::problem::Code;
@@ -77,12 +79,13 @@ impl FileServer {
         let range = BlobRange { through: cut_short.or(range.through), ..range };
 
         let mut left = Some(range);
-        for _ in 0..WINDOWS {
+        let window = tuned_count("inventory window", WINDOW, 2..=24);
+        for _ in 0..tuned_count("windows of an inventory report", WINDOWS, 1..=10) {
             let Some(range) = left else { break };
             let items = held.clone();
             let compared = node
                 .handle()
-                .read_local_as(QueryKind::Listing, move |store| query::missing(store, reporter, range, &items, WINDOW));
+                .read_local_as(QueryKind::Listing, move |store| query::missing(store, reporter, range, &items, window));
             let Missing { copies, next } = compared.await??;
             let asked = lacking(node, &address(&server), copies).await;
             let lacks: Vec<CopyAt> =
@@ -141,7 +144,7 @@ async fn settle_strays(node: &App, strays: Vec<(CopyAt, ExtentAt)>) -> ApiResult
         };
         last = Some(stray.blob_id);
         let node = node.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let (_permit, mut stopped) = (permit, node.handle().stopped());
             tokio::select! {
                 settled = adoption::settle(&node, stray, at) => if let Err(error) = settled {

@@ -15,6 +15,7 @@ use tower::ServiceExt;
 
 use ringmaster_consensus::{AnswerBody, MemberCalls};
 use ringmaster_listener::Arriving;
+use ringmaster_platform::task;
 
 /// Hands calls of members to their router. Consensus listens before there is one: until then members are told to come again.
 pub(crate) struct MembersPort {
@@ -41,7 +42,8 @@ impl MemberCalls for MembersPort {
             return Box::pin(async { status(StatusCode::SERVICE_UNAVAILABLE) });
         };
         // What is asked for ends with its connection, as it would without a task of its own.
-        let answering = AbortOnDropHandle::new(self.runtime.spawn(router.oneshot(request)));
+        let _runtime = self.runtime.enter();
+        let answering = AbortOnDropHandle::new(task::spawn(router.oneshot(request)));
         Box::pin(async move {
             match answering.await {
                 Ok(Ok(response)) => response.map(boxed),

@@ -8,6 +8,7 @@ use ringmaster_consensus::QueryKind;
 use ringmaster_domain::{query, safe_mode};
 use ringmaster_listener::Counts;
 use ringmaster_listener::monitoring::{Monitoring, Page};
+use ringmaster_platform::task;
 use ringmaster_telemetry::Metrics;
 
 /// The listener for them. It ends when this is dropped.
@@ -23,18 +24,14 @@ impl Watch {
             let node = node.clone();
             Box::pin(async move { Ok(page(&node).await.into()) })
         });
-        let served = tokio::spawn(monitoring.serve(counts, page, stop.clone()));
+        let served = task::spawn(monitoring.serve(counts, page, stop.clone()));
         Self { stop, _served: served }
-    }
-
-    pub(crate) fn end(&self) {
-        self.stop.cancel();
     }
 }
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.end();
+        self.stop.cancel();
     }
 }
 

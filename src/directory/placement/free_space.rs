@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::error::{ApiError, SAFE_MODE_IS_ON};
+use crate::hooks::RarePath;
 use crate::membership::peers::{self, PeerCall, PeerReply, ask_leader};
 use crate::node::Node;
 use crate::transfer::active_reads::{LEAST_LINGER_MS, unread_before};
@@ -12,6 +13,7 @@ use ringmaster_domain::plan;
 use ringmaster_domain::query::{self, Maintenance};
 use ringmaster_domain::rows::Server;
 use ringmaster_domain::{ClusterTime, WallTime, safe_mode};
+use ringmaster_platform::task;
 use ringmaster_protocol::api::{ToDelete, time};
 use ringmaster_protocol::problem::Code;
 
@@ -23,8 +25,9 @@ impl Node {
     /// The refusal of a file that no file server takes for want of room. The leader hears of it, and has what waits to be
     /// deleted go as soon as no running read needs it.
     pub(crate) async fn no_room(&self) -> ApiError {
+        RarePath::NoFreeSpace.reached();
         let handle = self.handle().clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             if let Err(error) = ask_leader(&handle, &PeerCall::RoomWanted).await {
                 tracing::debug!(cause = ?error, "cannot notify the leader that free space is needed");
             }

@@ -16,7 +16,8 @@ use ringmaster_client::blobs::ServerAddress;
 use ringmaster_consensus::Handle;
 use ringmaster_domain::placement::{Location, machines, spread};
 use ringmaster_domain::{BlobId, ClusterTime, ServerId, query};
-use ringmaster_protocol::batch::MAX_COPY_BYTES;
+use ringmaster_platform::task;
+use ringmaster_protocol::batch::small_copy_bytes;
 use ringmaster_protocol::problem::Code;
 
 /// Has the leader answer.
@@ -47,8 +48,8 @@ struct InFlight {
 
 impl InFlight {
     fn new(node: &Node, blob_id: BlobId, size_hint: u64) -> Self {
-        let (handle, is_small) = (node.handle().clone(), (1..=MAX_COPY_BYTES).contains(&size_hint));
-        let renewal = (!is_small).then(|| AbortOnDropHandle::new(tokio::spawn(renew(handle.clone(), blob_id))));
+        let (handle, is_small) = (node.handle().clone(), (1..=small_copy_bytes()).contains(&size_hint));
+        let renewal = (!is_small).then(|| AbortOnDropHandle::new(task::spawn(renew(handle.clone(), blob_id))));
         Self { blob_id, handle, allocator: Arc::clone(&node.allocator), _renewal: renewal }
     }
 }
@@ -69,7 +70,7 @@ impl Drop for InFlight {
             return;
         }
         let (blob_id, handle) = (self.blob_id, self.handle.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             if let Err(error) = ask(&handle, PlacerCall::Release(Release { blob_id })).await {
                 tracing::debug!(
                     %blob_id,
@@ -132,9 +133,10 @@ impl Node {
         let fit = order.filter(|id| !holders.contains(id) && !lost.contains(id) && !self.servers.is_unfit(**id));
         let find = |id: &ServerId| ring.servers.iter().find(|server| server.server_id == *id);
         let fit = fit.filter_map(find).filter(|server| server.is_eligible());
-        let used = machines(holders.iter().filter_map(find));
+        let staying = || holders.iter().filter_map(find).filter(|server| !server.is_drained());
+        let used = machines(staying());
         let fit = fit.filter(|server| used.len() >= ring.required_machines || !used.contains(server.machine()));
-        let taken = holders.iter().filter_map(find).map(Location::of);
+        let taken = staying().map(Location::of);
         let order = spread(fit.map(|server| (server.server_id, Location::of(server))), taken, usize::MAX);
         Ok(order.iter().filter_map(find).map(address).collect())
     }

@@ -7,6 +7,7 @@ use anyhow::anyhow;
 
 use crate::error::ApiError;
 use crate::health::monitor::address;
+use crate::hooks::{Bug, RarePath};
 use crate::node::{App, Node};
 use ringmaster_client::blobs::{BlobError, StoredCopy};
 use ringmaster_domain::rows::{Extent, Server};
@@ -41,7 +42,8 @@ pub(crate) async fn settle(node: &App, stray: CopyAt, at: ExtentAt) -> anyhow::R
             Verified::Unknown => {}
         }
     }
-    if good >= wanted {
+    if good >= wanted || Bug::NoAdoption.is_injected() {
+        RarePath::StrayCondemned.reached();
         return node.condemn_copies(&[stray]).await.map(drop).map_err(failed);
     }
     node.report_copies(&bad).await.map_err(failed)?;
@@ -59,6 +61,7 @@ pub(crate) async fn settle(node: &App, stray: CopyAt, at: ExtentAt) -> anyhow::R
     let changes = vec![NewHome { at, blob_id: stray.blob_id, placement_rev: extent.placement_rev, slots }];
     let proposal = Proposal { operation: None, key: None, session: None, command: command::Rehome { changes }.into() };
     if matches!(node.propose(proposal).await.map_err(failed)?, Outcome::Rehomed { refused } if refused.is_empty()) {
+        RarePath::StrayAdopted.reached();
         node.counters.adopted.inc();
         tracing::info!(
             server_id = %stray.server_id,

@@ -10,6 +10,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use super::deletion::{Deletion, Verdict, judge};
+use crate::hooks::Bug;
 use crate::membership::peers::{self, PeerCall, PeerReply};
 use crate::node::Node;
 use ringmaster_domain::safe_mode::SafeModeReason;
@@ -26,7 +27,7 @@ impl Node {
         let handle = self.handle();
         let own = judge(handle, deletion.clone()).await;
         ensure!(own == Verdict::Confirm, "this node does not confirm the deletion ({own:?})");
-        if handle.schema() < Schema::SECOND {
+        if handle.schema() < Schema::SECOND || Bug::NoErasureQuorum.is_injected() {
             // Some nodes still run a release that cannot be asked.
             return Ok(());
         }

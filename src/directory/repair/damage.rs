@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use crate::error::ApiResult;
+use crate::hooks::{Bug, RarePath};
 use crate::node::{App, Node};
 use ringmaster_client::blobs::{BlobError, ServerAddress};
 use ringmaster_domain::terms::MAX_COPIES_LISTED;
 use ringmaster_domain::{Command, CopyAt, Outcome, Proposal, Schema, ServerId, Sha256, command};
+use ringmaster_platform::task;
 
 /// How a copy showed that something is wrong with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +36,7 @@ impl Node {
         };
         let Some(turn) = self.doubts.turn(copy) else { return };
         let node: App = self.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let _turn = turn;
             let mut stopped = node.handle().stopped();
             let look = async {
@@ -84,6 +86,7 @@ impl Node {
             let reported = self.propose_rows(Command::Report(command::Report { copies: batch.to_vec() })).await?;
             self.counters.damaged_copies.inc_by(u64::from(reported));
             if reported > 0 {
+                RarePath::DamageReported.reached();
                 let (server_id, first) = (batch[0].server_id, batch[0].blob_id);
                 tracing::warn!(
                     %server_id,
@@ -114,6 +117,11 @@ impl Node {
 
     /// Puts copies of blobs that no record names into quarantine, and returns how many were not there yet.
     pub(crate) async fn quarantine(&self, server_id: ServerId, orphans: &[command::Orphan]) -> ApiResult<u32> {
+        if Bug::NoOrphanQuarantine.is_injected() {
+            let copy =
+                |orphan: &command::Orphan| CopyAt { server_id, blob_id: orphan.blob_id, copy_id: orphan.copy_id };
+            return self.condemn_copies(&orphans.iter().map(copy).collect::<Vec<_>>()).await;
+        }
         // Until every node knows the quarantine, orphans stay where they are.
         if self.handle().schema() < Schema::SECOND {
             return Ok(0);
@@ -123,6 +131,7 @@ impl Node {
             rows += self.propose_rows(command::Quarantine { server_id, orphans: batch.to_vec() }.into()).await?;
         }
         if rows > 0 {
+            RarePath::OrphanQuarantined.reached();
             self.counters.orphans.inc_by(rows.into());
             tracing::warn!(%server_id, copies = rows, "copies that belong to no file are in quarantine");
         }

@@ -7,6 +7,7 @@ use futures_util::stream;
 
 use super::deletion::Deletion;
 use crate::health::monitor::address;
+use crate::hooks::RarePath;
 use crate::node::App;
 use ringmaster_client::blobs::BlobError;
 use ringmaster_consensus::QueryKind;
@@ -59,6 +60,7 @@ pub(super) async fn erase(node: App, server_id: ServerId, copies: Vec<CopyAt>) -
     {
         anyhow::bail!("cannot record the deletions: {}", rejection.detail);
     }
+    RarePath::GarbageErased.reached();
     node.progress.erased.inc_by(erased);
     Ok(())
 }

@@ -10,6 +10,7 @@ use anyhow::{Context, ensure};
 use futures_util::{StreamExt, stream};
 
 use crate::health::monitor::address;
+use crate::hooks::Bug;
 use crate::node::App;
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::{Fault, ReadStore, Schema, ServerId, command, query, safe_mode};
@@ -94,6 +95,9 @@ fn is_rewound(store: &dyn ReadStore) -> Result<bool, Fault> {
 
 /// The position that this node has applied.
 pub(super) async fn position(node: &App) -> anyhow::Result<LogPosition> {
+    if Bug::NoRewindCheck.is_injected() {
+        return Ok(LogPosition::default());
+    }
     let era = node.handle().read_local(|store| safe_mode::era(store)).await?;
     Ok(LogPosition::new(era, node.handle().status().applied_index.unwrap_or(0)))
 }

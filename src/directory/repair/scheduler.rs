@@ -1,9 +1,9 @@
 //! The repair scheduler of one leadership term: a queue, workers, and how far the round has come.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::assess::Assessor;
 use super::commit::Committer;
@@ -12,11 +12,13 @@ use super::limits::Limits;
 use super::queue::{self, Queue};
 use super::walk::Walks;
 use super::worker::{Repaired, Worker};
+use crate::hooks::RarePath;
 use crate::node::App;
+use crate::task_set::TaskSet;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::plan::{Absence, Observed, OwedExtent, Plan, RoundPosition, Task, plan};
 use ringmaster_domain::query::{self, Signal};
-use ringmaster_domain::rows::{ServerState, SweepKind};
+use ringmaster_domain::rows::{Server, ServerState, SweepKind};
 use ringmaster_domain::{ClusterTime, Command, CopyAt, ExtentAt, Outcome, Proposal, ServerId};
 
 /// How many batches of one command are proposed before the loop turns to other things.
@@ -46,7 +48,7 @@ enum Ended {
 pub(crate) struct RepairScheduler {
     node: App,
     worker: Worker,
-    tasks: JoinSet<Ended>,
+    tasks: TaskSet<Ended>,
     queue: Queue,
     walks: Walks,
     round: RoundPosition,
@@ -85,7 +87,7 @@ impl RepairScheduler {
         let (committer, committing) = Committer::start(node.clone());
         let (looker, looking) = Assessor::start(node.clone());
         let (limits, giving_out) = Limits::start(settings);
-        let mut tasks = JoinSet::new();
+        let mut tasks = TaskSet::new();
         let watching = super::rewind::watch(node.clone());
         tasks.spawn(async move {
             tokio::join!(looking, committing, giving_out, watching);
@@ -199,6 +201,9 @@ impl RepairScheduler {
             Ok((signal, servers))
         });
         let (signal, servers) = looking.await?;
+        if servers.iter().any(Server::is_drained) {
+            RarePath::DrainFinished.reached();
+        }
         self.note_recoveries(&signal);
         self.note_pressure(&signal);
         self.note_idleness(&signal);

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 
+use crate::hooks::tuned_delay;
 use ringmaster_domain::CopyAt;
 
 /// Copies that are looked at on behalf of reads at once. Each may be a whole file read from a disk; more are let go,
@@ -31,7 +33,7 @@ impl Suspects {
     pub(crate) fn turn(&self, copy: CopyAt) -> Option<OwnedSemaphorePermit> {
         // No code that holds this can panic between two steps of one change.
         let mut lately = self.lately.lock().unwrap_or_else(PoisonError::into_inner);
-        lately.retain(|_, at| at.elapsed() < QUIET);
+        lately.retain(|_, at| at.elapsed() < tuned_delay("pause between checks of a copy", QUIET, 2_000..=20_000));
         if lately.contains_key(&copy) || lately.len() >= REMEMBERED {
             return None;
         }

@@ -10,12 +10,13 @@ use super::assess::Assessor;
 use super::commit::{Committed, Committer};
 use super::limits::{Limits, Place, Urgency};
 use crate::health::monitor::address;
+use crate::hooks::{Bug, RarePath, tuned, tuned_delay};
 use crate::node::App;
 use ringmaster_client::blobs::{BlobError, CopyOrder, ServerAddress, StoredCopy};
 use ringmaster_domain::plan::{ClusterView, ExtentRepair, OwedExtent};
 use ringmaster_domain::terms::{NewHome, Receipt, Slot};
 use ringmaster_domain::{Command, CopyAt, CopyId, Proposal, ServerId, command};
-use ringmaster_protocol::batch::{BatchedCopy, MAX_COPY_BYTES};
+use ringmaster_protocol::batch::{BatchedCopy, small_copy_bytes};
 
 /// A copying or a verification has so long, whatever the size…
 const BASE: Duration = Duration::from_secs(20);
@@ -91,20 +92,21 @@ impl Worker {
             self.merge_damaged(&scene, &mend, &mut found).await;
         }
         let complete = self.copy(&scene, &mend, &mut found).await?;
-        if began.elapsed() > FRESH {
+        if began.elapsed() > tuned_delay("age of a fresh receipt", FRESH, 500..=10_000) {
             self.renew(&scene, &mend, &mut found).await;
         }
         let Some(change) = mend.settle(&found.receipts) else {
             self.condemn(found.made).await?;
             return Ok(Repaired::Not);
         };
-        if !self.verify_kept(&scene, &mend, &change, &found.read).await? {
+        if !Bug::KeptCopiesNotVerified.is_injected() && !self.verify_kept(&scene, &mend, &change, &found.read).await? {
             self.condemn(found.made).await?;
             return Ok(Repaired::Not);
         }
         let named: Vec<_> = change.slots.iter().filter_map(made_at).collect();
         match self.committer.commit(change).await {
             Committed::Done => {
+                if mend.is_move() { RarePath::ExtentMoved } else { RarePath::ExtentRepaired }.reached();
                 self.node.progress.mended.inc();
                 found.made.retain(|copy| !named.contains(&(copy.server_id, copy.copy_id)));
                 self.condemn(found.made).await?;
@@ -130,6 +132,7 @@ impl Worker {
             };
             match verified {
                 Ok(copy) if copy.sha256 == mend.sha256 && copy.size == mend.size => {
+                    RarePath::CopyVerifiedInPlace.reached();
                     self.node.progress.verified.inc();
                     found.receipts.push(self.receipt(&copy));
                 }
@@ -150,7 +153,8 @@ impl Worker {
                 Err(error) => {
                     self.note(mend, "verified", &error);
                     let now = self.node.handle().cluster_time();
-                    found.unsettled |= scene.servers[server_id].changed_at.plus_ms(SETTLING_MS) > now;
+                    let settling_ms = tuned("settling time of a server", SETTLING_MS, 2_000..=15_000);
+                    found.unsettled |= scene.servers[server_id].changed_at.plus_ms(settling_ms) > now;
                 }
             }
         }
@@ -187,6 +191,7 @@ impl Worker {
             for from in damaged.iter().filter(|from| from.server_id != to.server_id) {
                 match self.copy_one(mend, to, from.clone(), &[]).await {
                     Ok(copy) => {
+                        RarePath::DamagedCopiesMerged.reached();
                         // It is not listed in `made`, which is condemned if the commit fails: it is the only good copy, and
                         // the next round adopts it.
                         found.receipts.push(self.receipt(&copy));
@@ -246,7 +251,7 @@ impl Worker {
     ) -> Result<StoredCopy, BlobError> {
         // A bad copy, or one that is to be deleted, gives way to an order alone.
         let is_free = mend.listed_at(to.server_id).is_empty() && mend.copy_at(to.server_id).is_none();
-        let is_batched = is_free && (1..=MAX_COPY_BYTES).contains(&mend.size);
+        let is_batched = is_free && (1..=small_copy_bytes()).contains(&mend.size);
         let servers = [to.server_id, source.server_id];
         let place = if is_batched {
             self.limits.place_in_batch(urgency(mend), &servers).await

@@ -1,7 +1,9 @@
 //! The head of the audit goes into the leader's log each hour: whoever keeps logs elsewhere can tell from it whether the
 //! audit was changed.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::node::App;
 use ringmaster_domain::query;

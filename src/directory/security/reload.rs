@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::secrets::Secrets;
 use super::users_certificate;
+use ringmaster_platform::task;
 
 /// Has a node read its cluster secret and its certificate for users again. It looks at both by itself, each second.
 #[derive(Clone)]
@@ -24,7 +25,7 @@ impl Reload {
     pub async fn now(&self) {
         let secrets = self.secrets.clone();
         // It fails where the node is ending.
-        let _ = tokio::task::spawn_blocking(move || secrets.read_again()).await;
+        let _ = task::spawn_blocking(move || secrets.read_again()).await;
         if let Some(certificate) = &self.certificate {
             certificate.now().await;
         }

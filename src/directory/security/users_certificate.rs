@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 
 use ringmaster_listener::Handshake;
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::task;
 use ringmaster_telemetry::{Counter, Metrics};
 use ringmaster_trust::Pair;
 
@@ -93,7 +94,7 @@ impl UsersCertificate {
             tracing::error!("the user-facing TLS certificate has expired, and clients reject it: renew it");
         }
         let (asks, asked) = mpsc::channel(1);
-        let looking = tokio::spawn(look(Arc::clone(&kept), traces, asked));
+        let looking = task::spawn(look(Arc::clone(&kept), traces, asked));
         Ok(Self { kept, reload: Reload(asks), looking })
     }
 
@@ -128,7 +129,7 @@ async fn look(kept: Arc<Kept>, mut read: Option<[Trace; 2]>, mut asks: mpsc::Rec
             read = now;
             let reading = Arc::clone(&kept);
             // A disk may be slow.
-            if tokio::task::spawn_blocking(move || reading.exchange()).await.is_err() {
+            if task::spawn_blocking(move || reading.exchange()).await.is_err() {
                 tracing::error!("the certificate reload task failed: this is a bug");
             }
         }

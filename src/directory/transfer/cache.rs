@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
+use crate::hooks::{RarePath, tuned_count};
 use ringmaster_domain::BlobId;
 use ringmaster_telemetry::{Counter, Metrics};
 
@@ -34,6 +35,8 @@ impl Weighter<BlobId, Bytes> for Size {
 impl BlobCache {
     pub(crate) fn new(most_bytes: u64, metrics: &Metrics) -> Self {
         let expected = usize::try_from(most_bytes / 4096).unwrap_or(usize::MAX);
+        // So few items get a single shard, whose evictions depend neither on the hasher nor on the number of cores.
+        let expected = tuned_count("expected cached blobs", expected, 16..=16);
         let reads =
             metrics.counter("ringmaster_reads_from_memory_total", "Reads of small files served from the node's cache");
         Self { blobs: Cache::with_weighter(expected, most_bytes, Size), reads }
@@ -41,6 +44,7 @@ impl BlobCache {
 
     pub(crate) fn get(&self, blob_id: BlobId) -> Option<Bytes> {
         let bytes = self.blobs.get(&blob_id)?;
+        RarePath::ReadFromCache.reached();
         self.reads.inc();
         Some(bytes)
     }

@@ -5,8 +5,10 @@ use sha2::Digest as _;
 use sha2::digest::common::hazmat::{SerializableState, SerializedState};
 use tokio::task::JoinHandle;
 
+use crate::hooks::tuned_count;
 use ringmaster_domain::Sha256;
 use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::task;
 
 /// The largest piece that is handed on, in bytes. The time that a file server is given to take one piece decides which
 /// rate is too slow, so it should be small; each costs a wake-up of a task per server, so it should not be tiny.
@@ -166,8 +168,10 @@ impl Digest {
         let pieces = std::mem::take(&mut self.waiting);
         let bytes = std::mem::take(&mut self.waiting_bytes);
         self.state = match std::mem::replace(&mut self.state, State::Lost) {
-            State::Idle(hashes) if bytes < INLINE => State::Idle(add(hashes, &pieces)),
-            State::Idle(hashes) => State::Busy(tokio::task::spawn_blocking(move || add(hashes, &pieces))),
+            State::Idle(hashes) if bytes < tuned_count("bytes hashed in place", INLINE, 1024..=32 * 1024) => {
+                State::Idle(add(hashes, &pieces))
+            }
+            State::Idle(hashes) => State::Busy(task::spawn_blocking(move || add(hashes, &pieces))),
             other => other,
         };
     }

@@ -16,12 +16,14 @@ use futures_util::{StreamExt, stream};
 use super::cache::BlobCache;
 use super::download::{Blob, Download, DownloadError, SourceFailed, download, download_from_the_dead};
 use crate::health::monitor::address;
+use crate::hooks::{RarePath, tuned_count};
 use crate::node::App;
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::query::{self, ExtentStat};
 use ringmaster_domain::response::{ContentStat, ReplicaStat};
 use ringmaster_domain::rows::{Server, ServerState};
 use ringmaster_domain::{ContentId, CopyAt, CopyId, Fault, Proposal, ReadStore, ServerId, UserId, command};
+use ringmaster_platform::task;
 
 /// Extents that are looked up at once.
 const AHEAD: usize = 8;
@@ -126,6 +128,7 @@ impl Places {
                 reporter.doubt(at.clone(), copy, size, blob.sha256, &failed.error);
             }
             reporter.note_blob_error(&failed.error);
+            RarePath::ReadFailedOver.reached();
             reporter.counters.fallovers.inc();
             tracing::warn!(
                 server_id = %failed.server_id,
@@ -259,7 +262,7 @@ impl Reading {
         if self.ahead.is_empty() {
             let id = self.content_id;
             let look = move |store: &dyn ReadStore| {
-                let found = query::extents(store, id, start, AHEAD)?;
+                let found = query::extents(store, id, start, tuned_count("extents looked up at once", AHEAD, 1..=8))?;
                 found.into_iter().map(|extent| Places::of(store, extent)).collect::<Result<VecDeque<_>, _>>()
             };
             let found = self.node.handle().read_local(look).await;
@@ -278,7 +281,7 @@ struct KeepPinned(tokio::task::JoinHandle<()>);
 
 impl KeepPinned {
     fn new(node: App, user: UserId, content_id: ContentId) -> Self {
-        Self(tokio::spawn(async move {
+        Self(task::spawn(async move {
             let linger = match node.handle().read_local(|store| query::policy(store)).await {
                 Ok(policy) => Duration::from_millis(policy.garbage_linger_ms),
                 Err(_) => Duration::ZERO,

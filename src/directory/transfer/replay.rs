@@ -7,6 +7,8 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use futures_util::Stream;
 
+use crate::hooks::tuned_count;
+
 /// How many bytes are kept. A little more than an upload has taken from its client when it notices that nobody is
 /// there, which is what its lanes' buffers hold.
 pub const KEPT_BYTES: usize = 2 << 20;
@@ -58,7 +60,11 @@ where
                 this.size = this.size.saturating_add(bytes.len().max(LEAST));
                 this.given += 1;
                 match &mut this.kept {
-                    Some(kept) if this.size <= KEPT_BYTES => kept.push(bytes.clone()),
+                    Some(kept)
+                        if this.size <= tuned_count("bytes kept for a replay", KEPT_BYTES, 4096..=128 * 1024) =>
+                    {
+                        kept.push(bytes.clone())
+                    }
                     kept => *kept = None,
                 }
             }

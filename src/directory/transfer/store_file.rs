@@ -20,6 +20,7 @@ use super::digest::HashState;
 use super::stretch::Stretches;
 use super::upload::UploadError;
 use crate::error::ApiResult;
+use crate::hooks::tuned;
 use crate::node::App;
 use crate::service::caller::Actor;
 use ringmaster_domain::attributes::Attributes;
@@ -187,7 +188,7 @@ impl StoreFile<'_> {
             // They come with the last byte.
             attributes: None,
             length: incoming.length,
-            idle_ms: if restores { RESTORE_IDLE_MS } else { IDLE_MS },
+            idle_ms: if restores { RESTORE_IDLE_MS } else { tuned("idle time of a write", IDLE_MS, 30_000..=45_000) },
             purpose: self.purpose.clone(),
         };
         let begun = extents::begin_upload(self.node, self.actor, begin).await?;

@@ -26,7 +26,7 @@ use futures_util::Stream;
 use super::digest::{Digest, HashState, Stopping};
 use ringmaster_client::blobs::{BlobError, Blobs, ServerAddress, StoredCopy};
 use ringmaster_domain::{BlobId, CopyId, ServerId, Sha256};
-use ringmaster_protocol::batch::MAX_COPY_BYTES;
+use ringmaster_protocol::batch::small_copy_bytes;
 
 mod checked;
 mod lane;
@@ -130,7 +130,7 @@ pub async fn upload<E: Display>(
     let digest = Digest::within(whole.as_ref()).ok_or_else(unreadable)?;
     let (body, frame, size) = (pin!(body), Bytes::new(), 0);
     let mut body = Checked { body, digest, frame, size, length, max_bytes, expected_sha256 };
-    if length.is_some_and(|length| length <= MAX_COPY_BYTES) {
+    if length.is_some_and(|length| length <= small_copy_bytes()) {
         // Copied, because a frame of one byte keeps all of the buffer that it was received in.
         let mut bytes = BytesMut::new();
         while let Some(piece) = body.next().await? {

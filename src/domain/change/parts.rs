@@ -3,6 +3,7 @@
 use super::Change;
 use super::contents::rows_of;
 use crate::rows::{Content, ContentState, Dead, Extent, Layout, Part, Parts, Pieces, Upload};
+use crate::simulation::tuned_count;
 use crate::stop::{Stop, astray};
 use crate::{ClusterTime, ContentId, Fault, FileId, Outcome, UserId, rules, tables};
 
@@ -98,7 +99,8 @@ impl Change<'_> {
         rows: usize,
     ) -> Result<(usize, Option<Dead>), Fault> {
         let mut used = 0;
-        let pieces = tables::pieces_of(self.store, id, dead.from, LOOK)?;
+        let page = tuned_count("page of deleted parts", LOOK, 1..=6);
+        let pieces = tables::pieces_of(self.store, id, dead.from, page)?;
         for (at, piece) in &pieces {
             if used >= rows {
                 return Ok((used, Some(Dead { from: at.offset, ..dead })));
@@ -109,7 +111,7 @@ impl Change<'_> {
         if let Some((last, _)) = pieces.last() {
             return Ok((used, Some(Dead { from: last.offset.saturating_add(1), ..dead })));
         }
-        let parts = tables::parts_after(self.store, id, 0, LOOK)?;
+        let parts = tables::parts_after(self.store, id, 0, page)?;
         for (number, part) in &parts {
             if used >= rows {
                 return Ok((used, Some(dead)));
@@ -117,7 +119,7 @@ impl Change<'_> {
             used += 1 + self.drop_part(part.content_id, dead.since)?;
             tables::delete_part(self.store, id, *number)?;
         }
-        if parts.len() == LOOK {
+        if parts.len() == page {
             return Ok((used, Some(dead)));
         }
         tables::delete_content(self.store, id)?;

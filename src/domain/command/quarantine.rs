@@ -6,6 +6,7 @@ use crate::safe_mode::{self, OrphanCount, SafeModeReason};
 use crate::stop::{Stop, require};
 use crate::terms::MAX_COPIES_LISTED;
 use crate::{BlobId, CopyId, Fault, Outcome, RejectionKind, ServerId, tables};
+use ringmaster_types::simulation::tuned;
 
 const WINDOW_MS: u64 = 24 * 60 * 60 * 1000;
 /// A server's orphans within [`WINDOW_MS`] may be one part in this many of its copies or bytes.
@@ -83,7 +84,8 @@ fn count(change: &mut Change<'_>, server: &Server, copies: u64, bytes: u64) -> R
     safe_mode::put_evidence(change.store, &evidence)?;
 
     let named = server.expected();
-    if count.copies > FLOOR_COPIES.max(named.named() / SHARE) || count.bytes > FLOOR_BYTES.max(named.bytes / SHARE) {
+    let tolerated = tuned("tolerated orphans", FLOOR_COPIES, 2..=32);
+    if count.copies > tolerated.max(named.named() / SHARE) || count.bytes > FLOOR_BYTES.max(named.bytes / SHARE) {
         let detail = format!(
             "file server {server_id} holds at least {} copies ({} bytes) that belong to no file in the index",
             count.copies, count.bytes

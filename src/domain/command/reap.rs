@@ -10,18 +10,22 @@ use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::record;
 use crate::rows::{DOOMED, Dead};
+use crate::simulation::{RarePath, tuned_count};
 use crate::stop::Stop;
 use crate::tables::{self, keys};
 use crate::{ClusterTime, Fault, FileId, Outcome, Table};
 
 /// A command touches about a thousand rows.
 const MAX_ROWS: u32 = 1000;
-/// Names that one look into a directory reads.
-const LOOK: usize = 16;
 /// Looks of one command. Going into a directory takes away no row, and a restored tree may be deeper than any path.
 const MAX_LOOKS: u32 = 250;
 /// A content's own, and where it is listed.
 const ROWS_OF_CONTENT: u32 = 2;
+
+/// The rows that one look into a directory, or at the dead contents, reads.
+fn page_rows() -> usize {
+    tuned_count("reaper page", 16, 1..=6)
+}
 
 /// A directory below what is doomed and a key of `Names`: everything in the directory before the key was removed.
 struct Place {
@@ -80,7 +84,7 @@ impl Act for Reap {
 /// One look into the directory at `place`: removes its files, goes into the first directory in it, or, when it is
 /// empty, removes it and goes back up. `false` when nothing is doomed.
 fn reap_from(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut u32) -> Result<bool, Fault> {
-    let children = tables::children(change.store, place.directory, &place.from, LOOK)?;
+    let children = tables::children(change.store, place.directory, &place.from, page_rows())?;
     if children.is_empty() {
         return leave(change, place, limit, rows);
     }
@@ -143,11 +147,12 @@ fn bury(change: &mut Change<'_>, limit: u32, unread_before: ClusterTime, rows: &
 }
 
 fn bury_some(change: &mut Change<'_>, limit: u32, unread_before: ClusterTime, rows: &mut u32) -> Result<bool, Fault> {
-    for (due, id, row) in tables::dead(change.store, change.now, unread_before, LOOK)? {
+    for (due, id, row) in tables::dead(change.store, change.now, unread_before, page_rows())? {
         if *rows >= limit {
             return Ok(true);
         }
         if let Some(until) = tables::pinned_until(change.store, id)? {
+            RarePath::PinnedContentKept.reached();
             let later = until.max(change.now.plus_ms(1000));
             tables::delete_dead(change.store, due, id)?;
             tables::put_dead(change.store, later, id, &Dead { since: change.now, ..row })?;

@@ -1,6 +1,7 @@
 use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::record;
+use crate::simulation::tuned_count;
 use crate::stop::Stop;
 use crate::{Outcome, ServerId, tables};
 
@@ -28,7 +29,8 @@ impl Act for Recount {
         let idle = Outcome::Progress { rows: 0, more: false };
         let Some(mut server) = tables::server(change.store, id)? else { return Ok(idle) };
         let Some(mut recount) = server.recount else { return Ok(idle) };
-        let rows = tables::placements_after(change.store, id, recount.through, BATCH)?;
+        let batch = tuned_count("recount batch", BATCH, 1..=16);
+        let rows = tables::placements_after(change.store, id, recount.through, batch)?;
         for (blob, placement) in &rows {
             let extent = tables::extent(change.store, placement.at)?.filter(|extent| extent.blob_id == *blob);
             let Some(extent) = extent else { continue };
@@ -37,7 +39,7 @@ impl Act for Recount {
                 recount.tally.step(server.is_stale(replica.epoch), position, extent.size, true);
             }
         }
-        let more = rows.len() == BATCH;
+        let more = rows.len() == batch;
         if more {
             recount.through = rows.last().map(|(blob, _)| *blob);
             server.recount = Some(recount);

@@ -7,6 +7,7 @@ use crate::change::Change;
 use crate::injected_bug::{InjectedBug, is_injected};
 use crate::record::declare::record;
 use crate::rows::{Extent, Placement, ServerState};
+use crate::simulation::RarePath;
 use crate::stop::{Stop, require, settle};
 use crate::tables::{self, MAX_COPIES};
 use crate::terms::{MAX_REHOMES, NewHome, Slot};
@@ -36,6 +37,7 @@ impl Act for Rehome {
         let mut refused = Vec::new();
         for (position, new) in self.changes.iter().enumerate() {
             if !rehome(change, new)? {
+                RarePath::MoveRefused.reached();
                 refused.push(u32::try_from(position).unwrap_or(u32::MAX));
             }
         }

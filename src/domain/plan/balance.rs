@@ -7,6 +7,7 @@ use super::cluster_view::ClusterView;
 use crate::ServerId;
 use crate::placement::{Shares, load};
 use crate::rows::{Extent, Server, ServerState};
+use ringmaster_types::simulation::tuned;
 
 /// Fewer files than this are not worth moving.
 const LEAST_GAP: u64 = 8;
@@ -119,7 +120,7 @@ impl Loads {
         let all = self.members.values().fold(0_u64, |sum, load| sum.saturating_add(load.primaries));
         let mean = all / self.members.len().max(1) as u64;
         let allowed = mean.saturating_mul(u64::from(percent)) / 100;
-        percent > 0 && too_much.saturating_add(too_little) > allowed.max(LEAST_GAP)
+        percent > 0 && too_much.saturating_add(too_little) > allowed.max(tuned("smallest imbalance", LEAST_GAP, 2..=8))
     }
 
     /// Where a file is to go; nothing where it is there already, or where it cannot go.

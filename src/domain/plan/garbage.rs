@@ -6,9 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Planner, ScanPosition, Task};
+use super::{Planner, ScanPosition, Task, page_rows};
 use crate::tables::{self, keys};
-use crate::terms::MAX_COPIES_LISTED;
 use crate::{ClusterTime, Command, CopyAt, Fault, ReadStore, ServerId, command, safe_mode};
 
 /// Rows that one call looks at, of all servers together.
@@ -93,7 +92,7 @@ impl Planner<'_> {
         let open =
             position.servers.iter_mut().filter(|(id, pass)| pass.at != ScanPosition::End && !erasing.contains(*id));
         let open: Vec<_> = open.collect();
-        let limit = (ROWS / open.len().max(1)).clamp(LEAST, MAX_COPIES_LISTED);
+        let limit = (ROWS / open.len().max(1)).max(LEAST).min(page_rows());
         for (id, pass) in open {
             let from = pass.at.after().flatten().map(|key| keys::after(key)).unwrap_or_default();
             let rows = tables::garbage_at(self.store, *id, &from, limit)?;

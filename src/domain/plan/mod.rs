@@ -32,11 +32,13 @@ pub use repair::{ExtentRepair, mend};
 use super::placement::LevelBy;
 use super::query;
 use super::rows::{Extent, Server, ServerState, Sweep, SweepKind};
+use super::simulation::tuned_count;
 use super::tables::{self, keys};
 use super::terms::MAX_COPIES_LISTED;
 use super::{BlobId, ClusterTime, Command, CopyAt, ExtentAt, Fault, ReadStore, ServerId, command};
 use garbage::GarbagePosition;
 use repair::needs;
+use ringmaster_types::simulation::tuned;
 
 /// How many rows one `Reap` works off: some forty files with two copies. Whoever reads meanwhile waits for it to be applied, and
 /// with a thousand rows one in a hundred took seven times as long as in peace; with half as many as this, the way through the
@@ -44,10 +46,13 @@ use repair::needs;
 const BATCH_ROWS: u32 = 300;
 /// How many rows one `HandOver` works off. Eyeballed, too: seldom, and a user waits for it.
 const HANDED_OVER: u32 = 800;
-/// The most rows of one source that one call looks at. What comes of them fits into one command.
-const WINDOW: usize = MAX_COPIES_LISTED;
-/// A walk, most of whose files need nothing, looks at so many pages of that.
+/// A walk, most of whose files need nothing, looks at this many pages.
 const WALK_PAGES: usize = 16;
+
+/// The most rows of one source that one call looks at. The resulting work fits into one command.
+fn page_rows() -> usize {
+    tuned_count("planner page", MAX_COPIES_LISTED, 2..=24)
+}
 
 /// What only the leader knows: it is in no table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -231,7 +236,8 @@ impl Planner<'_> {
         let unread_before = if pressed { self.observed.unread_before } else { ClusterTime(0) };
         let pending = query::trash_pending(self.store, self.observed.now, unread_before)?;
         if pending && !query::is_restoring(self.store)? {
-            self.plan.tasks.push(Task::Propose(Command::Reap(command::Reap { limit: BATCH_ROWS, unread_before })));
+            let limit = u32::try_from(tuned("reaper batch", BATCH_ROWS.into(), 1..=60)).unwrap_or(BATCH_ROWS);
+            self.plan.tasks.push(Task::Propose(Command::Reap(command::Reap { limit, unread_before })));
         }
         if !tables::removals(self.store)?.is_empty() {
             self.plan.tasks.push(Task::Propose(Command::HandOver(command::HandOver { limit: HANDED_OVER })));
@@ -250,7 +256,7 @@ impl Planner<'_> {
     fn repairs(&mut self) -> Result<(), Fault> {
         let Some(after) = self.plan.round.repairs.after() else { return Ok(()) };
         let from = after.map(|key| keys::after(key)).unwrap_or_default();
-        let limit = WINDOW.min(self.room);
+        let limit = page_rows().min(self.room);
         if limit == 0 {
             return Ok(());
         }
@@ -282,7 +288,7 @@ impl Planner<'_> {
             let Some(after) = mark.after() else { continue };
             let after = after.copied();
             // Each gets its share, so that a server with a million files does not keep the others waiting.
-            let limit = (self.room / left).max(1).min(self.room).min(WINDOW);
+            let limit = (self.room / left).max(1).min(self.room).min(page_rows());
             left -= 1;
             if limit == 0 {
                 continue;
@@ -343,10 +349,10 @@ impl Planner<'_> {
         let (extents, owed) = (Vec::new(), Vec::new());
         let mut window = Window { kind, since, through, done: false, short: false, extents, owed };
         let mut loads = balance::Loads::new(&self.scene);
-        for _ in 0..WALK_PAGES {
+        for _ in 0..tuned_count("pages of a sweep", WALK_PAGES, 1..=4) {
             // All that is found may have to be owed, in one command.
             let found = window.extents.len() + window.owed.len();
-            let limit = (WINDOW - found).min(self.room - window.extents.len());
+            let limit = (page_rows() - found).min(self.room - window.extents.len());
             if window.done || limit == 0 {
                 break;
             }

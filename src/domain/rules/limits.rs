@@ -7,6 +7,7 @@ use crate::stop::{Stop, require};
 use crate::tables::MAX_COPIES;
 use crate::terms::{EXTENT_UNIT, MAX_COPIES_LISTED, NewContent, NewExtent, Policy, Receipt};
 use crate::{CopyAt, Permission, RejectionKind};
+use ringmaster_types::simulation::tuned;
 
 /// The highest limits that an upload link can have. Both are exact in a JSON number.
 const MAX_LINK_FILES: u32 = 1_000_000;
@@ -40,11 +41,15 @@ const MAX_VERSIONS: u32 = 100_000;
 const MAX_CONTENT_TYPE_BYTES: usize = 255;
 /// 256 TiB. Far above what a node admits; it keeps the sums in the servers' rows far from overflow.
 const MAX_FILE_BYTES: u64 = 1 << 48;
-/// A file up to this size has one extent, whatever the policy.
-pub const MIN_EXTENT_BYTES: u64 = 4 << 20;
 const MAX_EXTENT_BYTES: u64 = 1 << 30;
 /// The longest time that a policy may name: ten years. It keeps sums of times far from overflow.
 const MAX_POLICY_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
+
+/// A file up to this size has one extent, whatever the policy.
+#[inline]
+pub fn min_extent_bytes() -> u64 {
+    tuned("smallest extent", 4 << 20, 4096..=4096)
+}
 
 /// Whether a user or a group may be called so.
 pub(super) fn is_name(name: &str) -> bool {
@@ -143,7 +148,7 @@ pub(crate) fn check_policy(policy: &Policy) -> Result<(), Stop> {
     let bounded = garbage.iter().all(|ms| *ms <= MAX_POLICY_MS);
     require(bounded, invalid, "garbage linger, grace and quarantine periods must be at most 10 years")?;
     // A policy from before there were extents has none.
-    let sized = policy.extent_bytes == 0 || (MIN_EXTENT_BYTES..=MAX_EXTENT_BYTES).contains(&policy.extent_bytes);
+    let sized = policy.extent_bytes == 0 || (min_extent_bytes()..=MAX_EXTENT_BYTES).contains(&policy.extent_bytes);
     let even = policy.extent_bytes.is_multiple_of(EXTENT_UNIT);
     require(sized && even, invalid, "extent_bytes must be 4 MiB to 1 GiB and a multiple of 64, or 0 for 64 MiB")?;
     let part = policy.part_min_bytes <= MAX_EXTENT_BYTES;

@@ -12,6 +12,7 @@ use crate::http::digests::Digests;
 use crate::http::linger::Lingering;
 use crate::http::routing::content_length;
 use ringmaster_directory::error::{ApiError, ApiResult};
+use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
 /// The largest such body, in bytes. The chunk sizes that tus clients suggest are smaller.
@@ -49,7 +50,7 @@ impl Verified {
             }
             bytes.extend_from_slice(&piece);
         }
-        let verifying = tokio::task::spawn_blocking(move || digests.verify(&bytes).map(|()| bytes));
+        let verifying = task::spawn_blocking(move || digests.verify(&bytes).map(|()| bytes));
         Ok(Self { body: Body::from(verifying.await.map_err(ApiError::internal)??), memory: Some(memory) })
     }
 }

@@ -17,14 +17,15 @@ mod journal;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::task::JoinSet;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use self::journal::ServerJournal;
 use super::monitor::{HealthMonitor, ReachCall};
+use crate::hooks::{RarePath, tuned_delay};
 use crate::node::App;
+use crate::task_set::TaskSet;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::query;
 use ringmaster_domain::rows::Server;
@@ -69,7 +70,7 @@ impl Counts {
 /// Runs until the node ends.
 pub(crate) async fn run(node: App, lookout: Arc<HealthMonitor>) {
     let mut detection = Detection::new(node, lookout);
-    let mut ticks = tokio::time::interval(TICK);
+    let mut ticks = tokio::time::interval(tuned_delay("detection tick", TICK, 200..=500));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let servers = detection.node.servers.clone();
     let mut stopped = detection.node.handle().stopped();
@@ -100,7 +101,7 @@ struct Detection {
     journal: ServerJournal,
     probes: BTreeMap<ServerId, Work>,
     consultations: BTreeMap<ServerId, Work>,
-    tasks: JoinSet<Ended>,
+    tasks: TaskSet<Ended>,
 }
 
 /// What is done about one server.
@@ -130,7 +131,7 @@ struct DeclaredDown {
 impl Detection {
     fn new(node: App, lookout: Arc<HealthMonitor>) -> Self {
         let (counts, journal) = (Counts::new(&node.metrics), ServerJournal::new(&node.metrics));
-        let (probes, consultations, tasks) = (BTreeMap::new(), BTreeMap::new(), JoinSet::new());
+        let (probes, consultations, tasks) = (BTreeMap::new(), BTreeMap::new(), TaskSet::new());
         Self { node, lookout, counts, journal, probes, consultations, tasks }
     }
 
@@ -204,6 +205,7 @@ impl Detection {
             Ended::Consultation(server_id, declared) => {
                 self.consultations.insert(*server_id, over);
                 if let Some(declared) = declared {
+                    RarePath::ServerDeclaredDown.reached();
                     self.counts.down.inc();
                     self.counts.seconds.observe(declared.after.as_secs_f64());
                 }

@@ -10,7 +10,7 @@ use ringmaster_consensus::KnownCluster;
 use ringmaster_domain::{ClusterId, ServerUuid};
 use ringmaster_protocol::generation::{DIRECTORY_NODES, Stamp};
 use ringmaster_protocol::health::{Health, MAX_HEALTH_BYTES};
-use ringmaster_trust::{Credentials, Identity, Members};
+use ringmaster_trust::{Credentials, Expected, Identity, Members};
 
 /// Connecting and the whole answer. A file server is on the same network, and `/healthz` waits for no disk.
 const DEADLINE: Duration = Duration::from_secs(1);
@@ -46,12 +46,13 @@ impl Prober {
     }
 
     async fn send(&self, uuid: ServerUuid, url: &str) -> Result<Response, String> {
-        let client = self.members.member(Identity::FileServer(uuid)).map_err(|error| format!("{error:#}"))?;
+        let client =
+            self.members.client(Expected::Member(Identity::FileServer(uuid))).map_err(|error| format!("{error:#}"))?;
         let request = client.get(format!("{}/healthz", url.trim_end_matches('/')));
         let own = self.own.get().map(|own| Stamp::new(own.get(), own.generation()));
         let headers = own.into_iter().flat_map(Stamp::headers);
         let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-        request.send().await.map_err(|error| ringmaster_trust::why(&error))
+        request.send().await.map_err(|error| error.to_string())
     }
 
     /// What a file server says about its generation, even in a refusal; `None` from a release without generations. Takes

@@ -5,10 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
+use crate::hooks::tuned_delay;
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::rows::Server;
 use ringmaster_domain::{ClusterTime, Epoch, ServerId};
@@ -216,7 +218,7 @@ impl ServerWatch {
     /// Whether some file was refused for want of room lately. Whoever it was will try again.
     pub(crate) fn is_room_wanted(&self) -> bool {
         let at = *self.room_wanted.lock().unwrap_or_else(PoisonError::into_inner);
-        at.is_some_and(|at| at.elapsed() < ROOM_WANTED)
+        at.is_some_and(|at| at.elapsed() < tuned_delay("pressure after a refusal", ROOM_WANTED, 5_000..=20_000))
     }
 
     /// How long the silence of a server may last before it is suspect.

@@ -18,6 +18,7 @@ use crate::membership::peers::{PeerCall, PeerReply, ask_leader};
 use crate::node::App;
 use ringmaster_domain::rows::WrappedKey;
 use ringmaster_domain::{UserId, command, query};
+use ringmaster_platform::task;
 use ringmaster_protocol::sealed::{unwrap, wrap};
 use ringmaster_protocol::secret::ClusterSecret;
 
@@ -46,7 +47,7 @@ pub(crate) async fn run(node: App) {
         };
         tokio::time::sleep(pause).await;
         let secrets = node.secrets.clone();
-        let looking = tokio::task::spawn_blocking(move || {
+        let looking = task::spawn_blocking(move || {
             secrets.read_again();
             secrets.renew();
         });

@@ -20,6 +20,7 @@ use crate::node::App;
 use crate::security::secrets::{Passed, SecretsCall, SecretsReply};
 use ringmaster_domain::rows::{Rotation, ServerState};
 use ringmaster_domain::{Command, NodeId, SecretId, command, query};
+use ringmaster_platform::task;
 use ringmaster_protocol::key_ring::{KeyRing, MOST_KEYS};
 use ringmaster_protocol::secret::ClusterSecret;
 
@@ -114,7 +115,7 @@ async fn find_or_make(node: &App, rotation: Rotation) -> anyhow::Result<Vec<Stri
 
 async fn write(node: &App, ring: KeyRing) -> anyhow::Result<()> {
     let secrets = node.secrets.clone();
-    tokio::task::spawn_blocking(move || secrets.write(ring)).await?
+    task::spawn_blocking(move || secrets.write(ring)).await?
 }
 
 /// Who does not go by this ring yet. The leader of a term gives it to the directory nodes.

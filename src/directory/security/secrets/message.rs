@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Secrets;
 use ringmaster_domain::SecretId;
+use ringmaster_platform::task;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::secret::ClusterSecret;
 
@@ -70,7 +71,7 @@ impl SecretsReply {
 impl Secrets {
     /// Answers another directory node. `now` is the term as this node knows it.
     pub(crate) async fn answer(self: Arc<Self>, call: SecretsCall, now: u64) -> SecretsReply {
-        let answering = tokio::task::spawn_blocking(move || {
+        let answering = task::spawn_blocking(move || {
             let (mut given, mut waits_for) = (None, Vec::new());
             let done = match call {
                 SecretsCall::Tell => Ok(()),

@@ -1,6 +1,6 @@
 //! Public links: listing them for their creator, and admitting visitors by password and download limit.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use super::block;
 use super::signup::NOBODY;

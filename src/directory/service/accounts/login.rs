@@ -1,6 +1,6 @@
 //! A password, or a one-time code, becomes a session.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use super::{block, check_name, hash_of};
 use crate::error::{ApiError, ApiResult};

@@ -3,11 +3,10 @@
 //! Who somebody is goes by the issuer's own word for him, which it never gives to anybody else, and never by a name. A name
 //! that is taken here stays whose it is, until that user links the two while logged in.
 
-use std::time::Instant;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use subtle::ConstantTimeEq as _;
+use tokio::time::Instant;
 
 use super::signup::NOBODY;
 use super::{Opened, block, hash_of};

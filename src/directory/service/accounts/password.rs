@@ -1,6 +1,6 @@
 //! A user changes the password.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use super::block;
 use crate::error::{ApiError, ApiResult};

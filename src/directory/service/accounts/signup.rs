@@ -1,6 +1,6 @@
 //! A stranger makes an account.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use super::{account, block, check_name, hash_of};
 use crate::error::{ApiError, ApiResult};

@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, stream};
-use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{Semaphore, mpsc};
 
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::address;
@@ -16,6 +17,8 @@ use crate::transfer::download::{Blob, Download, DownloadError, SourceFailed, dow
 use ringmaster_backup::{Head, write_index};
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::{BlobId, Fault, HoldId, ReadStore, command, query};
+use ringmaster_platform::host::is_simulated;
+use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
 /// Pieces of an index (of 64 KiB or so) that wait for the network.
@@ -60,9 +63,11 @@ impl Caller {
                 "this node is already sending its index to other backups: try again, or use another node",
             )
         })?;
-        let (sender, mut pieces) = mpsc::channel::<Result<Bytes, String>>(WAITING);
+        // The simulator's only thread must never wait for the reader.
+        let waiting = if is_simulated() { Semaphore::MAX_PERMITS } else { WAITING };
+        let (sender, mut pieces) = mpsc::channel::<Result<Bytes, String>>(waiting);
         let (handle, clock) = (node.handle().clone(), node.clock.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let (runtime, last) = (tokio::runtime::Handle::current(), sender.clone());
             let write = move |store: &dyn ReadStore, applied: u64| {
                 let cluster = query::cluster_info(store)?
@@ -70,9 +75,11 @@ impl Caller {
                 let schema = query::schema(store)?.map_or(0, |schema| schema.0);
                 let head = Head::new(cluster.cluster_id.to_string(), cluster.name, applied, schema, clock.wall_ms());
                 write_index(store, &head, &mut |piece| {
-                    runtime
-                        .block_on(sender.send_timeout(Ok(piece.into()), STALL))
-                        .map_err(|_| Fault("the client stopped reading the index".to_owned()))
+                    let is_sent = match sender.try_send(Ok(piece.into())) {
+                        Err(TrySendError::Full(piece)) => runtime.block_on(sender.send_timeout(piece, STALL)).is_ok(),
+                        sent => sent.is_ok(),
+                    };
+                    is_sent.then_some(()).ok_or_else(|| Fault("the client stopped reading the index".to_owned()))
                 })
             };
             if let Err(error) = handle.read_whole(write).await {

@@ -1,6 +1,7 @@
 //! Cluster-wide settings.
 
 use crate::error::ApiResult;
+use crate::hooks::Bug;
 use crate::service::caller::Caller;
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{Asked, PolicyAsked, Schema, command, query};
@@ -25,7 +26,7 @@ impl Caller {
     pub async fn set_policy(&self, values: PolicyAsked) -> ApiResult<()> {
         let (old, schema) = self.read_as_admin(|store| Ok((query::policy(store)?, query::schema(store)?))).await?;
         let admin = self.user().await?;
-        let command = if schema >= Some(Schema::SECOND) {
+        let command = if schema >= Some(Schema::SECOND) && !Bug::PolicyReplacedWhole.is_injected() {
             command::ChangePolicy { admin, values: values.clone() }.into()
         } else {
             let new = values.applied_to(&old).without_explicit_defaults();

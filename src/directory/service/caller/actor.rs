@@ -1,5 +1,6 @@
 //! On whose behalf changes are made.
 
+use crate::hooks::Bug;
 use ringmaster_domain::terms::Operation;
 use ringmaster_domain::{AccessKey, Command, Proposal, Sha256, UserId};
 
@@ -16,6 +17,11 @@ pub(crate) struct Actor {
 impl Actor {
     /// The cluster itself.
     pub(crate) const NODE: Self = Self { user: UserId(0), key: None, session: None };
+
+    /// The actor of a commit that comes long after its credentials were checked. Only an injected bug makes it differ.
+    pub(crate) fn for_commit(self) -> Self {
+        Self { session: self.session.filter(|_| !Bug::SessionNotInCommit.is_injected()), ..self }
+    }
 
     /// A change that takes effect once: by its operation, or by itself where it has none.
     pub(crate) fn proposal(self, operation: Option<Operation>, command: impl Into<Command>) -> Proposal {

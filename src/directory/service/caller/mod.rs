@@ -30,6 +30,7 @@ use ringmaster_domain::query::{self, Session, StandingKey};
 use ringmaster_domain::terms::LockProof;
 use ringmaster_domain::{Fault, NOT_BY_KEY, ReadStore, Rejection, Scoped, UserId, restored};
 use ringmaster_listener::{Crowded, Lease, Who};
+use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
 /// How often it is noted that a session is in use: seldom enough to cost nothing.
@@ -235,7 +236,7 @@ impl Caller {
             return;
         }
         let handle = self.node.handle().clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             if let Err(error) = handle.propose(Actor::NODE.proposal(None, in_use.command())).await {
                 tracing::debug!(%error, "cannot record the last use of a session or an access key");
             }

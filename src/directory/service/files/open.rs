@@ -14,6 +14,7 @@ use futures_util::future::{BoxFuture, Either, select};
 use futures_util::{FutureExt, StreamExt};
 
 use crate::error::{ApiError, ApiResult};
+use crate::hooks::{Bug, RarePath};
 use crate::service::caller::Caller;
 use crate::service::shedding::Class;
 use crate::transfer::download::{Download, DownloadError};
@@ -144,7 +145,11 @@ impl Caller {
             Some(now) => file_of(now?)?,
             None => early.found,
         };
-        if !has_same_bytes(&found.content, &opened.content) || early.range.is_empty() {
+        if early.range.is_empty() {
+            return Ok((found, None));
+        }
+        if !has_same_bytes(&found.content, &opened.content) {
+            RarePath::EarlyReadDiscarded.reached();
             return Ok((found, None));
         }
         Ok((found, Some((early.range, opening.await?))))
@@ -154,7 +159,7 @@ impl Caller {
 /// The bytes of a blob never change, and its id is never reused. The content id alone is not enough: a cluster at schema 1
 /// derives it from the idempotency key, so it can come back with other bytes.
 fn has_same_bytes(one: &ContentStat, other: &ContentStat) -> bool {
-    (one.content_id, one.blob_id) == (other.content_id, other.blob_id)
+    one.content_id == other.content_id && (one.blob_id == other.blob_id || Bug::EarlyReadByContentId.is_injected())
 }
 
 fn file_of(found: Option<Found>) -> ApiResult<Arc<Found>> {

@@ -25,8 +25,8 @@ use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::Done;
 use ringmaster_domain::terms::{LockProof, NewContent, Receipt};
 use ringmaster_domain::{
-    Asked, BlobId, ClusterTime, Command, CopyId, Epoch, Fault, MIN_EXTENT_BYTES, ReadStore, Rejection, RejectionKind,
-    ServerId, Sha256, UserId,
+    Asked, BlobId, ClusterTime, Command, CopyId, Epoch, Fault, ReadStore, Rejection, RejectionKind, ServerId, Sha256,
+    UserId, min_extent_bytes,
 };
 use ringmaster_protocol::problem::Code;
 
@@ -132,14 +132,14 @@ impl Caller {
                 Ok(target.room(store, who.user, &shown, length)?.map(|room| Seen::New { room }))
             };
             let most = storing.length.at_most();
-            let is_for_certain = named && most.is_none_or(|most| most > MIN_EXTENT_BYTES);
+            let is_for_certain = named && most.is_none_or(|most| most > min_extent_bytes());
             let looked = if is_for_certain { None } else { Some(self.look(look.clone()).await?) };
             // There may be more room than this node knows of, and the body would be cut off where it ends.
             let most = most.unwrap_or(node.settings.max_file_bytes);
             let is_short = |seen: &Result<Seen, _>| matches!(seen, Ok(Seen::New { room }) if *room < most);
             let (actor, seen) = match looked.filter(|(_, seen)| !is_short(seen)) {
                 Some(looked) => looked,
-                None => self.read(move |store, who| Ok((who.actor(), look(store, who)?))).await?,
+                None => self.read(move |store, who| Ok((who.actor().for_commit(), look(store, who)?))).await?,
             };
             match seen {
                 // What was done before is answered. Anything else would be refused when its bytes are stored.

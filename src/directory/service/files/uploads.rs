@@ -16,6 +16,7 @@ use super::described::Described;
 use super::look::Paging;
 use super::target::Target;
 use crate::error::{ApiError, ApiResult};
+use crate::hooks::Bug;
 use crate::service::caller::{Caller, KeySpace, OperationName, entry};
 use crate::transfer::digest::HashState;
 use crate::transfer::retry::hash_only;
@@ -77,15 +78,22 @@ impl Caller {
             attributes = attributes.and_then(|said| Attributes { headers: Vec::new(), ..*said }.kept());
         }
         let begin = Begin {
-            upload_id: self.new_upload_id("upload").await?,
+            upload_id: match self.reused_upload_id(&target).await? {
+                Some(reused) => reused,
+                None => self.new_upload_id("upload").await?,
+            },
             attributes,
             content_type: described.media_type,
             length,
             idle_ms: IDLE_MS,
             purpose: target.purpose(self.shown_locks()),
         };
-        let command = begin.command(self.user().await?).into();
-        let (upload_id, expires_at) = begun(self.change_in(KeySpace::Uploads, command).await?)?;
+        let command = begin.command(self.user().await?);
+        let (upload_id, expires_at) = begun(self.change_in(KeySpace::Uploads, command.clone().into()).await?)?;
+        if Bug::UploadRetryForgotten.is_injected() && self.is_unused(upload_id).await? {
+            let again = command::BeginUpload { upload_id, ..command };
+            self.node().propose(self.actor().await?.proposal(None, again)).await?;
+        }
         let open = self.read(move |store, who| query::upload(store, who.user, upload_id)).await?.ok();
         Ok(Begun { upload_id, expires_at, open })
     }
@@ -313,6 +321,34 @@ impl Caller {
                 || query::missing_contents(store, &[derived])?.is_empty())
         });
         Ok(if needs_derived.await? { derived } else { random })
+    }
+
+    /// The id that a new upload gets with [`Bug::UploadIdsReused`].
+    async fn reused_upload_id(&self, target: &Target) -> ApiResult<Option<ContentId>> {
+        if !Bug::UploadIdsReused.is_injected() {
+            return Ok(None);
+        }
+        let (Target::New(at) | Target::Replacing(at, _) | Target::Version { file: FileRef::Path(at), .. }) = target
+        else {
+            return Ok(None);
+        };
+        let mac = self
+            .node()
+            .data_key()
+            .mac("upload", &[&self.user().await?.0.to_be_bytes(), at.path.to_string().as_bytes()]);
+        let id = ContentId(u128::from_be_bytes(*mac.first_chunk().unwrap_or(&[0; 16])));
+        Ok(self.is_unused(id).await?.then_some(id))
+    }
+
+    /// Whether no content has this id.
+    async fn is_unused(&self, id: ContentId) -> ApiResult<bool> {
+        let read = self.read(move |store, who| {
+            let is_sealed = query::missing_contents(store, &[id])?.is_empty();
+            Ok(!is_sealed
+                && query::has_upload(store, who.user, id)?.is_err()
+                && query::extents(store, id, 0, 1)?.is_empty())
+        });
+        read.await
     }
 
     fn check_length(&self, length: Option<u64>) -> ApiResult<()> {

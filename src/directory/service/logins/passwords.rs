@@ -7,17 +7,19 @@
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use argon2::password_hash::phc::{Output, ParamsString, PasswordHash, Salt};
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use subtle::ConstantTimeEq as _;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::turns::{Standing, Turns};
 use crate::error::{ApiError, ApiResult};
 use crate::metrics::requests::ANSWERED_WITHIN;
+use ringmaster_platform::host::is_simulated;
 use ringmaster_protocol::problem::Code;
 use ringmaster_telemetry::{Counter, Metrics};
 
@@ -48,6 +50,26 @@ struct Job {
     work: Work,
 }
 
+impl Job {
+    /// Does the work and sends its result. Returns whether it proved a password, or `None` if the caller has gone.
+    fn run(self, memory: &mut Vec<Block>) -> Option<bool> {
+        let Self { password, work } = self;
+        match work {
+            Work::Hash { salt, hashed } if !hashed.is_closed() => {
+                drop(hashed.send(hash(&password, &salt, memory).map_err(|error| error.to_string())));
+                Some(false)
+            }
+            Work::Verify { stored, verified } if !verified.is_closed() => {
+                let right = is_right(&password, stored.as_deref(), memory);
+                let is_proven = matches!(right, Ok(true));
+                drop(verified.send(right.map_err(|error| error.to_string())));
+                Some(is_proven)
+            }
+            _ => None,
+        }
+    }
+}
+
 /// The way to the threads. They end when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Passwords {
@@ -66,8 +88,7 @@ impl Passwords {
     /// When the threads cannot be started.
     pub(crate) fn start(metrics: &Metrics) -> anyhow::Result<Self> {
         let turns = Arc::new(Turns::new());
-        let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        for _ in 0..(cores / 2).clamp(1, THREADS) {
+        for _ in 0..threads() {
             let turns = Arc::clone(&turns);
             let thread = std::thread::Builder::new().name("passwords".to_owned());
             thread.spawn(move || work(&turns)).context("cannot start the threads that hash passwords")?;
@@ -103,6 +124,10 @@ impl Passwords {
     }
 
     fn give(&self, job: Job, whose: Standing) -> ApiResult<()> {
+        if is_simulated() {
+            job.run(&mut Vec::new());
+            return Ok(());
+        }
         if self.turns.give(job, whose) {
             return Ok(());
         }
@@ -113,6 +138,14 @@ impl Passwords {
         self.refused.inc();
         ApiError::new(Code::TooManyRequests, "too many logins at once: try again in a few seconds")
     }
+}
+
+/// The simulator has no threads: there the caller does the work.
+fn threads() -> usize {
+    if is_simulated() {
+        return 0;
+    }
+    (std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2).clamp(1, THREADS)
 }
 
 /// How far the threads stand back behind all others (`nice`): a flood of guesses takes what those leave, and a tenth of a core
@@ -127,31 +160,22 @@ fn work(turns: &Turns<Job>) {
         tracing::warn!(%error, "cannot lower the priority of the password hashing threads");
     }
     let (mut memory, mut rests_until) = (Vec::new(), Instant::now());
-    while let Some((Job { password, work }, whose)) = turns.next(rests_until) {
+    while let Some((job, whose)) = turns.next(rests_until) {
         let begun = Instant::now();
-        // Whoever asked may have gone: nobody works for him then.
-        let is_proven = match work {
-            Work::Hash { salt, hashed } if !hashed.is_closed() => {
-                drop(hashed.send(hash(&password, &salt, &mut memory).map_err(|error| error.to_string())));
-                false
-            }
-            Work::Verify { stored, verified } if !verified.is_closed() => {
-                let right = is_right(&password, stored.as_deref(), &mut memory);
-                let is_proven = matches!(right, Ok(true));
-                drop(verified.send(right.map_err(|error| error.to_string())));
-                is_proven
-            }
-            _ => continue,
-        };
+        let Some(is_proven) = job.run(&mut memory) else { continue };
         if whose == Standing::Stranger && !is_proven {
             rests_until = Instant::now() + begun.elapsed();
         }
     }
 }
 
-/// The crate's defaults: 19 MiB, two passes (OWASP's first choice).
+/// The crate's defaults: 19 MiB, two passes (OWASP's first choice). The simulator uses the cheapest parameters.
 fn hash(password: &str, salt: &[u8], memory: &mut Vec<Block>) -> anyhow::Result<String> {
-    let (params, mut out) = (Params::DEFAULT, [0; Params::DEFAULT_OUTPUT_LEN]);
+    let params = match is_simulated() {
+        true => Params::new(Params::MIN_M_COST, Params::MIN_T_COST, Params::MIN_P_COST, None).map_err(said)?,
+        false => Params::DEFAULT,
+    };
+    let mut out = [0; Params::DEFAULT_OUTPUT_LEN];
     fill(Algorithm::default(), Version::default(), &params, (password, salt), memory, &mut out)?;
     let hash = PasswordHash {
         algorithm: Algorithm::default().ident(),

@@ -4,7 +4,9 @@
 //! starts again begins anew. Behind a proxy that is not trusted all strangers are one address.
 
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::guesses::Bounded;
 use crate::error::{ApiError, ApiResult};

@@ -3,7 +3,9 @@
 
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use ringmaster_domain::{AccessKey, Command, Sha256, command};
 

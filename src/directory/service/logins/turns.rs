@@ -6,7 +6,8 @@
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+
+use tokio::time::Instant;
 
 /// What may wait of each kind: about a second's work.
 pub(super) const WAITING: usize = 32;

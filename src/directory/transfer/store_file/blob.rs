@@ -1,14 +1,16 @@
 //! One blob: places for it, its bytes onto their disks, and the log entry that names it.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::Stream;
+use tokio::time::Instant;
 
 use super::errors::{servers_changed, upload_error};
 use crate::error::ApiResult;
 use crate::health::monitor::address;
+use crate::hooks::RarePath;
 use crate::node::{App, Node};
 use crate::placement::leases::Placed;
 use crate::repair::deletion::Deletion;
@@ -22,6 +24,7 @@ use ringmaster_domain::{
     Sha256,
 };
 use ringmaster_domain::{CopyAt, command, query};
+use ringmaster_platform::task;
 
 /// How often a commit whose receipts were refused is mended and tried again, before the client is asked to.
 const COMMIT_ATTEMPTS: u32 = 4;
@@ -104,6 +107,7 @@ impl BlobWriter<'_> {
                             error => upload_error(error, order.limit),
                         });
                     }
+                    RarePath::UploadRestarted.reached();
                 }
             }
         };
@@ -148,6 +152,7 @@ impl BlobWriter<'_> {
                 self.node.handle().propose(proposal(&blob, receipts(&copies, received_at))).await?;
             match answer {
                 Err(rejection) if rejection.kind == RejectionKind::StaleReceipt => {
+                    RarePath::StaleReceipt.reached();
                     last = rejection.detail;
                     let given = copies.clone();
                     let mended = self.mended(&blob, copies, &mut no_room, until).await;
@@ -158,6 +163,9 @@ impl BlobWriter<'_> {
                     return Err(rejection.into());
                 }
                 Ok(outcome) => {
+                    if copies.len() < wanted {
+                        RarePath::WriteWithFewerCopies.reached();
+                    }
                     self.discard_if_repeated(&blob, &copies, &outcome);
                     return Ok(outcome);
                 }
@@ -185,7 +193,7 @@ impl BlobWriter<'_> {
         let (node, blob_id) = (self.node.clone(), blob.blob_id);
         let at = |copy: &StoredCopy| CopyAt { server_id: copy.server_id, blob_id, copy_id: copy.copy_id };
         let copies = copies.iter().map(at).collect();
-        tokio::spawn(async move {
+        task::spawn(async move {
             if let Err(error) = node.command(command::Condemn { copies }.into()).await {
                 tracing::debug!(
                     %blob_id,
@@ -199,7 +207,7 @@ impl BlobWriter<'_> {
     /// Deletes copies that a proposal has named, once a quorum has confirmed that no record does.
     fn discard_if_unused(&self, blob: &Blob, copies: &[StoredCopy]) {
         let (node, blob_id, copies) = (self.node.clone(), blob.blob_id, copies.to_vec());
-        tokio::spawn(async move {
+        task::spawn(async move {
             match node.confirm_deletion(Deletion::Unused { blob_id: blob_id.0 }).await {
                 Ok(()) => node.discard_copies(blob_id, copies),
                 Err(error) => {
@@ -248,7 +256,7 @@ impl Node {
     /// Deletes copies that no record names nor ever will. Best effort; what stays is found by inventory.
     fn discard_copies(&self, blob_id: BlobId, copies: Vec<StoredCopy>) {
         let (blobs, handle) = (self.blobs.clone(), self.handle().clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let Ok(servers) = handle.read_local(|store| query::servers(store)).await else { return };
             let at = |copy: &StoredCopy| servers.iter().find(|server| server.server_id == copy.server_id).map(address);
             let found = copies.iter().filter_map(|copy| Some((at(copy)?, copy.copy_id))).collect();

@@ -1,11 +1,14 @@
 //! The copies of a write between its upload and its commit: what went missing is made anew, or waited for.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::blob::{Blob, BlobWriter, NoRoom};
 use super::errors::servers_changed;
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::address;
+use crate::hooks::RarePath;
 use crate::transfer::upload::{Uploaded, restore_copies};
 use ringmaster_client::blobs::{BlobError, ServerAddress, StoredCopy};
 use ringmaster_domain::query::{self, Ring};
@@ -31,6 +34,9 @@ impl BlobWriter<'_> {
                 let candidates = self.node.fresh_copies(&candidates);
                 let restored = restore_copies(&self.node.blobs, uploaded, candidates, wanted - copies.len()).await;
                 restored.failures.iter().for_each(|failure| self.note(failure, no_room));
+                if !restored.copies.is_empty() {
+                    RarePath::UploadCopyReplaced.reached();
+                }
                 copies.extend(restored.copies);
             }
             Err(error) => {
@@ -118,17 +124,24 @@ impl BlobWriter<'_> {
             }
         }
         if held.is_empty() {
-            return Err(ApiError::new(
-                Code::NoFileServer,
-                "the file servers that received the data became unavailable, and nothing was stored: try again",
-            ));
+            return Err(no_copy_left());
         }
         let is_held = |id: ServerId| held.iter().any(|copy| copy.server_id == id);
         let lost: Vec<ServerId> = copies.iter().map(|copy| copy.server_id).filter(|id| !is_held(*id)).collect();
-        let wanted = usize::try_from(ring.copies).unwrap_or(usize::MAX);
+        // The commit refuses a copy on a drained server, so that one serves only as a source.
+        let is_drained = |copy: &StoredCopy| {
+            ring.servers.iter().any(|server| server.server_id == copy.server_id && server.is_drained())
+        };
+        let drained = held.iter().filter(|copy| is_drained(copy)).count();
+        if drained > 0 {
+            RarePath::WriteAvoidedDrainedServer.reached();
+        }
+        let wanted = usize::try_from(ring.copies).unwrap_or(usize::MAX).saturating_add(drained);
         let (blob_id, size, sha256) = (blob.blob_id, blob.size, blob.sha256);
         let uploaded = Uploaded { blob_id, size, sha256, copies: held, servers, lost, causes: Vec::new(), whole: None };
-        Ok(self.whole(&uploaded, wanted, no_room).await)
+        let mut copies = self.whole(&uploaded, wanted, no_room).await;
+        copies.retain(|copy| !is_drained(copy));
+        if copies.is_empty() { Err(no_copy_left()) } else { Ok(copies) }
     }
 
     /// What a failed call says about its server.
@@ -138,6 +151,11 @@ impl BlobWriter<'_> {
         }
         self.node.note_blob_error(error);
     }
+}
+
+fn no_copy_left() -> ApiError {
+    let detail = "the file servers that received the data became unavailable, and nothing was stored: try again";
+    ApiError::new(Code::NoFileServer, detail)
 }
 
 /// What keeps copies from being enough.

@@ -11,11 +11,14 @@
 //! loss of copies the node has looked, and is refused where there was another one since.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::Last;
 use super::blob::{BlobWriter, Brought};
 use crate::error::{ApiError, ApiResult};
+use crate::hooks::tuned_count;
 use crate::node::App;
 use crate::service::caller::Actor;
 use crate::transfer::digest::HashState;
@@ -25,6 +28,7 @@ use ringmaster_domain::plan::ClusterView;
 use ringmaster_domain::query::{self, UploadStat};
 use ringmaster_domain::terms::{NewExtent, Purpose};
 use ringmaster_domain::{ContentId, Fault, Outcome, ReadStore, RejectionKind, Sha256, UserId, command};
+use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
 /// How often extents are looked at anew, because file servers changed between the look and the entry.
@@ -84,7 +88,7 @@ impl Sending {
     pub(crate) fn of(node: &App, actor: Actor, found: &UploadStat) -> Self {
         Self {
             node: node.clone(),
-            actor,
+            actor: actor.for_commit(),
             upload_id: found.upload_id,
             size: found.size,
             tail: found.upload.tail.len() as u64,
@@ -260,8 +264,9 @@ struct Page {
 
 impl Page {
     fn read(store: &dyn ReadStore, scene: &ClusterView, id: ContentId, from: u64) -> Result<Self, Fault> {
-        let found = query::extents(store, id, from, PAGE)?;
-        let next = found.last().filter(|_| found.len() == PAGE);
+        let page = tuned_count("page of an upload's extents", PAGE, 1..=8);
+        let found = query::extents(store, id, from, page)?;
+        let next = found.last().filter(|_| found.len() == page);
         Ok(Self {
             lost: found.iter().find(|at| at.counted.is_empty()).map(|at| at.offset),
             short: found.iter().any(|at| scene.is_short(&at.extent)),
@@ -282,7 +287,7 @@ struct GiveUp {
 impl Drop for GiveUp {
     fn drop(&mut self) {
         let (handle, user, upload_id) = (self.handle.clone(), self.user, self.upload_id);
-        tokio::spawn(async move {
+        task::spawn(async move {
             let command = command::EndUpload { user, upload_id };
             if let Err(error) = handle.propose(Actor::NODE.proposal(None, command)).await {
                 tracing::debug!(%upload_id, %error, "cannot cancel an upload; it expires automatically");

@@ -18,6 +18,7 @@ use super::errors::{over_quota, servers_changed, too_large};
 use super::extents::finish_content;
 use super::{Incoming, Last, StoreFile};
 use crate::error::{ApiError, ApiResult};
+use crate::hooks::tuned_count;
 use crate::node::App;
 use crate::service::caller::Actor;
 use ringmaster_consensus::QueryKind;
@@ -220,7 +221,7 @@ impl Completion<'_> {
     async fn put_together(&self, judged: &Judged) -> ApiResult<Option<()>> {
         let mut left = &judged.left[..];
         loop {
-            let next = &left[..left.len().min(MAX_PIECES_ADDED)];
+            let next = &left[..left.len().min(tuned_count("parts added at once", MAX_PIECES_ADDED, 1..=4))];
             let (user, upload_id, digest, pieces) = (self.actor.user, self.upload_id, self.digest, next.to_vec());
             match self.propose(command::AddPieces { user, upload_id, digest, pieces }.into()).await? {
                 Ok(Outcome::Progress { more: false, .. }) => return Ok(Some(())),

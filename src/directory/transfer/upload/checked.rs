@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 
 use super::UploadError;
+use crate::hooks::tuned_count;
 use crate::transfer::digest::{Digest, HashState, PIECE};
 use ringmaster_domain::Sha256;
 
@@ -38,7 +39,7 @@ where
                 return Err(UploadError::ClientBroke("it is longer than its Content-Length".to_owned()));
             }
         }
-        let piece = self.frame.split_to(self.frame.len().min(PIECE));
+        let piece = self.frame.split_to(self.frame.len().min(tuned_count("upload piece", PIECE, 2048..=32 * 1024)));
         self.digest.update(piece.clone()).await?;
         Ok(Some(piece))
     }

@@ -11,8 +11,10 @@ use tokio::task::JoinError;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::hooks::tuned_count;
 use ringmaster_client::blobs::{BlobError, Blobs, Body, PutCopy, ServerAddress, StoredCopy};
 use ringmaster_domain::{BlobId, CopyId, ServerId};
+use ringmaster_platform::task;
 use ringmaster_protocol::batch::BatchedCopy;
 
 /// How many pieces a lane holds: with [`PIECE`](crate::transfer::digest::PIECE) 1 MiB. Enough to ride out a
@@ -66,9 +68,9 @@ pub(super) struct Lane {
 
 impl Lane {
     pub(super) fn open(blobs: &Arc<dyn Blobs>, to: ServerAddress, copy: PutCopy) -> Self {
-        let (pieces, receiver) = mpsc::channel(BUFFER);
+        let (pieces, receiver) = mpsc::channel(tuned_count("pieces in a lane", BUFFER, 1..=8));
         let (blob_id, copy_id) = (copy.blob_id, copy.copy_id);
-        let call = Call::Running(AbortOnDropHandle::new(tokio::spawn(blobs.put(&to, copy, body(receiver)))).boxed());
+        let call = Call::Running(AbortOnDropHandle::new(task::spawn(blobs.put(&to, copy, body(receiver)))).boxed());
         Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, pieces: Some(pieces), call }
     }
 
@@ -149,12 +151,11 @@ impl Drop for Lane {
     fn drop(&mut self) {
         let whole = self.pieces.take().is_none();
         let call = std::mem::replace(&mut self.call, Call::Over);
-        if matches!(call, Call::Over) {
+        if matches!(call, Call::Over) || tokio::runtime::Handle::try_current().is_err() {
             return;
         }
-        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         let (blobs, to, blob_id, copy_id) = (Arc::clone(&self.blobs), self.to.clone(), self.blob_id, self.copy_id);
-        runtime.spawn(async move {
+        task::spawn(async move {
             if let Call::Running(call) = call
                 && !wind_up(call, whole).await
             {

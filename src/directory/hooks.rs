@@ -1,0 +1,66 @@
+//! The directory node's hooks for the simulator: its rare paths, its injected bugs, and tuned constants.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+pub(crate) use ringmaster_domain::simulation::tuned_count;
+pub(crate) use ringmaster_types::simulation::tuned;
+use ringmaster_types::{rare_paths, simulated_bugs};
+
+rare_paths! {
+    /// See also those of the state machine, in `ringmaster_domain::simulation`.
+    pub enum RarePath {
+        ReadFailedOver = "read failed over to another copy",
+        ReadFromCache = "read from the node's cache",
+        EarlyReadDiscarded = "bytes opened early were outdated",
+        UploadRestarted = "upload restarted on other servers",
+        UploadCopyReplaced = "copy lost during an upload replaced",
+        StaleReceipt = "write renewed its receipts",
+        WriteWithFewerCopies = "write committed with fewer copies",
+        WriteAvoidedDrainedServer = "write left a drained server",
+        NoFreeSpace = "write refused for lack of space",
+        ServerDeclaredDown = "file server declared down",
+        DamageReported = "damaged or missing copy reported",
+        CopyVerifiedInPlace = "doubtful copy verified in place",
+        DamagedCopiesMerged = "damaged copies merged",
+        ExtentRepaired = "extent repaired",
+        ExtentMoved = "extent moved for balance",
+        DrainFinished = "drain finished",
+        StrayAdopted = "stray copy adopted",
+        StrayCondemned = "stray copy condemned",
+        OrphanQuarantined = "orphan quarantined",
+        GarbageErased = "garbage erased",
+    }
+}
+
+simulated_bugs! {
+    /// Each removes one protection that the product once lacked.
+    pub enum Bug {
+        /// The leader erases copies by its own state, without asking a quorum.
+        NoErasureQuorum = "no_erasure_quorum",
+        /// File servers are not told the log position, so a rolled-back directory goes unnoticed.
+        NoRewindCheck = "no_rewind_check",
+        /// Orphans become ordinary garbage at once, however many they are.
+        NoOrphanQuarantine = "no_orphan_quarantine",
+        /// A copy on an unexpected server is condemned without verifying the recorded ones.
+        NoAdoption = "no_adoption",
+        /// Bytes that were opened at a lagging node are served if the content id is unchanged.
+        EarlyReadByContentId = "early_read_by_content_id",
+        /// The id of a resumable upload follows from its target, and is used again once its content is gone.
+        UploadIdsReused = "upload_ids_reused",
+        /// A repeated `POST /uploads` is recognised only while its content exists.
+        UploadRetryForgotten = "upload_retry_forgotten",
+        /// The session is checked when an upload begins, but not in its commit.
+        SessionNotInCommit = "session_not_in_commit",
+        /// Copies are dropped without verifying those that stay.
+        KeptCopiesNotVerified = "kept_copies_not_verified",
+        /// A change of the policy proposes all values as the node has read them.
+        PolicyReplacedWhole = "policy_replaced_whole",
+    }
+}
+
+/// [`tuned`] for a delay, with the simulated range in milliseconds.
+#[inline]
+pub(crate) fn tuned_delay(name: &'static str, production: Duration, simulated_ms: RangeInclusive<u64>) -> Duration {
+    Duration::from_millis(tuned(name, u64::try_from(production.as_millis()).unwrap_or(u64::MAX), simulated_ms))
+}

@@ -1,0 +1,61 @@
+//! The state machine's hooks for the simulator, and the queries of its checks. All replicas of a run get the same tuned values, so they still agree.
+
+use std::ops::RangeInclusive;
+
+use crate::rows::{ContentState, Extent, Garbage};
+use crate::tables::{self, keys};
+use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, ServerId};
+use ringmaster_types::rare_paths;
+use ringmaster_types::simulation::tuned;
+
+rare_paths! {
+    /// Counted on each replica that applies the entry.
+    pub enum RarePath {
+        RetryAnswered = "retry answered from its idempotency record",
+        SessionEndedBeforeCommit = "session ended before the commit",
+        MoveRefused = "change of copies refused",
+        PinnedContentKept = "deleted content kept for a reader",
+        SafeModeByOperator = "safe mode: operator",
+        SafeModeForDisagreement = "safe mode: replicas disagree",
+        SafeModeAfterRecovery = "safe mode: recovered or restored",
+        SafeModeAfterRewind = "safe mode: directory behind",
+        SafeModeForOrphans = "safe mode: too many orphans",
+    }
+}
+
+/// [`tuned`] for the size of a page or a batch.
+#[inline]
+pub fn tuned_count(name: &'static str, production: usize, simulated: RangeInclusive<u64>) -> usize {
+    usize::try_from(tuned(name, production as u64, simulated)).unwrap_or(production)
+}
+
+/// More rows than a simulated cluster has in any table.
+const ALL_ROWS: usize = 1 << 20;
+
+/// Every extent, including those of deleted contents, with the state of its content.
+///
+/// # Errors
+/// When the storage fails.
+pub fn extents(store: &dyn ReadStore) -> Result<Vec<(ExtentAt, Extent, ContentState)>, Fault> {
+    let mut found = Vec::new();
+    for (at, extent) in tables::extents_after(store, None, ALL_ROWS)?.0 {
+        found.extend(tables::content(store, at.content_id)?.map(|content| (at, extent, content.state)));
+    }
+    Ok(found)
+}
+
+/// Every copy that is listed for deletion or was deleted recently.
+///
+/// # Errors
+/// When the storage fails.
+pub fn garbage(store: &dyn ReadStore) -> Result<Vec<(CopyAt, Garbage)>, Fault> {
+    Ok(tables::garbage_from(store, &[], ALL_ROWS)?.into_iter().map(|(_, copy, row)| (copy, row)).collect())
+}
+
+/// Decodes a key of the table `Placements`.
+///
+/// # Errors
+/// When it is malformed.
+pub fn placement_key(key: &[u8]) -> Result<(ServerId, BlobId), Fault> {
+    keys::read_placement(key)
+}
