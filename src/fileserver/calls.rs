@@ -15,7 +15,7 @@ use ringmaster_protocol::problem::Problem;
 use ringmaster_protocol::registration::{
     HeartbeatAnswer, HeartbeatRequest, MACHINE_HEADER, RegisterAnswer, RegisterRequest,
 };
-use ringmaster_trust::{Credentials, Expected, Members};
+use ringmaster_trust::{Credentials, Expected, Members, SendError};
 use ringmaster_types::{ClusterId, Generation, PublicKey};
 
 /// An answer that comes later is of no use: the next heartbeat is on its way.
@@ -130,7 +130,7 @@ impl Calls {
         body: &impl Serialize,
         timeout: Duration,
     ) -> Result<T, CallError> {
-        let client = self.members.of(Expected::AnyDirectory);
+        let client = self.members.client(Expected::AnyDirectory);
         let client = client.map_err(|error| CallError::Unreachable(format!("{error:#}")))?;
         let sent = self.stamp();
         let request = client.post(url).header(MACHINE_HEADER, &self.machine).json(body).timeout(timeout);
@@ -153,7 +153,7 @@ impl Calls {
 
 async fn read(mut response: Response) -> Result<Vec<u8>, CallError> {
     let mut body = Vec::new();
-    while let Some(piece) = response.chunk().await.map_err(|error| CallError::Unreachable(chain(&error)))? {
+    while let Some(piece) = response.chunk().await.map_err(|error| CallError::Unreachable(chain(&error.into())))? {
         if body.len() + piece.len() > MAX_ANSWER_BYTES {
             return Err(CallError::Nonsense("it is too large".to_owned()));
         }
@@ -162,6 +162,6 @@ async fn read(mut response: Response) -> Result<Vec<u8>, CallError> {
     Ok(body)
 }
 
-fn chain(error: &reqwest::Error) -> String {
-    if error.is_timeout() { "the request timed out".to_owned() } else { ringmaster_trust::why(error) }
+fn chain(error: &SendError) -> String {
+    if error.is_timeout() { "the request timed out".to_owned() } else { error.to_string() }
 }

@@ -5,10 +5,14 @@ use std::time::Duration;
 
 use super::store::Store;
 use super::transfer::blocking;
+use crate::hooks::tuned_delay;
 
-const EVERY: Duration = Duration::from_secs(10);
 /// Between two pieces of work while there is more, so that others get at the disk.
 const PAUSE: Duration = Duration::from_millis(200);
+
+fn period() -> Duration {
+    tuned_delay("compaction period", 10_000, 500..=5_000)
+}
 
 /// Runs until it is dropped.
 pub(super) async fn run(store: Arc<Store>) {
@@ -25,6 +29,6 @@ pub(super) async fn run(store: Arc<Store>) {
                 false
             }
         };
-        tokio::time::sleep(if more { PAUSE } else { EVERY }).await;
+        tokio::time::sleep(if more { PAUSE } else { period() }).await;
     }
 }

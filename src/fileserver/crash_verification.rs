@@ -12,6 +12,7 @@ use super::identity::Identity;
 use super::membership::held;
 use super::store::{Store, StoreError, Swept};
 use super::transfer::{IntakeError, ask, blocking};
+use crate::hooks::RarePath;
 use ringmaster_types::BlobId;
 
 /// What the log calls it where the disk does not give something.
@@ -61,6 +62,7 @@ impl CrashVerification {
         while let Err(error) = self.settle().await {
             self.put_off(&error).await;
         }
+        RarePath::CrashVerified.reached();
         tracing::info!(copies, damaged, "crash verification finished: the remaining copies count as valid again");
     }
 

@@ -7,6 +7,7 @@ use super::metrics::Metrics;
 use super::report::Reporter;
 use super::store::{Damage, Store};
 use super::transfer::blocking;
+use crate::hooks::RarePath;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::blob::InventoryItem;
 use ringmaster_protocol::inventory::InventoryReport;
@@ -52,6 +53,7 @@ pub(super) async fn report_damage(
         };
         if reporter.send(&report).await.is_some() {
             store.damage_reported(damage);
+            RarePath::DamageReported.reached();
             metrics.damage_reported.inc();
             tracing::warn!(%blob_id, copy_id = ?damage.copy_id, "reported a damaged copy to the directory");
         }

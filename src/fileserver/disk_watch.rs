@@ -6,12 +6,16 @@ use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 
 use super::store::Store;
+use crate::hooks::tuned_delay;
+use ringmaster_platform::task;
 
-const TICK: Duration = Duration::from_millis(500);
+fn tick() -> Duration {
+    tuned_delay("disk watch period", 500, 500..=3_000)
+}
 
 /// Runs until it is dropped. One probe at a time: where the disk hangs it hangs, too, and shows that by its age.
 pub(super) async fn run(store: Arc<Store>) {
-    let mut ticks = tokio::time::interval(TICK);
+    let mut ticks = tokio::time::interval(tick());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut probe: Option<tokio::task::JoinHandle<()>> = None;
     loop {
@@ -19,7 +23,7 @@ pub(super) async fn run(store: Arc<Store>) {
         store.notice_a_hang();
         if probe.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) && store.is_probe_due() {
             let store = Arc::clone(&store);
-            probe = Some(tokio::task::spawn_blocking(move || store.probe()));
+            probe = Some(task::spawn_blocking(move || store.probe()));
         }
     }
 }

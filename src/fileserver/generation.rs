@@ -10,6 +10,7 @@ use http::HeaderMap;
 use super::identity::{Identity, held};
 use super::store::Store;
 use super::transfer::blocking;
+use crate::hooks::RarePath;
 use ringmaster_protocol::generation::Stamp;
 use ringmaster_types::{ClusterId, Generation, Relation};
 
@@ -71,6 +72,7 @@ impl GenerationGuard {
             if newer.relative_to(identity.stamp().generation) == Relation::Newer {
                 identity.enter_generation(newer)?;
                 self.own.write().unwrap_or_else(PoisonError::into_inner).generation = newer;
+                RarePath::GenerationAdopted.reached();
                 tracing::warn!(generation = %newer, "the cluster was recovered: earlier directory nodes are refused");
             }
             Ok(identity.stamp().generation)

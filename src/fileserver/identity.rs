@@ -1,7 +1,6 @@
 //! Whose data directory this is. `server.json` binds it to a file server and a cluster; a lock keeps a second process
 //! away.
 
-use std::fs::{File, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,7 +9,8 @@ use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, File, TryLockError};
+use ringmaster_platform::host;
 use ringmaster_protocol::generation::Stamp;
 use ringmaster_types::{ClusterId, Generation, Incarnation, ServerId, ServerUuid};
 
@@ -118,9 +118,9 @@ impl Identity {
     /// # Errors
     /// When it belongs to a directory node, is in use, or cannot be read or written.
     pub(super) fn open(dir: &Path, clock: &SharedClock) -> anyhow::Result<Self> {
-        std::fs::create_dir_all(dir).with_context(|| format!("cannot create the data directory {}", dir.display()))?;
-        local::close_folder(dir)?;
-        if dir.join(DIRECTORY_IDENTITY).exists() {
+        fs::make_folders(dir, 0o777).with_context(|| format!("cannot create the data directory {}", dir.display()))?;
+        fs::close_folder(dir)?;
+        if fs::exists(dir.join(DIRECTORY_IDENTITY)) {
             bail!(
                 "{} is the data directory of a directory node: give the file server its own `server.data_dir`",
                 dir.display()
@@ -130,7 +130,7 @@ impl Identity {
         let record = match read(dir)? {
             Some(record) => record,
             None => {
-                if dir.join("blobs").exists() {
+                if fs::exists(dir.join("blobs")) {
                     bail!(
                         "{} holds blobs but no {IDENTITY}, so their owner is unknown: restore the file, or move the \
                          folder aside and let this machine join as a new file server",
@@ -324,13 +324,12 @@ impl Identity {
 
 /// Which boot of this machine it is; nothing where the kernel does not say.
 fn boot() -> Option<String> {
-    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    Some(text.trim().to_owned())
+    Some(host::boot_id()?.trim().to_owned())
 }
 
 fn lock(dir: &Path) -> anyhow::Result<File> {
     let path = dir.join(LOCK);
-    let file = local::private()
+    let file = fs::private()
         .create(true)
         .truncate(false)
         .open(&path)
@@ -350,7 +349,7 @@ fn lock(dir: &Path) -> anyhow::Result<File> {
 
 fn read(dir: &Path) -> anyhow::Result<Option<Record>> {
     let path = dir.join(IDENTITY);
-    let text = match std::fs::read(&path) {
+    let text = match fs::read(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
@@ -368,10 +367,10 @@ fn write(dir: &Path, record: &Record) -> anyhow::Result<()> {
     let path = dir.join(IDENTITY);
     let temporary = dir.join("server.json.tmp");
     let save = || -> std::io::Result<()> {
-        let mut file = local::private().create(true).truncate(true).open(&temporary)?;
+        let mut file = fs::private().create(true).truncate(true).open(&temporary)?;
         file.write_all(&serde_json::to_vec_pretty(record)?)?;
         file.sync_all()?;
-        std::fs::rename(&temporary, &path)?;
+        fs::rename(&temporary, &path)?;
         File::open(dir)?.sync_all()
     };
     save().with_context(|| format!("cannot write {}", path.display()))

@@ -15,6 +15,7 @@ use super::metrics::Metrics;
 use super::report::Reporter;
 use super::store::{Listed, Store};
 use super::transfer::ask;
+use crate::hooks::{RarePath, tuned_count};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::blob::{InventoryCopy, InventoryItem, MAX_INVENTORY_ITEMS};
 use ringmaster_protocol::inventory::{InventoryReport, InventorySum};
@@ -114,11 +115,13 @@ impl Inventory {
         (mut after, end): (Option<BlobId>, Option<BlobId>),
         found: &mut Found,
     ) -> bool {
+        RarePath::InventoryListed.reached();
+        let page = tuned_count("inventory page", MAX_INVENTORY_ITEMS, 1..=32);
         while self.reporter.epoch() == Some(epoch) {
             // Before the items are read, so that none seems older than it is.
             let now_wall_ms = self.clock.agreed_ms();
             let Some((mut listed, mut more)) =
-                ask(&self.store, WHAT, DISK_PAUSE, move |store| store.list(after, MAX_INVENTORY_ITEMS)).await
+                ask(&self.store, WHAT, DISK_PAUSE, move |store| store.list(after, page)).await
             else {
                 continue;
             };

@@ -5,7 +5,6 @@
 //! one ends; one that has ended meanwhile keeps nobody out, since the same call gives the next.
 
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -20,8 +19,9 @@ use tokio::sync::watch;
 use super::calls::{CallError, Calls};
 use super::transfer::blocking;
 use super::view::View;
-use ringmaster_listener::Handshake;
+use ringmaster_listener::Tls;
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::fs;
 use ringmaster_protocol::join::{JoinAnswer, JoinRequest, SignedToken};
 use ringmaster_protocol::key_ring::MOST_KEYS;
 use ringmaster_protocol::signature::SigningKey;
@@ -149,8 +149,8 @@ impl Joining {
     ///
     /// # Errors
     /// When the cryptography cannot be set up.
-    pub(super) fn handshake(&self) -> anyhow::Result<Handshake> {
-        self.credentials.meeting(false)
+    pub(super) fn tls(&self) -> anyhow::Result<Tls> {
+        Tls::members(&self.credentials, false)
     }
 
     /// The request that has a recovered cluster accept this server's key, if its token was made for this very server.
@@ -298,12 +298,12 @@ fn lost_key_advice(path: &Path) -> String {
     format!(
         "If this file server has run before, check that the disk of {} is mounted; if only {FILE} was lost, restore \
          it or use a join token created with --replace.",
-        ringmaster_platform::local::folder_of(path).display()
+        fs::folder_of(path).display()
     )
 }
 
 fn read(path: &Path) -> anyhow::Result<Option<Record>> {
-    let text = match std::fs::read(path) {
+    let text = match fs::read(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
@@ -319,12 +319,11 @@ fn read(path: &Path) -> anyhow::Result<Option<Record>> {
 fn write(path: &Path, record: &Record) -> anyhow::Result<()> {
     let temporary = path.with_extension("json.tmp");
     let save = || -> std::io::Result<()> {
-        let mut options = std::fs::OpenOptions::new();
-        let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+        let mut file = fs::private().create(true).truncate(true).open(&temporary)?;
         file.write_all(&serde_json::to_vec_pretty(record)?)?;
         file.sync_all()?;
-        std::fs::rename(&temporary, path)?;
-        std::fs::File::open(path.parent().unwrap_or_else(|| Path::new(".")))?.sync_all()
+        fs::rename(&temporary, path)?;
+        fs::File::open(path.parent().unwrap_or_else(|| Path::new(".")))?.sync_all()
     };
     save().with_context(|| format!("cannot write {}", path.display()))
 }

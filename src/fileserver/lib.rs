@@ -3,6 +3,8 @@
 //! It knows nothing about users, files or names: a blob is an id and bytes. Every caller presents a cluster certificate, and
 //! callers other than directory nodes also need a capability that a node has signed. Start with [`start`], then `store`.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests use the real machine"))]
+
 mod calls;
 mod check;
 mod compaction;
@@ -10,6 +12,7 @@ mod crash_verification;
 mod damage;
 mod disk_watch;
 mod generation;
+mod hooks;
 mod http;
 mod identity;
 mod idleness;
@@ -21,13 +24,16 @@ mod metrics;
 mod pace;
 mod report;
 mod scrub;
+mod settings;
+#[doc(hidden)]
+pub mod simulation;
 mod store;
 mod transfer;
 mod view;
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
@@ -50,13 +56,15 @@ use self::metrics::Metrics;
 use self::report::Reporter;
 use self::scrub::Scrubber;
 pub use self::scrub::Scrubbing;
+use self::settings::Settings;
 pub use self::store::release_segment;
 use self::store::{Room, Store};
 use self::view::View;
 use ringmaster_client::blobs::http::HttpBlobs;
 use ringmaster_listener::monitoring::{Monitoring, Page};
-use ringmaster_listener::{Counts, Gate, Limits, Port};
+use ringmaster_listener::{Counts, Gate, Limits, Socket};
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::task;
 use ringmaster_protocol::join::SignedToken;
 use ringmaster_types::{Epoch, ServerId};
 
@@ -95,6 +103,7 @@ pub struct FileServer {
     stop: CancellationToken,
     outcome: watch::Receiver<Option<Result<(), Arc<anyhow::Error>>>>,
     monitored_at: SocketAddr,
+    store: Weak<Store>,
 }
 
 /// Starts a file server. It serves at once what it holds, and asks in the background to be admitted.
@@ -118,6 +127,38 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
         limits,
         monitoring,
     } = options;
+    let settings = Settings {
+        port: listener.local_addr()?.port(),
+        data_dir,
+        advertise,
+        zone,
+        machine,
+        directory,
+        join_token,
+        clock,
+        capacity,
+        pack_below,
+        scrub,
+        limits,
+    };
+    launch(settings, listener.into(), Some(monitoring)).await
+}
+
+async fn launch(settings: Settings, socket: Socket, monitoring: Option<Monitoring>) -> anyhow::Result<FileServer> {
+    let Settings {
+        port,
+        data_dir,
+        advertise,
+        zone,
+        machine,
+        directory,
+        join_token,
+        clock,
+        capacity,
+        pack_below,
+        scrub,
+        limits,
+    } = settings;
     if directory.is_empty() {
         bail!("no directory node is configured: set `cluster.directory` to the URL of at least one");
     }
@@ -138,7 +179,7 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
             Ok((identity, joining, store, scrubber))
         }
     };
-    let (identity, joining, store, scrubber) = tokio::task::spawn_blocking(opening).await??;
+    let (identity, joining, store, scrubber) = task::spawn_blocking(opening).await??;
     let uuid = identity.uuid();
     let joining = Arc::new(joining);
     let identity = Arc::new(Mutex::new(identity));
@@ -189,23 +230,34 @@ pub async fn start(options: Options) -> anyhow::Result<FileServer> {
     });
     let gate = Gate::new("blobs", limits, connections.clone());
     let stop = CancellationToken::new();
-    let monitored_at = monitoring.address()?;
-    let page: Page = {
-        let context = Arc::clone(&context);
-        Box::new(move || {
-            let context = Arc::clone(&context);
-            Box::pin(async move { http::metrics_page(&context).await })
-        })
+    let monitored_at = match monitoring {
+        Some(monitoring) => monitor(monitoring, &context, connections, stop.clone())?,
+        None => SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)),
     };
-    let watched = view.clone();
-    let monitoring = monitoring.with_readiness(move || watched.borrow().not_ready());
-    tokio::spawn(monitoring.serve(connections, page, stop.clone()));
     let (report, outcome) = watch::channel(None);
     let certified = Arc::clone(&joining).run(uuid, calls, view.clone());
     let background =
         Background { joining, certified: Box::pin(certified), membership, scrubber, reporting: Box::pin(reporting) };
-    tokio::spawn(supervise((listener, gate), context, background, store, stop.clone(), report));
-    Ok(FileServer { view, stop, outcome, monitored_at })
+    task::spawn(supervise((socket, gate), context, background, Arc::clone(&store), stop.clone(), report));
+    Ok(FileServer { view, stop, outcome, monitored_at, store: Arc::downgrade(&store) })
+}
+
+/// Serves the metrics and the readiness until `stop`, and returns their address.
+fn monitor(
+    monitoring: Monitoring,
+    context: &Arc<http::Context>,
+    connections: Counts,
+    stop: CancellationToken,
+) -> std::io::Result<SocketAddr> {
+    let address = monitoring.address()?;
+    let (context, view) = (Arc::clone(context), context.view.clone());
+    let page: Page = Box::new(move || {
+        let context = Arc::clone(&context);
+        Box::pin(async move { http::metrics_page(&context).await })
+    });
+    let monitoring = monitoring.with_readiness(move || view.borrow().not_ready());
+    task::spawn(monitoring.serve(connections, page, stop));
+    Ok(address)
 }
 
 /// What goes on beside the serving of requests.
@@ -221,7 +273,7 @@ struct Background {
 
 /// Runs the parts until one fails or all are stopped. The data directory stays locked until the last request is done.
 async fn supervise(
-    (listener, gate): (TcpListener, Gate),
+    (socket, gate): (Socket, Gate),
     context: Arc<http::Context>,
     background: Background,
     store: Arc<Store>,
@@ -233,19 +285,11 @@ async fn supervise(
     let identity = membership.identity();
     let counting = take_stock(Arc::clone(&store), context.view.clone(), stop.clone());
     let service = TowerToHyperService::new(http::router(context));
-    let handshake = joining.handshake();
+    let tls = joining.tls();
     let closed = CancellationToken::new();
     let serving = async {
-        match handshake {
-            Ok(handshake) => {
-                ringmaster_listener::serve(
-                    Port { listener, gate, handshake: Some(handshake) },
-                    service,
-                    stop.clone(),
-                    GRACE,
-                )
-                .await;
-            }
+        match tls {
+            Ok(tls) => ringmaster_listener::serve_on(socket, gate, Some(tls), service, stop.clone(), GRACE).await,
             Err(error) => tracing::error!(error = format!("{error:#}"), "this file server cannot serve requests"),
         }
         stop.cancelled().await;
@@ -278,7 +322,7 @@ async fn supervise(
         store.close();
         membership::held(&identity).end_in_order()
     };
-    let error = match tokio::task::spawn_blocking(closing).await {
+    let error = match task::spawn_blocking(closing).await {
         Ok(Ok(())) => None,
         Ok(Err(error)) => Some(error),
         Err(error) => Some(error.into()),

@@ -10,7 +10,8 @@ use std::sync::{Mutex, PoisonError};
 use prometheus_client::metrics::counter::Counter;
 use serde::{Deserialize, Serialize};
 
-use ringmaster_platform::local;
+use crate::hooks::Bug;
+use ringmaster_platform::fs;
 use ringmaster_protocol::safe_mode::LogPosition;
 
 const FILE: &str = "log-position.json";
@@ -57,6 +58,9 @@ impl PositionFile {
     /// When the file cannot be read or is of a newer format, so that the directory deletes nothing here. A failed write is
     /// only logged, because deletions must work on a full disk.
     pub(super) fn advance(&self, position: LogPosition) -> io::Result<LogPosition> {
+        if Bug::NoLogPositionGuard.is_injected() {
+            return Ok(position);
+        }
         let mut highest = self.highest.lock().unwrap_or_else(PoisonError::into_inner);
         let known = highest.map_or_else(|| self.read(), Ok)?;
         if position > known
@@ -68,7 +72,7 @@ impl PositionFile {
     }
 
     fn read(&self) -> io::Result<LogPosition> {
-        let bytes = match std::fs::read(&self.path) {
+        let bytes = match fs::read(&self.path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(LogPosition::default()),
             Err(error) => {
@@ -89,8 +93,8 @@ impl PositionFile {
 
     fn move_aside(&self, cause: &serde_json::Error) -> io::Result<()> {
         let name = |number: u32| self.path.with_extension(format!("json.damaged-{number}"));
-        let aside = (1..MAX_DAMAGED).map(name).find(|path| !path.exists()).unwrap_or_else(|| name(MAX_DAMAGED));
-        std::fs::rename(&self.path, &aside).map_err(|error| {
+        let aside = (1..MAX_DAMAGED).map(name).find(|path| !fs::exists(path)).unwrap_or_else(|| name(MAX_DAMAGED));
+        fs::rename(&self.path, &aside).map_err(|error| {
             io::Error::new(error.kind(), format!("{} is damaged and cannot be moved: {error}", self.path.display()))
         })?;
         self.damaged.inc();
@@ -105,11 +109,11 @@ impl PositionFile {
 
     fn write(&self, position: LogPosition) -> io::Result<()> {
         let temporary = self.path.with_extension("json.tmp");
-        let mut file = local::private().create(true).truncate(true).open(&temporary)?;
+        let mut file = fs::private().create(true).truncate(true).open(&temporary)?;
         file.write_all(&serde_json::to_vec(&Stored { format: FORMAT, position })?)?;
         file.sync_all()?;
         // A power cut may undo the rename. That leaves an earlier position, which is still true.
-        std::fs::rename(&temporary, &self.path)
+        fs::rename(&temporary, &self.path)
     }
 }
 

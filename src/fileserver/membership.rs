@@ -27,6 +27,7 @@ use super::metrics::Metrics;
 use super::store::{Store, Usage};
 use super::transfer::blocking;
 use super::view::View;
+use crate::hooks::tuned_delay;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::ServerState;
 use ringmaster_protocol::join::JoinRequest;
@@ -44,10 +45,13 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5);
 /// does not know a server which was admitted a moment ago. The gap doubles each time an admission changed nothing, since
 /// a node may be cut off from the others for long.
 const FIRST_GAP: Duration = Duration::from_secs(1);
-const MAX_GAP: Duration = Duration::from_secs(60);
 /// The directory's answers are kept within these bounds.
 const HEARTBEAT_MS: std::ops::RangeInclusive<u64> = 50..=60_000;
 const INVENTORY_MS: std::ops::RangeInclusive<u64> = 50..=7 * 24 * 3600 * 1000;
+
+fn max_gap() -> Duration {
+    tuned_delay("longest registration gap", 60_000, 2_000..=8_000)
+}
 
 enum Event {
     Measured(Option<Measured>),
@@ -408,7 +412,7 @@ impl Membership {
         let RegisterAnswer { cluster_id, server_id, epoch, servers, servers_revision, .. } = answer;
         self.servers_revision = servers_revision;
         if self.own() == Some((cluster_id, server_id, epoch)) {
-            self.gap = (self.gap * 2).min(MAX_GAP);
+            self.gap = (self.gap * 2).min(max_gap());
         } else {
             self.gap = FIRST_GAP;
             tracing::info!(%cluster_id, %server_id, %epoch, "registered with the cluster");

@@ -22,6 +22,7 @@ use super::metrics::Metrics;
 use super::pace::Pace;
 use super::store::{Store, StoreError, Swept};
 use super::transfer::{IntakeError, ask, blocking};
+use crate::hooks::{Bug, RarePath, tuned_count, tuned_delay};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::registration::ScrubPass;
 use ringmaster_types::BlobId;
@@ -31,13 +32,19 @@ use ringmaster_types::BlobId;
 const LEAST_RATE: u64 = 1024 * 1024;
 /// What a blob costs beside its bytes: opening its file takes a disk about as long as reading so many bytes.
 const BLOB_COST: u64 = 16 * 1024;
-const PAGE: usize = 256;
 /// How often the wall clock is looked at while nothing is due.
 const LONGEST_WAIT: Duration = Duration::from_secs(600);
 /// What the log calls it where the disk does not give something.
 const WHAT: &str = "the scrub";
+
 /// After a page that the disk did not give.
-const DISK_PAUSE: Duration = Duration::from_secs(60);
+fn disk_pause() -> Duration {
+    tuned_delay("scrub pause after an error", 60_000, 1_000..=5_000)
+}
+
+fn page() -> usize {
+    tuned_count("scrub page", 256, 1..=16)
+}
 
 /// How a file server looks for damage.
 #[derive(Clone, Copy, Debug)]
@@ -177,12 +184,13 @@ impl Scrubber {
                 }
                 continue;
             }
-            let Some(ids) = ask(&self.store, WHAT, DISK_PAUSE, move |store| store.ids_in_files(pass.after, PAGE)).await
+            let Some(ids) =
+                ask(&self.store, WHAT, disk_pause(), move |store| store.ids_in_files(pass.after, page())).await
             else {
                 continue;
             };
             if ids.is_empty() {
-                let last_segment = ask(&self.store, WHAT, DISK_PAUSE, |store| store.newest_pack()).await;
+                let last_segment = ask(&self.store, WHAT, disk_pause(), |store| store.newest_pack()).await;
                 if last_segment.is_some() {
                     self.progress.pass = Some(Pass { past_files: true, last_segment, ..pass });
                 }
@@ -205,8 +213,11 @@ impl Scrubber {
 
     /// Looks at the next file with small copies; whether there was one.
     async fn sweep(&mut self, pass: &Pass, pace: &mut Pace) -> bool {
+        if Bug::ScrubIgnoresSegments.is_injected() {
+            return false;
+        }
         let (after, last) = (pass.segment, pass.last_segment.unwrap_or(u32::MAX));
-        let Some(swept) = ask(&self.store, WHAT, DISK_PAUSE, move |store| store.sweep(after, last)).await else {
+        let Some(swept) = ask(&self.store, WHAT, disk_pause(), move |store| store.sweep(after, last)).await else {
             return true;
         };
         let Some(swept) = swept else { return false };
@@ -230,6 +241,9 @@ impl Scrubber {
     }
 
     fn note(&self, copies: u64, bytes: u64, damaged: u64) {
+        if damaged > 0 {
+            RarePath::ScrubFindsDamage.reached();
+        }
         self.metrics.scrubbed_blobs.inc_by(copies);
         self.metrics.scrubbed_bytes.inc_by(bytes);
         self.metrics.scrub_damaged.inc_by(damaged);

@@ -18,12 +18,17 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::{JoinHandle, block_in_place};
 
 use super::store::{Block, CopyRecord, NewCopy, Reader, Store, StoreError, Stored, Writer};
+use crate::hooks::tuned_count;
+use ringmaster_platform::task;
 use ringmaster_types::{BlobId, Sha256};
 
-/// See the module's description.
-const PIECE_BYTES: usize = 1024 * 1024;
 /// A piece of many small frames is handed over early, since each frame costs memory beside its bytes.
 const PIECE_FRAMES: usize = 128;
+
+/// See the module's description.
+fn piece_bytes() -> usize {
+    tuned_count("transfer piece bytes", 1024 * 1024, 1_024..=131_072)
+}
 
 /// See [`blocking_here`]. Far fewer than the pool has, which a directory node in the same process shares.
 const FEW_BUSY: usize = 8;
@@ -167,7 +172,7 @@ async fn next_piece<E: Into<Box<dyn std::error::Error + Send + Sync>>>(
 ) -> Result<(Vec<Bytes>, bool), IntakeError> {
     let mut piece = Vec::new();
     let mut bytes = 0;
-    while bytes < PIECE_BYTES && piece.len() < PIECE_FRAMES {
+    while bytes < piece_bytes() && piece.len() < PIECE_FRAMES {
         match tokio::time::timeout(stall, body.next()).await {
             Err(_) => return Err(IntakeError::Stalled(stall)),
             Ok(Some(Err(error))) => return Err(IntakeError::Broken(error.into())),
@@ -283,7 +288,7 @@ impl Drop for Busy {
 
 fn in_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
     let (busy, _) = Busy::begin();
-    tokio::task::spawn_blocking(move || {
+    task::spawn_blocking(move || {
         let _busy = busy;
         work()
     })

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::Json;
 use axum::body::{Body, BodyDataStream};
 use axum::extract::State;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::authorize::{Caller, authorize};
 use super::blobs::discard;
@@ -19,6 +19,7 @@ use super::position::permit_deletion;
 use super::{Context, read_whole};
 use crate::store::{CopyRecord, Store, Stored};
 use crate::transfer::{blocking, blocking_here};
+use ringmaster_platform::task;
 use ringmaster_protocol::batch::{self, BatchAnswer, BatchDeleted, BatchRead, BatchedCopy, MAX_BYTES, Part};
 use ringmaster_protocol::capability::Method;
 use ringmaster_protocol::problem::Code;
@@ -141,7 +142,7 @@ async fn delete_all(context: &Context, caller: &Caller, body: &mut BodyDataStrea
 
 /// What is left of the body would be in the way of the next call.
 fn refuse(failure: Failure, body: BodyDataStream) -> Failure {
-    tokio::spawn(discard(body));
+    task::spawn(discard(body));
     failure.closing()
 }
 

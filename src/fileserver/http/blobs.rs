@@ -20,6 +20,7 @@ use super::range::{Outside, Wanted};
 use crate::inventory::item;
 use crate::store::{CopyRecord, NewCopy, Stored};
 use crate::transfer::{IntakeError, Opened, Terms, blocking, open, take_in};
+use ringmaster_platform::task;
 use ringmaster_protocol::blob::{CopyQuery, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, Receipt, headers};
 use ringmaster_protocol::capability::Method;
 use ringmaster_protocol::problem::Code;
@@ -55,7 +56,7 @@ pub(super) async fn put(
         Err(failure) => {
             // Beside the answer: a sender that first had to be rid of its bytes would learn too late that it is to send them
             // elsewhere, or never, where its connection breaks before that.
-            tokio::spawn(discard(body));
+            task::spawn(discard(body));
             Err(failure.closing())
         }
     }

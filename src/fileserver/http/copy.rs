@@ -16,6 +16,7 @@ use super::blobs::{parse_blob_id, stored_answer};
 use super::error::Failure;
 use super::{Context, STALL, read_json};
 use crate::check::check;
+use crate::hooks::RarePath;
 use crate::pace::Pace;
 use crate::store::{NewCopy, Store, StoreError, Stored};
 use crate::transfer::{IntakeError, Terms, blocking, take_in};
@@ -75,7 +76,7 @@ async fn already_here(context: &Context, blob_id: BlobId, request: &CopyRequest)
         Ok(record)
             if (record.copy_id, record.size, record.sha256) == (request.copy_id, request.size, request.sha256) =>
         {
-            Ok(Here::This(Stored { record, existed: true }))
+            Ok(Here::This(Stored::new(record, true)))
         }
         Ok(record) if request.replaces.contains(&record.copy_id) => Ok(Here::GivesWay(record.copy_id)),
         Ok(record) => match check(&context.store, blob_id, Some(record.copy_id), None).await {
@@ -153,6 +154,7 @@ impl Fetch {
         let Source { ref store, blob_id, ref request, .. } = self.source;
         let (store, sha256, offset) = (Arc::clone(store), request.sha256, self.offset);
         let bytes = blocking(move || store.read_chunk(blob_id, sha256, offset)).await.ok()?.ok()?;
+        RarePath::ChunkFromOwnCopy.reached();
         Some(self.advance(bytes).await)
     }
 

@@ -1,12 +1,12 @@
 //! Errors as answers, and the one place where they are logged.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use axum::Json;
 use axum::extract::{MatchedPath, Request};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use tokio::time::Instant;
 use tracing::Instrument as _;
 
 use super::Context;

@@ -9,6 +9,7 @@ use axum::extract::State;
 use super::authorize::{Caller, authorize};
 use super::error::Failure;
 use super::{Context, read_json};
+use crate::hooks::RarePath;
 use crate::transfer::blocking;
 use ringmaster_protocol::capability::Method;
 use ringmaster_protocol::problem::Code;
@@ -44,6 +45,7 @@ pub(super) async fn permit_deletion(context: &Context, caller: &Caller) -> Resul
     if position >= highest {
         return Ok(());
     }
+    RarePath::DeletionRefused.reached();
     context.metrics.refused_deletions.inc();
     let (position, highest) = (position.to_header(), highest.to_header());
     let detail = format!(

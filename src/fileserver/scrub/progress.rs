@@ -2,17 +2,22 @@
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
+use crate::hooks::tuned_delay;
 use crate::store::{CopyRecord, Swept};
-use ringmaster_platform::local;
+use ringmaster_platform::fs;
 use ringmaster_types::{BlobId, CopyId};
 
 const FILE: &str = "scrub.json";
+
 /// Not more often is the file written in the middle of a pass.
-const EVERY: Duration = Duration::from_secs(60);
+fn period() -> Duration {
+    tuned_delay("scrub progress period", 60_000, 1..=2_000)
+}
 
 /// Times are milliseconds since the Unix epoch by this machine's wall clock.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -118,13 +123,13 @@ impl ProgressFile {
     /// A file that is not there, or not what was written, is a scrubber's that has not begun.
     pub(super) fn open(data_dir: &Path) -> (Self, Progress) {
         let path = data_dir.join(FILE);
-        let progress = std::fs::read(&path).ok().and_then(|text| serde_json::from_slice(&text).ok());
+        let progress = fs::read(&path).ok().and_then(|text| serde_json::from_slice(&text).ok());
         let temporary = data_dir.join(format!("{FILE}.tmp"));
         (Self { path, temporary, saved: Instant::now() }, progress.unwrap_or_default())
     }
 
     pub(super) fn is_due(&self) -> bool {
-        self.saved.elapsed() >= EVERY
+        self.saved.elapsed() >= period()
     }
 
     pub(super) fn was_saved(&mut self) {
@@ -133,9 +138,9 @@ impl ProgressFile {
 
     /// Not synced: what a power cut takes is read once more.
     pub(super) fn write(&self, progress: &Progress) -> std::io::Result<()> {
-        let mut file = local::private().create(true).truncate(true).open(&self.temporary)?;
+        let mut file = fs::private().create(true).truncate(true).open(&self.temporary)?;
         file.write_all(&serde_json::to_vec(progress)?)?;
-        std::fs::rename(&self.temporary, &self.path)
+        fs::rename(&self.temporary, &self.path)
     }
 }
 

@@ -8,12 +8,15 @@ use super::commit::Small;
 use super::disk::{self, Space};
 use super::writer::Reserved;
 use super::{CopyRecord, NewCopy, Store, StoreError, Stored};
+use crate::hooks::{RarePath, tuned_count};
 use ringmaster_platform::hashing::sha256;
 use ringmaster_protocol::batch::{BatchedCopy, Part};
 use ringmaster_types::Sha256;
 
 /// No other copy of a call is read without a thread of its own after so many bytes: about a tenth of a millisecond of work.
-const CACHED_BYTES: usize = 256 * 1024;
+fn cached_bytes() -> usize {
+    tuned_count("cached read bytes", 256 * 1024, 0..=32_768)
+}
 
 impl Store {
     /// Stores copies of different blobs that share their syncs, and answers for each in their order. Nothing for one that is
@@ -43,6 +46,7 @@ impl Store {
     ) -> Result<Small<'a>, StoreError> {
         let size = copy.bytes.len() as u64;
         if self.usage_in(space).free < size.max(1) {
+            RarePath::DiskFull.reached();
             return Err(StoreError::Full);
         }
         room.reserve(size);
@@ -60,7 +64,7 @@ impl Store {
     pub(crate) fn read_cached(&self, parts: &[Part]) -> Vec<(Sha256, Bytes)> {
         let mut bytes_read = 0;
         let read = |part: &Part| {
-            let (digest, bytes) = (bytes_read < CACHED_BYTES).then(|| self.packs.read_cached(part.blob_id))??;
+            let (digest, bytes) = (bytes_read < cached_bytes()).then(|| self.packs.read_cached(part.blob_id))??;
             bytes_read += bytes.len();
             Some((digest, bytes.slice_ref(bytes.get(part.start as usize..part.end as usize)?)))
         };

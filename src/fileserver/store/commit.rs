@@ -1,7 +1,6 @@
 //! Putting a finished copy in its place, and taking one away.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::MetadataExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::growing::Temporary;
@@ -11,7 +10,10 @@ use super::packs::Outcome;
 use super::sum::file_row;
 use super::trailer::CopyRecord;
 use super::{Shard, Store, StoreError, disk};
+use crate::hooks::{self, Erased, RarePath};
+use ringmaster_platform::fs;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
+use ringmaster_types::simulation::observe;
 use ringmaster_types::{BlobId, CopyId};
 
 /// A durable copy.
@@ -20,6 +22,14 @@ pub(crate) struct Stored {
     pub(crate) record: CopyRecord,
     /// Whether this very copy was there before.
     pub(crate) existed: bool,
+}
+
+impl Stored {
+    /// For a copy whose receipt is sent next.
+    pub(crate) fn new(record: CopyRecord, existed: bool) -> Self {
+        observe(|| hooks::Stored { blob_id: record.blob_id, copy_id: record.copy_id });
+        Self { record, existed }
+    }
 }
 
 /// A copy that is in memory as a whole.
@@ -68,7 +78,7 @@ impl Store {
         }
         self.clear_old(blob_id, &names)?;
         let path = self.layout.data(blob_id);
-        let replaced_bytes = (is_replacing && path.exists()).then(|| self.data_bytes(blob_id));
+        let replaced_bytes = (is_replacing && fs::exists(&path)).then(|| self.data_bytes(blob_id));
         file.rename(&path)?;
         self.packs.know_files(&[(blob_id, file_row(&file.data, record))]);
         if shard.counted[usize::from(leaf_number)] {
@@ -86,7 +96,7 @@ impl Store {
         if !is_injected(InjectedBug::NoBlobDirectorySync) {
             names.sync()?;
         }
-        Ok(Stored { record: *record, existed: false })
+        Ok(Stored::new(*record, false))
     }
 
     /// Stores small copies of different blobs among others. They share a sync, and each has an outcome of its own.
@@ -103,7 +113,7 @@ impl Store {
                 let shard = shards.get_mut(&position(record.blob_id).0).expect("it was locked");
                 match self.occupant(record, *replaces)? {
                     Occupant::Same(there) => Ok(Err(there)),
-                    Occupant::Replaced if self.layout.data(record.blob_id).exists() => {
+                    Occupant::Replaced if fs::exists(self.layout.data(record.blob_id)) => {
                         let outcome = self.packs.put(record, bytes)?;
                         self.packs.settle(&outcome)?;
                         self.remove_file(shard, record.blob_id).map(|()| Ok(outcome))
@@ -114,7 +124,7 @@ impl Store {
             .collect();
         drop(shards);
         let settled = |copy: &Small<'_>, written: Result<Result<Outcome, Stored>, StoreError>| match written? {
-            Ok(outcome) => self.packs.settle(&outcome).map(|()| Stored { record: copy.record, existed: false }),
+            Ok(outcome) => self.packs.settle(&outcome).map(|()| Stored::new(copy.record, false)),
             Err(there) => Ok(there),
         };
         copies.iter().zip(written).map(|(copy, written)| settled(copy, written)).collect()
@@ -127,10 +137,15 @@ impl Store {
             Err(StoreError::Missing) => Ok(Occupant::None),
             Ok(there) if (there.copy_id, there.size, there.sha256) == (record.copy_id, record.size, record.sha256) => {
                 self.sync_name(record.blob_id)?;
-                Ok(Occupant::Same(Stored { record: there, existed: true }))
+                RarePath::CopyStoredAgain.reached();
+                Ok(Occupant::Same(Stored::new(there, true)))
             }
             Ok(there) if replaces != Some(there.copy_id) => Err(StoreError::Conflict(there.copy_id)),
-            Ok(_) | Err(StoreError::Damaged { .. }) => Ok(Occupant::Replaced),
+            Ok(_) | Err(StoreError::Damaged { .. }) => {
+                RarePath::CopyReplaced.reached();
+                self.observe_erasure(record.blob_id, Some(record.copy_id));
+                Ok(Occupant::Replaced)
+            }
             Err(error) => Err(error),
         }
     }
@@ -154,6 +169,7 @@ impl Store {
         if !self.is_meant(blob_id, copy_id)? {
             return Ok(false);
         }
+        self.observe_erasure(blob_id, None);
         self.writing(|| self.packs.freeing(|| self.take_away(&mut shard, blob_id))).map(|()| true)
     }
 
@@ -163,12 +179,15 @@ impl Store {
         let begin = |&(blob_id, copy_id): &(BlobId, CopyId)| {
             let _shard = self.shard(position(blob_id).0);
             self.packs.rest(blob_id);
-            if self.layout.data(blob_id).exists() {
+            if fs::exists(self.layout.data(blob_id)) {
                 return Ok(None);
             }
             match self.packs.head(blob_id)? {
                 None => Ok(None),
-                Some(_) if self.is_meant(blob_id, copy_id)? => self.packs.delete(blob_id).map(Some),
+                Some(_) if self.is_meant(blob_id, copy_id)? => {
+                    self.observe_erasure(blob_id, None);
+                    self.packs.delete(blob_id).map(Some)
+                }
                 Some(_) => Ok(Some(None)),
             }
         };
@@ -213,19 +232,27 @@ impl Store {
         }
     }
 
+    /// Reports to the simulator that the copy of a blob is about to go.
+    fn observe_erasure(&self, blob_id: BlobId, replaced_by: Option<CopyId>) {
+        observe(|| {
+            let recorded = self.head(blob_id).ok().map(|record| record.copy_id);
+            Erased { blob_id, copy_id: recorded.or_else(|| self.indexed_copy(blob_id).ok()?), replaced_by }
+        });
+    }
+
     /// Which copy of a blob is here, according to the index alone.
     fn indexed_copy(&self, blob_id: BlobId) -> Result<Option<CopyId>, StoreError> {
         if let Some(packed) = self.packs.head(blob_id)? {
             return Ok(Some(packed.copy_id));
         }
-        let inode = std::fs::metadata(self.layout.data(blob_id)).ok().map(|file| file.ino());
+        let inode = fs::metadata(self.layout.data(blob_id)).ok().map(|file| file.ino());
         let row = self.packs.files(&(blob_id.0..=blob_id.0))?.pop().map(|(_, row)| row);
         Ok(row.filter(|row| inode.is_none_or(|inode| inode == row.inode)).map(|row| row.copy_id))
     }
 
     /// A copy may be in a pack and in files, see `migration`.
     fn take_away(&self, shard: &mut Shard, blob_id: BlobId) -> Result<(), StoreError> {
-        let has_files = self.layout.data(blob_id).exists();
+        let has_files = fs::exists(self.layout.data(blob_id));
         match self.packs.delete(blob_id) {
             Ok(Some(outcome)) if has_files => self.packs.settle(&outcome)?,
             Ok(Some(outcome)) => return self.packs.settle(&outcome),

@@ -3,17 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::{Store, StoreError};
+use crate::hooks::{tuned_count, tuned_delay};
 use ringmaster_types::{BlobId, CopyId};
 
-/// More notes than this are dropped: the scrubber finds the same damage again.
-const MAX_NOTES: usize = 1024;
 /// A damaged copy that many people read is reported once in this time, which a repair usually takes.
-const QUIET: Duration = Duration::from_secs(60);
+fn quiet() -> Duration {
+    tuned_delay("damage report pause", 60_000, 1_000..=10_000)
+}
+
+/// More notes than this are dropped: the scrubber finds the same damage again.
+fn max_notes() -> usize {
+    tuned_count("damage notes", 1024, 4..=64)
+}
 
 /// A damaged copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,11 +48,11 @@ struct Notes {
 impl DamageQueue {
     pub(super) fn push(&self, damage: Damage) {
         let mut notes = self.notes();
-        notes.reported.retain(|_, at| at.elapsed() < QUIET);
+        notes.reported.retain(|_, at| at.elapsed() < quiet());
         if notes.reported.contains_key(&damage) {
             return;
         }
-        if notes.waiting.len() < MAX_NOTES {
+        if notes.waiting.len() < max_notes() {
             notes.waiting.insert(damage);
             self.added.notify_one();
         } else {
@@ -85,7 +92,7 @@ impl Store {
     pub(crate) fn damage_reported(&self, damage: Damage) {
         let mut notes = self.damage.notes();
         notes.waiting.remove(&damage);
-        if notes.reported.len() < MAX_NOTES {
+        if notes.reported.len() < max_notes() {
             notes.reported.insert(damage, Instant::now());
         }
     }

@@ -1,22 +1,28 @@
 //! A large copy on its way to the disk: a growing file in `tmp/`.
 
-use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::trailer::{self, CHUNK_BYTES, CopyRecord};
 use super::{NewCopy, Store, StoreError, disk};
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, File};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
+use ringmaster_types::simulation::tuned;
+
+/// The disk begins to write whenever so many bytes have come, and not only at the sync, during which none arrive. Eyeballed.
+const WRITE_BEHIND_BYTES: u64 = 2 * 1024 * 1024;
+
+/// Below that, reserving space costs more than it tells.
+fn preallocate_bytes() -> u64 {
+    tuned("blob preallocation bytes", 1024 * 1024, 4_096..=131_072)
+}
 
 /// How much is written between two syncs. It bounds what the last one has left to do, and thereby how long the receipt
 /// takes: a writer that waits for it drops the server after ten seconds. Eyeballed: a third of a second on a poor disk.
-const SYNC_BYTES: u64 = 32 * 1024 * 1024;
-/// The disk begins to write whenever so many bytes have come, and not only at the sync, during which none arrive. Eyeballed.
-const WRITE_BEHIND_BYTES: u64 = 2 * 1024 * 1024;
-/// Below that, reserving space costs more than it tells.
-const PREALLOCATE_BYTES: u64 = 1024 * 1024;
+fn sync_bytes() -> u64 {
+    tuned("blob sync bytes", 32 * 1024 * 1024, 8_192..=262_144)
+}
 
 #[derive(Debug)]
 pub(super) struct Growing {
@@ -64,14 +70,14 @@ impl Growing {
     pub(super) fn begin(store: &Arc<Store>, new: &NewCopy) -> Result<Self, StoreError> {
         let nonce = u64::from_be_bytes(store.clock.random());
         let path = store.layout.temporary(new.blob_id, new.copy_id, nonce);
-        let data = local::private().create_new(true).open(&path).map_err(disk::failed("cannot create", &path))?;
+        let data = fs::private().create_new(true).open(&path).map_err(disk::failed("cannot create", &path))?;
         let file = Temporary { data, path, renamed: false };
         Ok(Self { file, chunk_crcs: Vec::new(), chunk_crc: 0, chunk_bytes: 0, written: 0, reserved: 0 })
     }
 
     /// Has space on the disk for the bytes up to `through`, so that they lie together.
     pub(super) fn reserve(&mut self, through: u64) -> Result<(), StoreError> {
-        if through >= self.reserved + PREALLOCATE_BYTES {
+        if through >= self.reserved + preallocate_bytes() {
             disk::preallocate(&self.file.data, &self.file.path, self.reserved..through)?;
             self.reserved = through;
         }
@@ -84,7 +90,7 @@ impl Growing {
         let before = self.written;
         self.written += bytes.len() as u64;
         let filled = |step: u64| before / step * step..self.written / step * step;
-        if !filled(SYNC_BYTES).is_empty() {
+        if !filled(sync_bytes()).is_empty() {
             return disk::sync_data(&self.file.data, &self.file.path);
         }
         disk::begin_writing(&self.file.data, filled(WRITE_BEHIND_BYTES));

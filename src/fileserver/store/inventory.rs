@@ -1,6 +1,6 @@
 //! Listing what the store holds.
 
-use super::layout::{self, LEAVES, blob_in, position};
+use super::layout::{self, blob_in, position};
 use super::recovery::files_of;
 use super::trailer::CopyRecord;
 use super::{Store, StoreError, disk};
@@ -58,10 +58,10 @@ impl Store {
         mut visit: impl FnMut(BlobId) -> Result<bool, StoreError>,
     ) -> Result<bool, StoreError> {
         let first = after.map_or((0, 0), position);
-        for shard in first.0..=u8::MAX {
+        for shard in layout::shards().skip(usize::from(first.0)) {
             let has_files = disk::exists(&self.layout.shard(shard))?;
             let first_leaf = if shard == first.0 { first.1 } else { 0 };
-            for leaf in first_leaf..LEAVES {
+            for leaf in first_leaf..layout::leaves().end {
                 for blob_id in self.ids_of((shard, leaf), (has_files, with_packed), after)? {
                     if !visit(blob_id)? {
                         return Ok(true);

@@ -11,15 +11,40 @@
 //! Two levels, of 256 and 16, keep a directory at about 2,500 blobs where a server has ten million, and are made with a few
 //! hundred syncs.
 
-use std::fs::DirEntry;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 
 use super::{StoreError, disk};
+use ringmaster_platform::fs::{self, DirEntry};
+use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId};
 
-/// Directories in a shard.
-pub(super) const LEAVES: u8 = 16;
+/// The most directories in a shard.
+pub(super) const MAX_LEAVES: usize = 16;
+
+/// The leading bits of a blob id that select its shard. The simulator has fewer directories, because each inventory lists all.
+fn shard_bits() -> u32 {
+    tuned("blob shard bits", 8, 1..=2) as u32
+}
+
+/// The next bits, which select the leaf directory.
+fn leaf_bits() -> u32 {
+    tuned("blob leaf bits", 4, 0..=1) as u32
+}
+
+pub(super) fn shards() -> RangeInclusive<u8> {
+    0..=u8::MAX >> (8 - shard_bits())
+}
+
+/// The directories of a shard.
+pub(super) fn leaves() -> Range<u8> {
+    0..1 << leaf_bits()
+}
+
+/// All leaf directories, in the order of their blob ids.
+pub(super) fn positions() -> impl Iterator<Item = (u8, u8)> {
+    shards().flat_map(|shard| leaves().map(move |leaf| (shard, leaf)))
+}
 
 #[derive(Debug)]
 pub(super) struct Layout {
@@ -43,8 +68,8 @@ impl Layout {
 
     /// Makes all directories of a shard where they are not there, and syncs their names.
     pub(super) fn make_leaves(&self, shard: u8) -> Result<(), StoreError> {
-        for leaf in (0..LEAVES).map(|leaf| self.leaf(shard, leaf)) {
-            std::fs::create_dir_all(&leaf).map_err(disk::failed("cannot create the directory", &leaf))?;
+        for leaf in leaves().map(|leaf| self.leaf(shard, leaf)) {
+            fs::create_dir_all(&leaf).map_err(disk::failed("cannot create the directory", &leaf))?;
         }
         disk::Names::of(&self.shard(shard))?.sync()?;
         disk::Names::of(&self.blobs)?.sync()
@@ -62,14 +87,16 @@ impl Layout {
 
 /// The two directories of a blob: the first byte of its id, and half of the second.
 pub(super) fn position(blob_id: BlobId) -> (u8, u8) {
-    let [shard, next, ..] = blob_id.0.to_be_bytes();
-    (shard, next >> 4)
+    let (shard_bits, leaf_bits) = (shard_bits(), leaf_bits());
+    let number = (blob_id.0 >> (u128::BITS - shard_bits - leaf_bits)) as u16;
+    ((number >> leaf_bits) as u8, (number % (1 << leaf_bits)) as u8)
 }
 
 /// The ids of all blobs in a leaf directory.
 pub(super) fn ids_of(shard: u8, leaf: u8) -> RangeInclusive<u128> {
-    let first = u128::from(shard) << 120 | u128::from(leaf) << 116;
-    first..=first | (u128::MAX >> 12)
+    let bits = shard_bits() + leaf_bits();
+    let first = (u128::from(shard) << leaf_bits() | u128::from(leaf)) << (u128::BITS - bits);
+    first..=first | (u128::MAX >> bits)
 }
 
 /// The blob that a file in a leaf directory holds.

@@ -15,6 +15,7 @@
 
 mod batch;
 mod commit;
+mod contents;
 mod damage;
 mod disk;
 mod growing;
@@ -34,9 +35,7 @@ mod writer;
 mod tests;
 
 use std::fmt;
-use std::fs::File;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -44,21 +43,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use prometheus_client::metrics::histogram::Histogram;
 
 use self::damage::DamageQueue;
-use self::layout::{LEAVES, Layout, position};
+use self::layout::{Layout, MAX_LEAVES, position};
 use self::migration::OldLeaves;
 use self::packs::{Packed, Packs};
 use self::reader::CopyFile;
 use self::trailer::{Trailer, TrailerError};
 use self::write_errors::Refusals;
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::fs::{self, File};
 use ringmaster_rocks::Backlog;
 use ringmaster_types::{BlobId, CopyId};
 
 pub(super) use self::commit::Stored;
+pub use self::contents::Contents;
 pub(super) use self::damage::Damage;
 pub(super) use self::inventory::Listed;
 pub(super) use self::packs::Swept;
-pub use self::packs::release_segment;
+pub use self::packs::{CopyOnDisk, SegmentOnDisk, release_segment};
 pub(super) use self::reader::{Block, Reader};
 pub(super) use self::trailer::CopyRecord;
 pub(super) use self::write_errors::HANGS;
@@ -122,9 +123,9 @@ struct Shard {
     /// Whether the names of its directories are known to be synced.
     durable: bool,
     /// Whether the blobs of a leaf directory are in the totals.
-    counted: [bool; LEAVES as usize],
+    counted: [bool; MAX_LEAVES],
     /// Whether some of them were small enough for a pack then.
-    has_small: [bool; LEAVES as usize],
+    has_small: [bool; MAX_LEAVES],
 }
 
 /// A store. See the module's description.
@@ -189,7 +190,7 @@ impl Store {
         let layout = Layout::new(root);
         layout.check_mounted()?;
         for dir in [&layout.blobs, &layout.tmp, &layout.packs] {
-            std::fs::create_dir_all(dir).map_err(disk::failed("cannot create the directory", dir))?;
+            fs::create_dir_all(dir).map_err(disk::failed("cannot create the directory", dir))?;
         }
         disk::Names::of(root)?.sync()?;
         let packs = Packs::open(&layout.packs, clock.random())?;
@@ -199,7 +200,7 @@ impl Store {
             None if recovery::files_of(&layout.blobs)?.is_empty() => 0,
             None => u64::MAX,
         };
-        let shards = (0..256).map(|_| Mutex::default()).collect();
+        let shards = layout::shards().map(|_| Mutex::default()).collect();
         let refusals = Refusals::new(clock.clone());
         let store = Self {
             packs,
@@ -363,7 +364,7 @@ impl Store {
     /// The size of the blob in a file, which may be damaged; 0 where it is gone. The index is asked first, as the count does, so
     /// that a file that was cut since takes from the totals what it has added to them.
     fn data_bytes(&self, blob_id: BlobId) -> u64 {
-        let Ok(file) = std::fs::metadata(self.layout.data(blob_id)) else { return 0 };
+        let Ok(file) = fs::metadata(self.layout.data(blob_id)) else { return 0 };
         match self.packs.files(&(blob_id.0..=blob_id.0)).as_deref() {
             Ok([(_, row)]) if row.inode == file.ino() => row.size,
             _ => self.size_in(blob_id, file.len()),

@@ -11,7 +11,7 @@ use super::layout::Layout;
 use super::packs::Packs;
 use super::recovery::files_of;
 use super::{StoreError, disk};
-use ringmaster_platform::local;
+use ringmaster_platform::fs;
 
 impl Layout {
     /// Fails if a folder that has been used is missing or empty. It changes nothing.
@@ -46,8 +46,8 @@ impl Layout {
 /// A failure is only logged, because a server has to start on a full or read-only disk. The next start tries again.
 pub(super) fn mark_used(folder: &Path) {
     let marker = marker_of(folder);
-    if !marker.exists()
-        && let Err(error) = local::private().create(true).truncate(false).open(&marker)
+    if !fs::exists(&marker)
+        && let Err(error) = fs::private().create(true).truncate(false).open(&marker)
     {
         tracing::warn!(file = %marker.display(), %error, "cannot record that a folder is in use");
     }

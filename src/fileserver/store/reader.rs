@@ -1,9 +1,7 @@
 //! Reading a copy, with every chunk checked before a byte of it leaves.
 
-use std::fs::File;
 use std::io::ErrorKind;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -11,15 +9,23 @@ use bytes::Bytes;
 
 use super::packs::Packed;
 use super::trailer::{CHUNK_BYTES, CopyRecord, Trailer, TrailerError};
-use super::{Store, StoreError, disk};
+use super::{Store, StoreError};
+use ringmaster_platform::fs::File;
+use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, Sha256};
 
 /// What the first turn reads, and each one while much was read that nobody has taken yet.
 const FIRST_BYTES: u64 = CHUNK_BYTES;
+
 /// What one turn reads at the most: large enough that handing it over costs nothing beside it.
-const BLOCK_BYTES: u64 = 1024 * 1024;
+fn block_bytes() -> u64 {
+    CHUNK_BYTES * tuned("read block chunks", 16, 1..=2)
+}
+
 /// So many bytes are much. Whoever reads a copy and then stops has what was read for him held until his connection ends.
-const MUCH: u64 = 24 * 1024 * 1024;
+fn much() -> u64 {
+    tuned("unread bytes", 24 * 1024 * 1024, 1..=1_048_576)
+}
 
 /// A copy, or a part of it, being read. It can be read to its end even if it is deleted meanwhile.
 #[derive(Debug)]
@@ -102,7 +108,7 @@ impl Store {
     }
 
     fn has_much_unread(&self) -> bool {
-        self.unread.load(Ordering::Relaxed) >= MUCH
+        self.unread.load(Ordering::Relaxed) >= much()
     }
 }
 
@@ -135,7 +141,7 @@ impl Reader {
 
     /// Whether the next bytes are to be read before somebody asks for them: not for who has not shown yet that he reads on.
     pub(crate) fn reads_ahead(&self) -> bool {
-        self.block == BLOCK_BYTES && !self.store.has_much_unread()
+        self.block == block_bytes() && !self.store.has_much_unread()
     }
 
     /// The next bytes. After a failure there is no use in asking again.
@@ -144,7 +150,7 @@ impl Reader {
             return Block { bytes: Bytes::new(), failure: None };
         }
         let block = if self.store.has_much_unread() { FIRST_BYTES } else { self.block };
-        self.block = (self.block * 2).min(BLOCK_BYTES);
+        self.block = (self.block * 2).min(block_bytes());
         // The whole of a small copy; of a large one the chunks that the next bytes are in.
         let (start, read) = match &mut self.from {
             Source::Pack(packed) => {
@@ -224,15 +230,20 @@ enum Failure {
 }
 
 impl CopyFile {
+    /// Whether all chunks are readable and match their checksums. It holds the whole copy in memory.
+    pub(super) fn is_intact(&mut self) -> bool {
+        self.read(0..self.trailer.record.size, false).is_ok()
+    }
+
     /// The bytes of whole chunks; or those before the first bad one, and what is wrong with it.
     fn read(&mut self, range: Range<u64>, from_disk: bool) -> Result<Bytes, (Bytes, Failure)> {
         let mut buffer = vec![0; (range.end - range.start) as usize];
         if from_disk {
-            disk::forget_cached(&self.data, range.start, range.end - range.start);
+            self.data.forget_cached(range.start, range.end - range.start);
         }
         let read = self.data.read_exact_at(&mut buffer, range.start);
         if from_disk {
-            disk::forget_cached(&self.data, range.start, range.end - range.start);
+            self.data.forget_cached(range.start, range.end - range.start);
         }
         // A sector that cannot be read is damage as well.
         read.map_err(|error| match error.kind() {

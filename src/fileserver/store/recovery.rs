@@ -1,15 +1,14 @@
 //! What a start does: it clears what a crash left, then counts what is there.
 
 use std::collections::BTreeMap;
-use std::fs::DirEntry;
 use std::io::ErrorKind;
-use std::os::unix::fs::DirEntryExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-use super::layout::{LEAVES, blob_in, ids_of};
+use super::layout::{MAX_LEAVES, blob_in, ids_of, leaves, shards};
 use super::write_errors::PROBE;
 use super::{Shard, Store, StoreError, disk};
+use ringmaster_platform::fs::{self, DirEntry};
 use ringmaster_types::BlobId;
 
 impl Store {
@@ -23,6 +22,14 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    /// Completes the recovery that a running server does in the background, and destroys nothing.
+    ///
+    /// # Errors
+    /// `Full` or `Io`.
+    pub(crate) fn finish_recovery(&self) -> Result<(), StoreError> {
+        self.packs.finish_recovery()
     }
 
     /// As [`Self::count_all`]. Where that fails the totals stay too low, and count all the same.
@@ -43,17 +50,17 @@ impl Store {
     /// # Errors
     /// `Io`.
     fn count_all(&self, stop: impl Fn() -> bool) -> Result<(), StoreError> {
-        for shard_number in 0..=u8::MAX {
+        for shard_number in shards() {
             if !disk::exists(&self.layout.shard(shard_number))? {
                 let mut shard = self.shard(shard_number);
                 // Looked at again under the lock: a commit may have made it meanwhile.
                 if !disk::exists(&self.layout.shard(shard_number))? {
-                    shard.counted = [true; LEAVES as usize];
-                    (0..LEAVES).for_each(|leaf| self.old.note((shard_number, leaf), &[]));
+                    shard.counted = [true; MAX_LEAVES];
+                    leaves().for_each(|leaf| self.old.note((shard_number, leaf), &[]));
                     continue;
                 }
             }
-            for leaf_number in 0..LEAVES {
+            for leaf_number in leaves() {
                 if stop() {
                     return Ok(());
                 }
@@ -96,7 +103,7 @@ impl Store {
 
 /// The files of a directory; none where it is not there.
 pub(super) fn files_of(dir: &Path) -> Result<Vec<DirEntry>, StoreError> {
-    match std::fs::read_dir(dir) {
+    match fs::read_dir(dir) {
         Ok(entries) => entries.collect::<Result<_, _>>().map_err(disk::failed("cannot list", dir)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) => Err(disk::failed("cannot list", dir)(error)),

@@ -4,18 +4,20 @@
 //! between two inventories. So the index of small copies knows that of large ones, too.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::os::unix::fs::{DirEntryExt, MetadataExt};
 
-use super::layout::{self, LEAVES, blob_in};
+use super::layout::{self, blob_in};
 use super::packs::FileRow;
 use super::recovery::files_of;
 use super::{CopyRecord, Store, StoreError};
+use crate::hooks::Bug;
+use ringmaster_platform::fs::File;
+use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopySum};
 
 /// Directories are taken together until they hold as many copies.
-const COPIES: u64 = 1_000;
-const DIRECTORIES: u16 = 256 * LEAVES as u16;
+fn copies_per_part() -> u64 {
+    tuned("inventory part copies", 1_000, 1..=64)
+}
 
 /// A part of what is held: the blobs behind the part before up to and including `through`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,31 +36,23 @@ impl Store {
     /// # Errors
     /// `Io`.
     pub(crate) fn sum(&self, first: u16) -> Result<Stretch, StoreError> {
-        if first == 0 {
+        if first == 0 && !Bug::InventoryIgnoresSegments.is_injected() {
             // The sums of small copies come from the index, which does not notice a file that vanishes.
             self.packs.check_segments()?;
         }
         let mut sum = Some(CopySum::default());
-        let mut number = first;
-        while number < DIRECTORIES && sum.is_none_or(|sum| sum.copies < COPIES) {
-            let at = ((number / u16::from(LEAVES)) as u8, (number % u16::from(LEAVES)) as u8);
-            let found = self.sum_of_files(at)?;
+        let (mut left, mut next, mut through) = (layout::positions().skip(usize::from(first)).peekable(), first, None);
+        // No more than one directory is listed for the sake of one damaged copy.
+        while let Some(at) = left.next_if(|_| sum.is_some_and(|sum| sum.copies < copies_per_part())) {
+            let (ids, found) = (layout::ids_of(at.0, at.1), self.sum_of_files(at)?);
             let mut packed = CopySum::default();
-            for (blob_id, copy_id) in self.packs.copies(&layout::ids_of(at.0, at.1))? {
+            for (blob_id, copy_id) in self.packs.copies(&ids)? {
                 packed.add(blob_id, copy_id);
             }
             sum = sum.zip(found).map(|(sum, found)| sum.plus(found).plus(packed));
-            number += 1;
-            if sum.is_none() {
-                // No more than one directory is listed for the sake of one damaged copy.
-                break;
-            }
+            (next, through) = (next + 1, Some(BlobId(*ids.end())));
         }
-        let next = Some(number).filter(|number| *number < DIRECTORIES);
-        let through = next.map(|next| {
-            let last = next - 1;
-            BlobId(*layout::ids_of((last / u16::from(LEAVES)) as u8, (last % u16::from(LEAVES)) as u8).end())
-        });
+        let (next, through) = left.peek().and(through).map(|through| (next, through)).unzip();
         Ok(Stretch { through, next, sum })
     }
 

@@ -12,12 +12,10 @@
 //! Every later version must keep the record's length, and the places of magic, version, blob id and CRC. They tell a newer copy
 //! from a damaged one.
 
-use std::fs::File;
 use std::io::ErrorKind;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
-use super::disk;
+use ringmaster_platform::fs::File;
 use ringmaster_types::{BlobId, CopyId, Sha256};
 
 /// Bytes covered by one checksum: the smallest piece that is read from the disk.
@@ -171,10 +169,10 @@ impl Trailer {
         Self { file, start, record, page: None }
     }
 
-    /// Has the checksums come from the disk itself, see [`disk::forget_cached`].
+    /// Has the checksums come from the disk itself, see [`File::forget_cached`].
     pub(super) fn forget_cached(&self) {
         // From the start of a chunk to the end of the file, because the kernel forgets only whole pages of memory.
-        disk::forget_cached(&self.file, self.start - self.start % CHUNK_BYTES, 0);
+        self.file.forget_cached(self.start - self.start % CHUNK_BYTES, 0);
     }
 
     /// The checksum of one chunk.
@@ -208,7 +206,7 @@ impl Trailer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ringmaster_platform::local;
+    use ringmaster_platform::fs;
     use ringmaster_testkit::fuzz::try_bytes;
 
     #[test]
@@ -228,7 +226,7 @@ mod tests {
         let (blob_id, copy_id) = (BlobId(7), CopyId(8));
         let record =
             CopyRecord { blob_id, copy_id, size: 3 * CHUNK_BYTES - 1, sha256: Sha256([9; 32]), stored_at_wall_ms: 5 };
-        let empty = || local::private().read(true).create(true).truncate(true).open(&path).expect("a file");
+        let empty = || fs::private().read(true).create(true).truncate(true).open(&path).expect("a file");
         let valid = encode(&record, &[1, 2, 3]);
         try_bytes(&[&valid], |bytes| {
             // The checksum of the record is right, so that more than that is tried.

@@ -9,7 +9,6 @@
 //! A disk that is full is none that refuses: that has an answer of its own, and ends by itself.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,16 +17,14 @@ use rustix::io::Errno;
 use tokio::sync::watch;
 
 use super::{Store, StoreError, disk};
+use crate::hooks::{RarePath, tuned_delay};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, File};
 
 /// A disk that refuses is tried again after this time, and twice as long each time that it refuses again.
 const FIRST_WAIT: Duration = Duration::from_secs(2);
-const LONGEST_WAIT: Duration = Duration::from_secs(120);
 /// A disk that has taken everything for so long has recovered: the next refusal waits for `FIRST_WAIT` again.
 const STEADY: Duration = Duration::from_secs(600);
-/// A disk is also tried while nobody writes, so that it is known before somebody does.
-const IDLE: Duration = Duration::from_secs(15);
 /// A write that takes so long is one that the disk does not take, and a disk that says nothing for so long gives nothing. No
 /// sender waits longer for its receipt.
 pub(crate) const HANGS: Duration = Duration::from_secs(10);
@@ -35,6 +32,15 @@ pub(crate) const HANGS: Duration = Duration::from_secs(10);
 /// or it is the quota of a user.
 const CERTAINLY_FREE: u64 = 16 * 1024 * 1024;
 pub(super) const PROBE: &str = "probe";
+
+/// A disk is also tried while nobody writes, so that it is known before somebody does.
+fn idle() -> Duration {
+    tuned_delay("idle disk probe period", 15_000, 5_000..=30_000)
+}
+
+fn longest_wait() -> Duration {
+    tuned_delay("longest disk probe wait", 120_000, 2_000..=8_000)
+}
 
 /// Why the disk takes no writes, in words for people that name no path. Nothing where it takes them.
 pub(crate) type Refusal = Option<Arc<str>>;
@@ -94,7 +100,7 @@ impl Refusals {
         let again = state.refused_at.is_some_and(|at| now.saturating_sub(at) < STEADY);
         // Writes that were under way together fail together, and count once.
         if !again || now >= state.due {
-            state.wait = if again { (state.wait * 2).min(LONGEST_WAIT) } else { FIRST_WAIT };
+            state.wait = if again { (state.wait * 2).min(longest_wait()) } else { FIRST_WAIT };
             state.due = now + state.wait;
         }
         state.refused_at = Some(now);
@@ -104,6 +110,7 @@ impl Refusals {
             if told.as_deref() == Some(why) {
                 return false;
             }
+            RarePath::WritesRefused.reached();
             tracing::error!(
                 reason = why,
                 tried_again_in_ms,
@@ -117,7 +124,7 @@ impl Refusals {
 
     fn accept(&self) {
         let mut state = self.state();
-        state.due = self.clock.monotonic() + IDLE;
+        state.due = self.clock.monotonic() + idle();
         drop(state);
         self.told.send_if_modified(|told| {
             let refused = told.take().is_some();
@@ -220,12 +227,12 @@ impl Store {
     /// A sync that fails here loses nothing of anybody's, so the process goes on.
     fn try_to_write(&self) -> io::Result<()> {
         let (written, placed) = (self.layout.tmp.join(PROBE), self.layout.blobs.join(PROBE));
-        let mut file = local::private().create(true).truncate(true).open(&written)?;
+        let mut file = fs::private().create(true).truncate(true).open(&written)?;
         file.write_all(PROBE.as_bytes())?;
         file.sync_all()?;
-        std::fs::rename(&written, &placed)?;
+        fs::rename(&written, &placed)?;
         File::open(&self.layout.blobs)?.sync_all()?;
-        std::fs::remove_file(&placed)
+        fs::remove_file(&placed)
     }
 }
 

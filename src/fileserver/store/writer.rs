@@ -8,12 +8,16 @@ use super::commit::Small;
 use super::growing::Growing;
 use super::trailer::CopyRecord;
 use super::{Store, StoreError, Stored};
+use crate::hooks::RarePath;
 use ringmaster_platform::hashing::Hasher;
+use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId, Sha256};
 
 /// What was announced has room for as much again as has come of it, but for no less than this: announcing costs nobody else
 /// anything, and a large copy lies on its disk in a few runs.
-const AHEAD: u64 = 4 * 1024 * 1024;
+fn ahead() -> u64 {
+    tuned("blob reservation bytes", 4 * 1024 * 1024, 1_024..=65_536)
+}
 
 /// A copy to be stored.
 #[derive(Clone, Copy, Debug)]
@@ -82,6 +86,7 @@ impl Store {
     fn begin_copy(self: &Arc<Self>, new: NewCopy) -> Result<Writer, StoreError> {
         let length = new.length.unwrap_or(0);
         if self.usage()?.free < length.max(1) {
+            RarePath::DiskFull.reached();
             return Err(StoreError::Full);
         }
         let to = if self.is_packed(length) {
@@ -143,7 +148,7 @@ impl Writer {
             return Err(StoreError::Full);
         }
         let left = self.new.length.unwrap_or(0).saturating_sub(size);
-        self.room.reserve((needed + left.min(size.max(AHEAD))).min(free));
+        self.room.reserve((needed + left.min(size.max(ahead()))).min(free));
         Ok(())
     }
 

@@ -1,12 +1,12 @@
 //! Format 1 had `blobs/ab/cd/` where `blobs/ab/c/` is. Its files are renamed before anything is served; no byte is copied.
 
-use std::fs;
 use std::path::Path;
 
 use super::sidecars::sidecar_in;
-use crate::store::layout::{LEAVES, Layout, blob_in};
+use crate::store::layout::{Layout, blob_in, leaves, shards};
 use crate::store::recovery::files_of;
 use crate::store::{Store, StoreError, disk};
+use ringmaster_platform::fs;
 
 impl Store {
     /// Moves the files of format 1 below `root` to their places, durably. Before the store is opened.
@@ -15,7 +15,7 @@ impl Store {
     /// `Full` or `Io`. Each file is in its old place or in its new one then.
     pub(crate) fn migrate_layout(root: &Path) -> Result<(), StoreError> {
         let layout = Layout::new(root);
-        for shard in 0..=u8::MAX {
+        for shard in shards() {
             let dir = layout.shard(shard);
             let old: Vec<_> =
                 files_of(&dir)?.iter().filter(|leaf| leaf.file_name().len() == 2).map(fs::DirEntry::path).collect();
@@ -30,7 +30,7 @@ impl Store {
                     }
                 }
             }
-            (0..LEAVES).try_for_each(|leaf| disk::Names::of(&layout.leaf(shard, leaf))?.sync())?;
+            leaves().try_for_each(|leaf| disk::Names::of(&layout.leaf(shard, leaf))?.sync())?;
             // One in which somebody has put files of his own stays.
             old.iter().for_each(|leaf| _ = fs::remove_dir(leaf));
             disk::Names::of(&dir)?.sync()?;

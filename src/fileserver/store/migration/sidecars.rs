@@ -11,25 +11,25 @@
 //! - A sidecar goes only after the trailer is durable, or the removal of the data.
 //! - A new copy comes only after the removal of the sidecar is durable.
 
-use std::fs::{DirEntry, File};
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::store::layout::{LEAVES, position};
+use crate::store::layout::{MAX_LEAVES, position, shards};
 use crate::store::reader::CopyFile;
 use crate::store::trailer::{self, RECORD_BYTES, Trailer, TrailerError};
 use crate::store::{CopyRecord, Store, StoreError, disk};
+use ringmaster_platform::fs::{self, DirEntry, File};
 use ringmaster_types::BlobId;
 
 /// The leaf directories that may hold sidecars. Nobody looks for one in the others.
-pub(in crate::store) struct OldLeaves(Vec<[AtomicBool; LEAVES as usize]>);
+pub(in crate::store) struct OldLeaves(Vec<[AtomicBool; MAX_LEAVES]>);
 
 impl OldLeaves {
     /// Each may, until it was listed.
     pub(in crate::store) fn unknown() -> Self {
-        Self((0..=u8::MAX).map(|_| std::array::from_fn(|_| AtomicBool::new(true))).collect())
+        Self(shards().map(|_| std::array::from_fn(|_| AtomicBool::new(true))).collect())
     }
 
     /// Learns from the listing of a directory.
@@ -55,7 +55,7 @@ impl Store {
         let Some(sidecar) = self.open_sidecar(blob_id).transpose() else { return Ok(None) };
         let data = self.open_data(blob_id)?;
         // The data may be that of a new copy, unless the sidecar is still there.
-        if matches!(self.sidecar(blob_id).try_exists(), Ok(false)) {
+        if matches!(fs::try_exists(self.sidecar(blob_id)), Ok(false)) {
             return Ok(None);
         }
         let trailer = sidecar.map_err(|error| self.trailer_failed(blob_id, None, error))?;
@@ -81,7 +81,7 @@ impl Store {
     }
 
     pub(in crate::store) fn has_sidecar(&self, blob_id: BlobId) -> bool {
-        self.old.contains(position(blob_id)) && self.sidecar(blob_id).exists()
+        self.old.contains(position(blob_id)) && fs::exists(self.sidecar(blob_id))
     }
 
     pub(super) fn sidecar(&self, blob_id: BlobId) -> PathBuf {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::store::layout::{LEAVES, position};
+use crate::store::layout::{position, positions};
 use crate::store::packs::{Outcome, Packed};
 use crate::store::{Shard, Store, StoreError};
 use ringmaster_platform::hashing::sha256;
@@ -21,7 +21,7 @@ impl Store {
     /// `Full`, `Refused`, `Unready` or `Io`. What is left is served from its files.
     pub(super) fn migrate_small(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
         let mut failure = None;
-        for (shard, leaf) in (0..=u8::MAX).flat_map(|shard| (0..LEAVES).map(move |leaf| (shard, leaf))) {
+        for (shard, leaf) in positions() {
             if stop() || !self.shard(shard).has_small[usize::from(leaf)] {
                 continue;
             }

@@ -4,17 +4,16 @@
 //! left is written again, because nobody knows whether it was synced. The shard's lock is not held meanwhile: a copy that is
 //! deleted gets its trailer in a file that has no name any more.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::sidecars::sidecar_in;
-use crate::store::layout::{LEAVES, position};
+use crate::store::layout::{position, positions};
 use crate::store::recovery::files_of;
 use crate::store::trailer::{self, Trailer, TrailerError};
 use crate::store::{CopyRecord, Store, StoreError, disk};
+use ringmaster_platform::fs::File;
 use ringmaster_types::BlobId;
 
 /// The longest rest between two blocks, so that a disk that has hung does not hold up a stop as well. Eyeballed.
@@ -27,8 +26,7 @@ impl Store {
     /// `Full`, `Refused` or `Io`. What is left is served by its sidecar.
     pub(super) fn migrate_large(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
         let (mut copies, mut failure) = (0, None);
-        let leaves = (0..=u8::MAX).flat_map(|shard| (0..LEAVES).map(move |leaf| (shard, leaf)));
-        for at in leaves.filter(|at| self.old.contains(*at)).take_while(|_| !stop()) {
+        for at in positions().filter(|at| self.old.contains(*at)).take_while(|_| !stop()) {
             let leaf = self.layout.leaf(at.0, at.1);
             for blob_id in files_of(&leaf)?.iter().filter_map(sidecar_in).take_while(|_| !stop()) {
                 match self.migrate_copy(blob_id, &stop) {
@@ -101,7 +99,7 @@ impl Store {
 
 /// Whether the trailer on the disk says all that the sidecar says.
 pub(super) fn reads_back(data: Arc<File>, sidecar: &Trailer) -> Result<bool, TrailerError> {
-    disk::forget_cached(&data, 0, 0);
+    data.forget_cached(0, 0);
     let written = Trailer::open(data, sidecar.record.blob_id)?;
     for page in 0..trailer::pages_of(sidecar.record.size) {
         if written.read_page(page)? != sidecar.read_page(page)? {

@@ -1,16 +1,14 @@
 //! Small copies that the kernel has in memory are read on the thread that has the call. To wake another one, and to be woken by
 //! it, takes several times as long as the reading.
 
-use std::io::IoSliceMut;
-use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
-use rustix::io::{Errno, ReadWriteFlags, preadv2};
+use rustix::io::Errno;
 
 use super::record::HEAD;
 use super::{Packs, check};
+use ringmaster_platform::fs;
 use ringmaster_types::{BlobId, Sha256};
 
 impl Packs {
@@ -22,12 +20,13 @@ impl Packs {
         }
         let row = self.index.get_cached(blob_id)?;
         let mut record = vec![0; row.head.length() as usize];
-        match read_at_once(&self.segments.path(row.place.segment), row.place.offset.into(), &mut record) {
+        let read = fs::read_cached_at(&self.segments.path(row.place.segment), &mut record, row.place.offset.into());
+        match read.map_err(|error| Errno::from_io_error(&error)) {
             Ok(read) if read == record.len() => {
                 check(&self.segments.salt, &row, &record).ok()?;
                 Some((row.head.copy.sha256, Bytes::from(record).slice(HEAD..)))
             }
-            Err(error @ (Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM)) => {
+            Err(Some(error @ (Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM))) => {
                 if !self.always_waits.swap(true, Ordering::Relaxed) {
                     tracing::info!(
                         %error,
@@ -40,13 +39,6 @@ impl Packs {
             _ => None,
         }
     }
-}
-
-fn read_at_once(path: &Path, offset: u64, to: &mut [u8]) -> Result<usize, Errno> {
-    // To note the time of an access would be a write.
-    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOATIME | OFlags::NONBLOCK;
-    let file = openat2(CWD, path, flags, Mode::empty(), ResolveFlags::CACHED)?;
-    preadv2(&file, &mut [IoSliceMut::new(to)], offset, ReadWriteFlags::NOWAIT)
 }
 
 #[cfg(test)]

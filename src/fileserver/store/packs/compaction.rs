@@ -9,20 +9,27 @@ use super::index::Live;
 use super::queue::Outcome;
 use super::record::{Head, Kind, Place};
 use super::reserve;
-use super::segments::SEGMENT_BYTES;
+use super::segments::segment_bytes;
+use crate::hooks::RarePath;
 use ringmaster_types::BlobId;
+use ringmaster_types::simulation::tuned;
 
-/// What is moved between two syncs.
-const MOVED_AT_ONCE: u64 = 1024 * 1024;
-/// A segment is cleared when less than this is of use in it, and while the disk has little room when less than that is: to move
-/// what is left then costs seven times as much as it gives.
-const WORTH_IT: u64 = SEGMENT_BYTES / 2;
-const WORTH_IT_IF_SHORT: u64 = SEGMENT_BYTES / 8 * 7;
+/// A segment is cleared when fewer eighths than this are of use in it, and while the disk has little room when fewer than that
+/// are: to move what is left then costs seven times as much as it gives.
+const WORTH_IT: u64 = 4;
+const WORTH_IT_IF_SHORT: u64 = 7;
 /// That is, where less than this part of it is free.
 const SCARCE: u64 = 10;
 
+/// What is moved between two syncs.
+fn moved_at_once() -> u64 {
+    tuned("compaction bytes per sync", 1024 * 1024, 1..=16_384)
+}
+
 /// What a move takes of the disk beside the copies: the segment that they go to is made longer step by step, and the index grows.
-const MARGIN: u64 = 2 * 1024 * 1024;
+fn margin() -> u64 {
+    tuned("compaction margin bytes", 2 * 1024 * 1024, 32_768..=65_536)
+}
 
 /// What was found in a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,11 +58,12 @@ impl Packs {
         let has_removed = self.remove_empty(&self.segments.numbers()?)?;
         let numbers = self.segments.numbers()?;
         let has_examined = self.examine_segments(&numbers, &mut damaged)?;
-        let worth_it = if space.free < space.total / SCARCE { WORTH_IT_IF_SHORT } else { WORTH_IT };
+        let eighths = if space.free < space.total / SCARCE { WORTH_IT_IF_SHORT } else { WORTH_IT };
+        let worth_it = segment_bytes() / 8 * eighths;
         // What deletions may need is taken only for a move that comes to its end with it.
         let reserve = reserve::share(space);
         let fits_in_reserve = |live: &Live| live.length <= reserve / 4;
-        let left_alone = if is_reserve_held { MARGIN } else { reserve };
+        let left_alone = if is_reserve_held { margin() } else { reserve };
         // Of later ones not all records are in the index yet.
         let through = self.index.through();
         for segment in numbers.into_iter().filter(|segment| *segment < through) {
@@ -73,10 +81,17 @@ impl Packs {
         let mut work = || self.move_away(segment, &lock, &mut damaged);
         if fits_in_reserve(&left) { self.freeing(work) } else { work() }?;
         match self.index.live(segment) {
-            Live { copies: 0, .. } => {}
+            Live { copies: 0, .. } => RarePath::PackCompacted.reached(),
             left => _ = self.stuck().insert(segment, left),
         }
         Ok(true)
+    }
+
+    /// The part of [`Self::clear_up`] that only adds to the index.
+    pub(in super::super) fn finish_recovery(&self) -> Result<(), StoreError> {
+        while self.index.make(&self.segments)? {}
+        self.examine_due(&self.segments.numbers()?);
+        Ok(())
     }
 
     fn move_away<G>(
@@ -103,7 +118,7 @@ impl Packs {
             // Whoever comes for this copy waits until it rests. Others of its shard need not.
             drop(held);
             moved += head.length();
-            if moved >= MOVED_AT_ONCE {
+            if moved >= moved_at_once() {
                 self.settle(&outcome)?;
                 (unsettled, moved) = (None, 0);
             } else {

@@ -15,15 +15,21 @@ use anyhow::{Context as _, ensure};
 use super::super::recovery::files_of;
 use super::super::{CopyRecord, StoreError, disk};
 use super::Packs;
-use super::index::{AT_ONCE, Coverage, Live, Row};
-use super::record::Place;
-use super::segments::{FileState, STEP, parse_number, parse_salt};
-use ringmaster_platform::local;
+use super::index::{Coverage, Live, Row, records_per_write};
+use super::record::{Kind, Place};
+use super::segments::{FileState, parse_number, parse_salt, step_bytes};
+use crate::hooks::{Bug, RarePath, SegmentUnlinked, tuned_count};
+use ringmaster_platform::fs;
+use ringmaster_types::simulation::observe;
+use ringmaster_types::{BlobId, CopyId};
 
-/// Segments read by one call, so that other work gets the disk in between.
-const PER_CALL: usize = 8;
 /// `packs/release-00000007` asks the file server to release that segment.
 const REQUEST: &str = "release-";
+
+/// Segments read by one call, so that other work gets the disk in between.
+fn segments_per_call() -> usize {
+    tuned_count("segments examined per call", 8, 1..=8)
+}
 
 /// What this process has found out about segment files.
 #[derive(Debug, Default)]
@@ -62,6 +68,7 @@ impl Packs {
             let length = state.map_or(0, |state| state.length);
             // Compaction may have emptied and unlinked it meanwhile.
             if length < live.coverage.map_or(live.length, |known| known.end) && self.index.live(segment).copies > 0 {
+                RarePath::SegmentCutOff.reached();
                 self.stop_writing_to(segment);
                 short.insert(segment, length);
             }
@@ -92,7 +99,18 @@ impl Packs {
 
     /// Examines a few of the segments of which the index knows nothing, so that a segment that was put back is served at once.
     pub(super) fn examine_unknown(&self, numbers: &[u32]) {
-        for segment in numbers.iter().filter(|segment| self.index.row_of(**segment).is_none()).take(PER_CALL) {
+        if Bug::NoSegmentExamination.is_injected() {
+            return;
+        }
+        for segment in numbers.iter().filter(|segment| self.index.row_of(**segment).is_none()).take(segments_per_call())
+        {
+            self.examine(*segment);
+        }
+    }
+
+    /// Examines all segments that need it.
+    pub(super) fn examine_due(&self, numbers: &[u32]) {
+        for segment in numbers.iter().filter(|segment| self.is_due(**segment)) {
             self.examine(*segment);
         }
     }
@@ -100,6 +118,9 @@ impl Packs {
     /// Unlinks the segments whose copies were all deleted or moved. Returns whether there were any.
     pub(super) fn remove_empty(&self, numbers: &[u32]) -> Result<bool, StoreError> {
         let is_empty = |segment: &u32| {
+            if Bug::UnlinkUncountedSegment.is_injected() {
+                return *segment < self.index.through() && self.index.live(*segment).copies == 0;
+            }
             self.is_counted_down(*segment)
                 && !self.findings().retained.contains_key(segment)
                 && self.examine(*segment)
@@ -118,7 +139,8 @@ impl Packs {
     ) -> Result<bool, StoreError> {
         self.findings().retained.retain(|segment, _| numbers.binary_search(segment).is_ok());
         self.findings().due.retain(|segment| numbers.binary_search(segment).is_ok());
-        let due: Vec<u32> = numbers.iter().copied().filter(|segment| self.is_due(*segment)).take(PER_CALL).collect();
+        let due: Vec<u32> =
+            numbers.iter().copied().filter(|segment| self.is_due(*segment)).take(segments_per_call()).collect();
         for &segment in &due {
             self.examine(segment);
             // An older version of the file has the right length, but lacks the last record.
@@ -140,6 +162,9 @@ impl Packs {
     }
 
     fn is_due(&self, segment: u32) -> bool {
+        if Bug::NoSegmentExamination.is_injected() {
+            return false;
+        }
         if segment > self.inherited && segment >= self.index.through() {
             // It may still be written to.
             return false;
@@ -177,6 +202,7 @@ impl Packs {
             return true;
         };
         if findings.retained.insert(segment, state).is_none() {
+            RarePath::SegmentRetained.reached();
             tracing::error!(
                 file = %file.display(),
                 problem,
@@ -208,7 +234,8 @@ impl Packs {
             // The index takes its records for durable, and a file that was just put back may not be.
             let file = self.segments.open_one(segment)?.ok_or(StoreError::Missing)?;
             self.segments.sync(&file, segment)?;
-            records.chunks(AT_ONCE).try_for_each(|records| self.index.take_in(&self.segments, records))?;
+            records.chunks(records_per_write()).try_for_each(|records| self.index.take_in(&self.segments, records))?;
+            RarePath::RecordsRecovered.reached();
             let file = self.segments.path(segment);
             tracing::warn!(file = %file.display(), records = records.len(), "records of a pack segment were recovered");
         }
@@ -216,7 +243,7 @@ impl Packs {
         let is_accepted = known.stamp == state.stamp && !has_new_records;
         let is_damaged = has_bad_record || scan.has_stray_bytes || coverage.has_gaps();
         // A crash can leave one step of zeros before the first record is written.
-        let is_blank = coverage.length == 0 && state.length > STEP;
+        let is_blank = coverage.length == 0 && state.length > step_bytes();
         let problem = if scan.has_read_errors {
             Some("the disk reports read errors")
         } else {
@@ -265,12 +292,32 @@ impl Packs {
             self.index.sync(&self.segments)?;
         }
         for segment in segments {
+            observe(|| SegmentUnlinked { segment: *segment, copies: self.copies_only_in(*segment) });
             self.segments.remove(*segment)?;
+            RarePath::SegmentUnlinked.reached();
             self.index.forget(&self.segments, *segment)?;
             self.stuck().remove(segment);
             self.findings().retained.remove(segment);
         }
         Ok(())
+    }
+
+    /// The readable copies in a segment that the index does not know in another one.
+    fn copies_only_in(&self, segment: u32) -> Vec<(BlobId, CopyId)> {
+        let mut copies = Vec::new();
+        // An error only shortens the list.
+        _ = self.segments.each::<StoreError>(segment, 0, false, |_, head, bytes| {
+            let CopyRecord { blob_id, copy_id, .. } = head.copy;
+            let is_elsewhere = |row: Row| row.place.segment != segment && row.head.copy.copy_id == copy_id;
+            if head.kind != Kind::Deleted
+                && crc32c::crc32c(bytes) == head.crc
+                && !self.index.get(&self.segments, blob_id)?.is_some_and(is_elsewhere)
+            {
+                copies.push((blob_id, copy_id));
+            }
+            Ok(())
+        });
+        copies
     }
 }
 
@@ -284,9 +331,9 @@ impl Packs {
 pub fn release_segment(file: &Path, is_confirmed: bool) -> anyhow::Result<()> {
     let request = request_for(file)?;
     if is_confirmed {
-        let written = local::private().create(true).truncate(true).open(&request);
+        let written = fs::private().create(true).truncate(true).open(&request);
         written
-            .and_then(|_| local::sync_folder(local::folder_of(&request)))
+            .and_then(|_| fs::sync_folder(fs::folder_of(&request)))
             .with_context(|| format!("cannot write {}", request.display()))?;
     }
     Ok(())
@@ -301,6 +348,6 @@ fn request_for(file: &Path) -> anyhow::Result<PathBuf> {
         file.display()
     );
     // A file that the disk cannot even examine is what this command is for.
-    ensure!(!matches!(file.try_exists(), Ok(false)), "{} does not exist", file.display());
-    Ok(local::folder_of(local::folder_of(&file)).join(format!("{REQUEST}{}", name(0))))
+    ensure!(!matches!(fs::try_exists(&file), Ok(false)), "{} does not exist", file.display());
+    Ok(fs::folder_of(fs::folder_of(&file)).join(format!("{REQUEST}{}", name(0))))
 }

@@ -7,40 +7,44 @@
 //!
 //! It also knows which large copies are here: `files`.
 
+mod database;
 mod files;
 mod replay;
+mod rocks;
 mod rows;
+#[cfg(feature = "simulation")]
+mod simulated;
 
 use std::io;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
-use rocksdb::{
-    ColumnFamilyDescriptor, DB, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME, ErrorKind, IteratorMode, Options,
-    ReadOptions, ReadTier,
-};
-use rustix::io::Errno;
-
+use self::database::{Access, Caching, Database, DatabaseError};
 pub(in super::super) use self::files::FileRow;
 pub(super) use self::rows::{Coverage, Live, Row};
-use self::rows::{Levels, counts_match_rows, decode, get, put_segment, segment_key, write};
+use self::rows::{Levels, THROUGH, counts_match_rows, decode, get, put_segment, segment_key, write};
 use super::super::{CopyRecord, StoreError, disk};
 use super::record::{Head, Place};
 use super::segments::Segments;
+use crate::hooks::{RarePath, tuned_count};
+use ringmaster_platform::fs;
 use ringmaster_types::{BlobId, CopyId};
 
-const CACHE_BYTES: usize = 16 << 20;
-const WRITE_BUFFERS: usize = 8 << 20;
-/// Records that are taken in at once when segments are read again.
-pub(super) const AT_ONCE: usize = 10_000;
 /// So many segments are read while others wait, which takes a second or two.
-const SOON_READ: usize = 8;
+fn soon_read() -> usize {
+    tuned_count("segments replayed at once", 8, 1..=8)
+}
+
+/// Records that are taken in at once when segments are read again.
+pub(super) fn records_per_write() -> usize {
+    tuned_count("pack index records per write", 10_000, 1..=16)
+}
 
 struct Open {
     /// Nothing while it cannot be opened.
-    db: Option<DB>,
+    db: Option<Box<dyn Database>>,
     /// How often it was opened.
     openings: u64,
     /// It has to be made anew, by [`Index::make`].
@@ -99,10 +103,8 @@ impl Index {
 
     /// Nothing also where it would have to wait, or fails.
     pub(super) fn get_cached(&self, blob_id: BlobId) -> Option<Row> {
-        let mut options = ReadOptions::default();
-        options.set_read_tier(ReadTier::BlockCache);
         let open = self.open.try_read().ok()?;
-        decode(&open.db.as_ref()?.get_pinned_opt(blob_id.0.to_be_bytes(), &options).ok()??)
+        decode(&open.db.as_ref()?.get_cached(&blob_id.0.to_be_bytes())?)
     }
 
     /// A row that is malformed or not `is_present` is listed with the copy id 0, which no record of the directory has.
@@ -113,18 +115,16 @@ impl Index {
         is_present: impl Fn(&Row) -> bool,
     ) -> Result<Vec<(BlobId, CopyId)>, StoreError> {
         self.ask(segments, |db| {
-            let mut options = ReadOptions::default();
-            options.set_iterate_lower_bound(ids.start().to_be_bytes());
             // The first key behind the last one.
-            options.set_iterate_upper_bound([&ids.end().to_be_bytes()[..], &[0]].concat());
+            let end = [&ids.end().to_be_bytes()[..], &[0]].concat();
             let mut found = Vec::new();
-            for row in db.iterator_opt(IteratorMode::Start, options) {
-                let (key, value) = row?;
+            db.scan(&ids.start().to_be_bytes(), &end, Caching::Fill, &mut |key, value| {
                 if let Some(id) = key.first_chunk::<16>() {
-                    let copy_id = decode(&value).filter(&is_present).map_or(CopyId(0), |row| row.head.copy.copy_id);
+                    let copy_id = decode(value).filter(&is_present).map_or(CopyId(0), |row| row.head.copy.copy_id);
                     found.push((BlobId(u128::from_be_bytes(*id)), copy_id));
                 }
-            }
+                Ok(())
+            })?;
             Ok(found)
         })
     }
@@ -133,13 +133,10 @@ impl Index {
     pub(super) fn rows_in(&self, segments: &Segments, segment: u32) -> Result<Vec<Row>, StoreError> {
         self.ask(segments, |db| {
             let mut found = Vec::new();
-            for row in db.iterator(IteratorMode::Start) {
-                let (key, value) = row?;
-                if key.len() != size_of::<BlobId>() {
-                    break;
-                }
-                found.extend(decode(&value).filter(|row| row.place.segment == segment));
-            }
+            db.scan(&[], &THROUGH, Caching::Fill, &mut |_, value| {
+                found.extend(decode(value).filter(|row| row.place.segment == segment));
+                Ok(())
+            })?;
             Ok(found)
         })
     }
@@ -194,18 +191,18 @@ impl Index {
     /// Nothing while it is not open.
     pub(super) fn backlog(&self) -> Option<ringmaster_rocks::Backlog> {
         let open = self.open.try_read().ok()?;
-        Some(ringmaster_rocks::backlog(open.db.as_ref()?, [DEFAULT_COLUMN_FAMILY_NAME].into_iter()))
+        Some(open.db.as_ref()?.backlog())
     }
 
     /// Makes durable what is known, so that no row of it names a segment that is removed next.
     pub(super) fn sync(&self, segments: &Segments) -> Result<(), StoreError> {
-        self.ask(segments, |db| db.flush_wal(true))
+        self.ask(segments, |db| db.sync())
     }
 
     /// The segment was removed.
     pub(super) fn forget(&self, segments: &Segments, segment: u32) -> Result<(), StoreError> {
         self.ask(segments, |db| {
-            db.delete_opt(segment_key(segment), &ringmaster_rocks::unsynced())?;
+            db.write(vec![(segment_key(segment), None)])?;
             self.levels().live.remove(&segment);
             Ok(())
         })
@@ -241,12 +238,13 @@ impl Index {
             return Ok(false);
         }
         let (db, levels) = match self.opened(segments, usize::MAX) {
-            Err(Failure::Index(error)) if is_damage(&error) => {
+            Err(Failure::Index(error)) if error.is_damage => {
                 self.throw_away()?;
                 return Ok(true);
             }
             opened => opened.map_err(|failure| self.failed(failure))?,
         };
+        RarePath::IndexRebuiltInBackground.reached();
         tracing::info!(copies = levels.totals.1, "the index of small copies was rebuilt: they are served again");
         self.use_it(&mut self.open.write().unwrap_or_else(PoisonError::into_inner), db, levels);
         Ok(true)
@@ -259,16 +257,21 @@ impl Index {
 
     /// Asks the database, and once more after it was opened again: RocksDB takes no more writes after one that failed, also
     /// when the disk has room again.
-    fn ask<T>(&self, segments: &Segments, ask: impl Fn(&DB) -> Result<T, rocksdb::Error>) -> Result<T, StoreError> {
+    fn ask<T>(
+        &self,
+        segments: &Segments,
+        ask: impl Fn(&dyn Database) -> Result<T, DatabaseError>,
+    ) -> Result<T, StoreError> {
         let mut failed = None;
         loop {
             let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
-            let is_damaged = match open.db.as_ref().map(&ask) {
+            let is_damaged = match open.db.as_deref().map(&ask) {
                 Some(Ok(answer)) => return Ok(answer),
-                Some(Err(error)) if failed.is_some() => return Err(self.error(&error)),
+                Some(Err(error)) if failed.is_some() => return Err(self.error(error)),
                 Some(Err(error)) => {
+                    RarePath::IndexReopened.reached();
                     tracing::warn!(%error, "cannot use the index of small copies: reopening it");
-                    is_damage(&error)
+                    error.is_damage
                 }
                 None if open.is_lost => return Err(StoreError::Unready),
                 None => false,
@@ -298,10 +301,10 @@ impl Index {
         if is_damaged {
             self.throw_away()?;
         }
-        let opened = match self.opened(segments, SOON_READ) {
-            Err(Failure::Index(error)) if is_damage(&error) => {
+        let opened = match self.opened(segments, soon_read()) {
+            Err(Failure::Index(error)) if error.is_damage => {
                 self.throw_away()?;
-                self.opened(segments, SOON_READ)
+                self.opened(segments, soon_read())
             }
             opened => opened,
         };
@@ -329,21 +332,20 @@ impl Index {
     }
 
     /// Opens it where the disk has no room left to open it for writing. Nothing where it may not know all that is here.
-    fn opened_to_be_read(&self, segments: &Segments) -> Option<(DB, Levels)> {
+    fn opened_to_be_read(&self, segments: &Segments) -> Option<(Box<dyn Database>, Levels)> {
         let known = self.levels().through;
-        let (options, family) = options();
-        let db = DB::open_cf_descriptors_read_only(&options, &self.dir, [family], false).ok()?;
-        let levels = Levels::read(&db).ok()?;
+        let db = open_database(&self.dir, Access::ReadOnly).ok()?;
+        let levels = Levels::read(&*db).ok()?;
         // Of what this process has written the index missed only what was not acknowledged.
         let is_known = |copy: &CopyRecord| {
-            get(&db, copy.blob_id).is_ok_and(|row| row.is_some_and(|row| row.head.copy.copy_id == copy.copy_id))
+            get(&*db, copy.blob_id).is_ok_and(|row| row.is_some_and(|row| row.head.copy.copy_id == copy.copy_id))
         };
         let knows_all = (known != Place::default() && levels.through >= known)
             || segments.have_nothing_new_behind(levels.through, is_known).unwrap_or(false);
         knows_all.then_some((db, levels))
     }
 
-    fn use_it(&self, open: &mut Open, db: DB, levels: Levels) {
+    fn use_it(&self, open: &mut Open, db: Box<dyn Database>, levels: Levels) {
         if !open.is_closed {
             *self.levels() = levels;
             *open = Open { db: Some(db), openings: open.openings + 1, is_lost: false, is_closed: false };
@@ -368,42 +370,34 @@ impl Index {
     }
 
     fn throw_away(&self) -> Result<(), StoreError> {
+        RarePath::IndexDiscarded.reached();
         self.losses.fetch_add(1, Ordering::Relaxed);
         tracing::error!(
             "the index of small copies is damaged: rebuilding it from the pack segments, which may take minutes"
         );
-        std::fs::remove_dir_all(&self.dir).map_err(disk::failed("cannot remove", &self.dir))
+        fs::remove_dir_all(&self.dir).map_err(disk::failed("cannot remove", &self.dir))
     }
 
     fn failed(&self, failure: Failure) -> StoreError {
         match failure {
-            Failure::Index(error) => self.error(&error),
+            Failure::Index(error) => self.error(error),
             Failure::Store(error) => error,
         }
     }
 
-    fn error(&self, error: &rocksdb::Error) -> StoreError {
-        if error.kind() == ErrorKind::NotSupported {
-            // It was opened to be read.
-            return StoreError::Full;
-        }
-        let text = error.as_ref();
-        let errno = [Errno::NOSPC, Errno::DQUOT, Errno::ROFS, Errno::MFILE, Errno::NFILE]
-            .into_iter()
-            .find(|errno| text.contains(&describe(*errno)));
-        let error = errno.map_or_else(|| io::Error::other(text.to_owned()), Into::into);
-        disk::failed("cannot use", &self.dir)(error)
+    fn error(&self, error: DatabaseError) -> StoreError {
+        disk::failed("cannot use", &self.dir)(error.cause)
     }
 }
 
 /// Why it could not be opened.
 enum Failure {
-    Index(rocksdb::Error),
+    Index(DatabaseError),
     Store(StoreError),
 }
 
-impl From<rocksdb::Error> for Failure {
-    fn from(error: rocksdb::Error) -> Self {
+impl From<DatabaseError> for Failure {
+    fn from(error: DatabaseError) -> Self {
         Self::Index(error)
     }
 }
@@ -414,23 +408,10 @@ impl From<StoreError> for Failure {
     }
 }
 
-fn options() -> (Options, ColumnFamilyDescriptor) {
-    let shared = ringmaster_rocks::Shared::with_cache(CACHE_BYTES);
-    let mut options = shared.database(WRITE_BUFFERS);
-    // What is missing at the end of its log is read from the segments again.
-    options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-    let family = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, shared.column_family(WRITE_BUFFERS / 2));
-    (options, family)
-}
-
-/// Whether it is the index itself that cannot be used, whatever the disk does next.
-fn is_damage(error: &rocksdb::Error) -> bool {
-    let lost = [Errno::IO, Errno::NOENT].map(describe);
-    error.kind() == ErrorKind::Corruption || lost.iter().any(|lost| error.as_ref().contains(lost))
-}
-
-/// As the operating system says it, and RocksDB after it.
-fn describe(errno: Errno) -> String {
-    let text = io::Error::from(errno).to_string();
-    text.split(" (os error").next().unwrap_or_default().to_owned()
+fn open_database(dir: &Path, access: Access) -> Result<Box<dyn Database>, DatabaseError> {
+    #[cfg(feature = "simulation")]
+    if ringmaster_platform::host::is_simulated() {
+        return simulated::open(dir, access);
+    }
+    rocks::open(dir, access)
 }

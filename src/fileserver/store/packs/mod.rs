@@ -17,6 +17,7 @@
 
 mod cached;
 mod compaction;
+mod contents;
 mod examination;
 mod index;
 mod neighbours;
@@ -29,10 +30,8 @@ mod segments;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::ErrorKind;
 use std::ops::RangeInclusive;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -41,6 +40,8 @@ use bytes::Bytes;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub(crate) use self::compaction::Swept;
+pub(super) use self::contents::packed_copies;
+pub use self::contents::{CopyOnDisk, SegmentOnDisk};
 use self::examination::Findings;
 pub use self::examination::release_segment;
 pub(super) use self::index::FileRow;
@@ -51,6 +52,7 @@ use self::record::{HEAD, Head, Kind, Salt};
 use self::reserve::Reserve;
 use self::segments::Segments;
 use super::{CopyRecord, StoreError, disk};
+use ringmaster_platform::fs::File;
 use ringmaster_rocks::Backlog;
 use ringmaster_types::{BlobId, CopyId};
 
@@ -264,7 +266,7 @@ impl Packed {
         let Row { place, head } = self.row;
         let mut record = vec![0; head.length() as usize];
         if from_disk {
-            disk::forget_cached(&self.file, u64::from(place.offset), head.length());
+            self.file.forget_cached(u64::from(place.offset), head.length());
         }
         self.file.read_exact_at(&mut record, u64::from(place.offset)).map_err(|error| match error.kind() {
             ErrorKind::UnexpectedEof => "its data is truncated".to_owned(),

@@ -1,15 +1,19 @@
 //! Copies that lie near one another are read in one go, with what lies between them. A disk that turns reads a megabyte in the time
 //! of one seek.
 
-use std::os::unix::fs::FileExt;
-
 use super::{Packs, Row, check};
+use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, Sha256};
 
-/// The most bytes that are read for nothing between two copies. Eyeballed: an SSD reads them in the time of one more access.
-const GAP: u64 = 256 * 1024;
 /// The copies of one read begin within so many bytes.
-const SPAN: u64 = 2 * 1024 * 1024;
+fn span_bytes() -> u64 {
+    tuned("neighbour span bytes", 2 * 1024 * 1024, 4_096..=65_536)
+}
+
+/// The most bytes that are read for nothing between two copies. Eyeballed: an SSD reads them in the time of one more access.
+fn gap_bytes() -> u64 {
+    tuned("neighbour gap bytes", 256 * 1024, 0..=16_384)
+}
 
 /// A copy, and which of those that were asked for it is.
 type Wanted = (usize, Row);
@@ -47,7 +51,9 @@ impl Packs {
 }
 
 fn are_neighbours((_, one): &Wanted, (_, next): &Wanted) -> bool {
-    one.place.segment == next.place.segment && start(one) / SPAN == start(next) / SPAN && start(next) <= end(one) + GAP
+    one.place.segment == next.place.segment
+        && start(one) / span_bytes() == start(next) / span_bytes()
+        && start(next) <= end(one) + gap_bytes()
 }
 
 fn start(row: &Row) -> u64 {

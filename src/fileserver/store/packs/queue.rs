@@ -5,16 +5,17 @@
 //! blob first waits for what was last written of it ([`Packs::rest`]).
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, MutexGuard, OnceLock, PoisonError};
-use std::time::Instant;
 use std::{io, mem};
+
+use tokio::time::Instant;
 
 use super::super::StoreError;
 use super::Packs;
 use super::record::{Head, Place};
-use super::segments::{SEGMENT_BYTES, Segments};
+use super::segments::{Segments, segment_bytes};
+use ringmaster_platform::fs::File;
 use ringmaster_types::BlobId;
 
 /// What becomes of the records that share a sync; nothing before its end.
@@ -175,7 +176,7 @@ impl Queue {
 
     /// Where a record goes: behind the last one, or to a new segment.
     fn room_for(&mut self, length: u64, segments: &Segments) -> Result<(Arc<File>, Place), StoreError> {
-        let fits = |current: &Current| u64::from(current.end.offset) + length <= SEGMENT_BYTES;
+        let fits = |current: &Current| u64::from(current.end.offset) + length <= segment_bytes();
         let current = match self.current.take().filter(fits) {
             Some(current) => current,
             None => {

@@ -4,24 +4,30 @@
 //! nothing could be deleted any more. So a file holds some room, and goes when a deletion finds none, or a server
 //! that starts: it cannot say that it is back without a few kilobytes.
 
-use std::fs::{File, Metadata};
 use std::io::{ErrorKind, Write as _};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use super::super::disk::Space;
 use super::super::{StoreError, disk};
+use crate::hooks::RarePath;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, File, Metadata};
+use ringmaster_types::simulation::tuned;
 
-/// Enough for the index to write what it has in memory, and for some thousand deletions.
-const BYTES: u64 = 16 << 20;
 /// On a small disk it is this part of it.
 const PART: u64 = 50;
-/// What a server writes at its start, with the index of its small copies.
-const TO_START: u64 = 1 << 20;
 /// The size of one write when the reserve has to be filled.
 const FILL_BYTES: usize = 64 << 10;
+
+/// What a server writes at its start, with the index of its small copies.
+fn bytes_to_start() -> u64 {
+    tuned("free bytes to start", 1 << 20, 32_768..=65_536)
+}
+
+/// Enough for the index to write what it has in memory, and for some thousand deletions.
+fn most_bytes() -> u64 {
+    tuned("deletion reserve bytes", 16 << 20, 65_536..=262_144)
+}
 
 pub(super) struct Reserve {
     path: PathBuf,
@@ -29,7 +35,7 @@ pub(super) struct Reserve {
 
 /// How much is held on such a disk.
 pub(super) fn share(space: &Space) -> u64 {
-    BYTES.min(space.total / PART)
+    most_bytes().min(space.total / PART)
 }
 
 /// Whether a file holds a reserve of `bytes`. Half is enough, because the size of a ZFS dataset, and with it [`share`], varies.
@@ -47,7 +53,7 @@ impl Reserve {
 
     /// Gives the room up where a server that starts might find none.
     pub(super) fn room_to_start(&self) -> Result<(), StoreError> {
-        if disk::exists(&self.path)? && disk::space(&self.path)?.free < TO_START {
+        if disk::exists(&self.path)? && disk::space(&self.path)?.free < bytes_to_start() {
             self.give_up()?;
         }
         Ok(())
@@ -61,7 +67,7 @@ impl Reserve {
     fn keep_with(&self, preallocate: impl FnOnce(&File, u64) -> Result<(), StoreError>) -> Result<bool, StoreError> {
         let space = disk::space(self.path.parent().unwrap_or(&self.path))?;
         let bytes = share(&space);
-        match self.path.metadata() {
+        match fs::metadata(&self.path) {
             Ok(metadata) if occupies(&metadata, bytes) => return Ok(true),
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 return Err(disk::failed("cannot check for", &self.path)(error));
@@ -71,7 +77,7 @@ impl Reserve {
         if space.read_only || space.free < 4 * bytes {
             return Ok(false);
         }
-        let file = local::private()
+        let file = fs::private()
             .create(true)
             .truncate(true)
             .open(&self.path)
@@ -101,6 +107,7 @@ impl Reserve {
     pub(super) fn give_up(&self) -> Result<bool, StoreError> {
         let was_held = disk::remove(&self.path)?;
         if was_held {
+            RarePath::ReserveUsed.reached();
             tracing::warn!("the disk is full: using the space reserved for deletions");
         }
         Ok(was_held)

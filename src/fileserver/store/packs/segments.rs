@@ -1,20 +1,15 @@
 //! The files that small copies lie in: `packs/SALT/00000001` and so on. They are written from front to back, and never
 //! changed afterwards. Another format of records needs another form of name: a store with one that it does not know is not opened.
 
-use std::fs::{DirEntry, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use super::super::{CopyRecord, StoreError, disk};
 use super::record::{HEAD, Head, Kind, Place, Salt};
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, DirEntry, File};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
+use ringmaster_types::simulation::tuned;
 
-/// A segment that is so long is followed by the next one.
-pub(super) const SEGMENT_BYTES: u64 = 32 * 1024 * 1024;
-/// A segment grows by so much at a time.
-pub(super) const STEP: u64 = 512 * 1024;
 /// A step is written in such pieces. Linux keeps what is written at once in one folio, and goes through all of that for each record
 /// and each sync.
 static ZEROS: [u8; 16 * 1024] = [0; _];
@@ -22,6 +17,16 @@ static ZEROS: [u8; 16 * 1024] = [0; _];
 const SECTOR: usize = 4096;
 /// So much of a segment is in memory where all of it is read: more than a record has.
 const WINDOW: u64 = 4 * 1024 * 1024;
+
+/// A segment grows by so much at a time.
+pub(super) fn step_bytes() -> u64 {
+    tuned("pack step bytes", 512 * 1024, 512..=16_384)
+}
+
+/// A segment that is so long is followed by the next one.
+pub(super) fn segment_bytes() -> u64 {
+    tuned("pack segment bytes", 32 * 1024 * 1024, 2_048..=65_536)
+}
 
 /// What the file system says about a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +70,7 @@ impl Segments {
             return Ok(segments);
         }
         let dir = packs.join(hex::encode(fresh));
-        std::fs::create_dir_all(&dir).map_err(disk::failed("cannot create the directory", &dir))?;
+        fs::create_dir_all(&dir).map_err(disk::failed("cannot create the directory", &dir))?;
         disk::Names::of(packs)?.sync()?;
         Ok(Self { dir, salt: fresh })
     }
@@ -78,13 +83,13 @@ impl Segments {
 
     /// The folder `packs`.
     pub(super) fn packs(&self) -> &Path {
-        local::folder_of(&self.dir)
+        fs::folder_of(&self.dir)
     }
 
     /// `None` if the file is missing or the disk cannot read its metadata.
     pub(super) fn state(&self, segment: u32) -> Result<Option<FileState>, StoreError> {
         let path = self.path(segment);
-        match std::fs::metadata(&path) {
+        match fs::metadata(&path) {
             Ok(file) => {
                 let changed_ns = file.mtime().wrapping_mul(1_000_000_000).wrapping_add(file.mtime_nsec());
                 let stamp = changed_ns.cast_unsigned() ^ file.len().rotate_left(36);
@@ -98,7 +103,7 @@ impl Segments {
     /// Fails unless the open `file` still has the segment's name. Records written to an unlinked file would be lost.
     pub(super) fn confirm(&self, file: &File, segment: u32) -> Result<(), StoreError> {
         let path = self.path(segment);
-        let is_named = std::fs::metadata(&path).and_then(|named| Ok(named.ino() == file.metadata()?.ino()));
+        let is_named = fs::metadata(&path).and_then(|named| Ok(named.ino() == file.metadata()?.ino()));
         is_named
             .and_then(|is_named| if is_named { Ok(()) } else { Err(io::Error::other("the file was replaced")) })
             .map_err(|error| disk::failed("cannot write", &path)(error))
@@ -139,7 +144,7 @@ impl Segments {
     pub(super) fn changed_lately(&self, seconds: u64) -> Result<u32, StoreError> {
         let numbers = self.numbers()?;
         // One that does not say counts as one of these.
-        let changed = |segment: &u32| std::fs::metadata(self.path(*segment)).map_or(i64::MAX, |file| file.mtime());
+        let changed = |segment: &u32| fs::metadata(self.path(*segment)).map_or(i64::MAX, |file| file.mtime());
         let times: Vec<i64> = numbers.iter().map(changed).collect();
         let newest = times.iter().copied().filter(|at| *at < i64::MAX).max().unwrap_or(0);
         let is_lately = |at: &i64| *at >= newest.saturating_sub_unsigned(seconds);
@@ -151,14 +156,14 @@ impl Segments {
     pub(super) fn create(&self, segment: u32) -> Result<File, StoreError> {
         let names = disk::Names::of(&self.dir)?;
         let path = self.path(segment);
-        let file = local::private().create_new(true).open(&path).map_err(disk::failed("cannot create", &path))?;
+        let file = fs::private().create_new(true).open(&path).map_err(disk::failed("cannot create", &path))?;
         names.sync()?;
         Ok(file)
     }
 
     /// Makes a segment longer, so that it has room for records up to `through`, and says how long it is.
     pub(super) fn fill(&self, file: &File, segment: u32, from: u64, through: u64) -> Result<u64, StoreError> {
-        let end = through.max((from + STEP).min(SEGMENT_BYTES));
+        let end = through.max((from + step_bytes()).min(segment_bytes()));
         let fill = |at: u64| file.write_all_at(&ZEROS[..ZEROS.len().min((end - at) as usize)], at);
         (from..end)
             .step_by(ZEROS.len())
@@ -174,6 +179,7 @@ impl Segments {
             .map_err(|error| disk::failed("cannot write", &self.path(place.segment))(error))
     }
 
+    #[track_caller]
     pub(super) fn sync(&self, file: &File, segment: u32) -> Result<(), StoreError> {
         if is_injected(InjectedBug::NoPackSync) {
             return Ok(());
@@ -247,7 +253,7 @@ impl Segments {
             window.resize(WINDOW.min(length - start) as usize, 0);
             let size = window.len() as u64;
             if from_disk {
-                disk::forget_cached(&file, start, size);
+                file.forget_cached(start, size);
             }
             let read = |bytes: &mut [u8], offset: u64| {
                 #[cfg(test)]
@@ -257,7 +263,7 @@ impl Segments {
             scan.has_read_errors |=
                 !read_or_zeros(read, start, &mut window).map_err(disk::failed("cannot read", &path))?;
             if from_disk {
-                disk::forget_cached(&file, start, size);
+                file.forget_cached(start, size);
             }
             let is_last = start + size == length;
             let mut at = 0;

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use tempfile::TempDir;
 
 use super::super::disk::Space;
-use super::segments::SEGMENT_BYTES;
+use super::segments::segment_bytes;
 use super::*;
 use ringmaster_types::CopyId;
 
@@ -313,7 +313,7 @@ fn what_deleted_copies_took_is_given_back() {
     copies.remove(&bad);
     clear_up(&packs, |copy| damaged.push(copy.blob_id));
     let left: u64 = segments(dir.path()).iter().map(|file| fs::metadata(file).expect("there").len()).sum();
-    assert!(left < 2 * SEGMENT_BYTES, "{left} bytes for {}", copies.len() * SIZE);
+    assert!(left < 2 * segment_bytes(), "{left} bytes for {}", copies.len() * SIZE);
     holds(&packs, &copies);
     drop(packs);
     holds(&open(dir.path()), &copies);

@@ -13,8 +13,7 @@ use std::ops::RangeInclusive;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
-use rocksdb::{DB, Direction, IteratorMode, ReadOptions, WriteBatch};
-
+use super::database::{Caching, Database, DatabaseError};
 use super::rows::marker;
 use super::{Index, Segments, StoreError};
 use ringmaster_types::{BlobId, CopyId};
@@ -56,31 +55,17 @@ impl Index {
         ids: &RangeInclusive<u128>,
     ) -> Result<Vec<(BlobId, FileRow)>, StoreError> {
         self.ask(segments, |db| {
-            let mut options = ReadOptions::default();
-            options.set_iterate_lower_bound(key(BlobId(*ids.start())));
-            options.set_iterate_upper_bound([&key(BlobId(*ids.end()))[..], &[0]].concat());
+            let end = [&key(BlobId(*ids.end()))[..], &[0]].concat();
             let mut found = Vec::new();
-            for row in db.iterator_opt(IteratorMode::Start, options) {
-                let (key, value) = row?;
-                let id = key.last_chunk().map(|id| BlobId(u128::from_be_bytes(*id)));
-                found.extend(id.zip(FileRow::decode(&value)));
-            }
+            each(db, &key(BlobId(*ids.start())), &end, |blob_id, file| found.push((blob_id, file)))?;
             Ok(found)
         })
     }
 
     /// Keeps what was found out, or forgets it where there is nothing any more. Where that fails it is found out again.
     pub(in super::super) fn know_files(&self, files: &[(BlobId, Option<FileRow>)]) {
-        let kept = self.note(|db| {
-            let mut batch = WriteBatch::default();
-            for (blob_id, file) in files {
-                match file {
-                    Some(file) => batch.put(key(*blob_id), file.encode()),
-                    None => batch.delete(key(*blob_id)),
-                }
-            }
-            db.write_opt(batch, &ringmaster_rocks::unsynced())
-        });
+        let change = |(blob_id, file): &(BlobId, Option<FileRow>)| (key(*blob_id), file.as_ref().map(FileRow::encode));
+        let kept = self.note(|db| db.write(files.iter().map(change).collect()));
         if kept.is_none() {
             self.losses.fetch_add(1, Ordering::Relaxed);
         }
@@ -93,21 +78,21 @@ impl Index {
 
     /// Leaves the bytes of all of them to the next process. Where that fails, it has to count.
     pub(in super::super) fn leave_bytes(&self, bytes: u64) {
-        self.note(|db| db.put_opt(BYTES, bytes.to_be_bytes(), &ringmaster_rocks::unsynced()));
+        self.note(|db| db.write(vec![(BYTES.into(), Some(bytes.to_be_bytes().into()))]));
     }
 
     /// What the last process has left, once: nothing where it did not end in good order.
     pub(in super::super) fn take_bytes(&self) -> Option<u64> {
-        let left = self.note(|db| db.get(BYTES))??;
-        self.note(|db| db.delete_opt(BYTES, &ringmaster_rocks::unsynced()))?;
+        let left = self.note(|db| db.get(&BYTES))??;
+        self.note(|db| db.write(vec![(BYTES.into(), None)]))?;
         Some(u64::from_be_bytes(left.try_into().ok()?))
     }
 
     /// Does what nobody needs: unlike others who ask, it does not have the database opened anew where it fails. On a disk that takes
     /// no writes it could then not be read any more.
-    pub(super) fn note<T>(&self, note: impl FnOnce(&DB) -> Result<T, rocksdb::Error>) -> Option<T> {
+    pub(super) fn note<T>(&self, note: impl FnOnce(&dyn Database) -> Result<T, DatabaseError>) -> Option<T> {
         let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
-        let noted = note(open.db.as_ref()?);
+        let noted = note(open.db.as_deref()?);
         noted.inspect_err(|error| tracing::debug!(%error, "an optional update of the index was not stored")).ok()
     }
 
@@ -120,27 +105,30 @@ impl Index {
     ) -> Result<Vec<BlobId>, StoreError> {
         self.ask(segments, |db| {
             let mut newest = 0;
-            each(db, |_, at| newest = if at <= first_ms { newest.max(at) } else { newest })?;
+            each(db, &FILES, &BYTES, |_, FileRow { stored_at_ms: at, .. }| {
+                newest = if at <= first_ms { newest.max(at) } else { newest };
+            })?;
             let since = newest.saturating_sub(before_ms);
             let mut found = Vec::new();
-            each(db, |blob_id, at| found.extend((at >= since).then_some(blob_id)))?;
+            each(db, &FILES, &BYTES, |blob_id, file| found.extend((file.stored_at_ms >= since).then_some(blob_id)))?;
             Ok(found)
         })
     }
 }
 
-/// Visits all of them, with the time when each was stored.
-fn each(db: &DB, mut visit: impl FnMut(BlobId, u64)) -> Result<(), rocksdb::Error> {
-    for row in db.iterator(IteratorMode::From(&FILES, Direction::Forward)) {
-        let (key, value) = row?;
-        if !key.starts_with(&FILES) {
-            break;
+/// Visits those with keys from `start` up to, but not including, `end`.
+fn each(
+    db: &dyn Database,
+    start: &[u8],
+    end: &[u8],
+    mut visit: impl FnMut(BlobId, FileRow),
+) -> Result<(), DatabaseError> {
+    db.scan(start, end, Caching::Fill, &mut |key, value| {
+        if let (Some(id), Some(file)) = (key.last_chunk(), FileRow::decode(value)) {
+            visit(BlobId(u128::from_be_bytes(*id)), file);
         }
-        if let (Some(id), Some(file)) = (key.last_chunk(), FileRow::decode(&value)) {
-            visit(BlobId(u128::from_be_bytes(*id)), file.stored_at_ms);
-        }
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 fn key(blob_id: BlobId) -> Vec<u8> {

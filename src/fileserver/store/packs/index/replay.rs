@@ -2,22 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use rocksdb::DB;
-
+use super::database::{Access, Database};
 use super::rows::{Coverage, Levels, Live, forget_rows, put_segment, write};
-use super::{AT_ONCE, Failure, Head, Index, Place, SOON_READ, Segments, StoreError, disk, options};
+use super::{Failure, Head, Index, Place, Segments, StoreError, open_database, records_per_write, soon_read};
+use crate::hooks::RarePath;
 
 impl Index {
     /// Fails with [`StoreError::Unready`] if more than `most` segments would have to be read.
-    pub(super) fn opened(&self, segments: &Segments, most: usize) -> Result<(DB, Levels), Failure> {
-        let (options, family) = options();
-        let db = DB::open_cf_descriptors(&options, &self.dir, [family])?;
+    pub(super) fn opened(&self, segments: &Segments, most: usize) -> Result<(Box<dyn Database>, Levels), Failure> {
+        let db = open_database(&self.dir, Access::Writable)?;
         let numbers = segments.numbers()?;
-        let mut levels = Levels::read(&db)?;
+        let mut levels = Levels::read(&*db)?;
         let is_gone = |(segment, live): &(&u32, &Live)| live.copies > 0 && numbers.binary_search(segment).is_err();
         let gone: BTreeSet<u32> = levels.live.iter().filter(is_gone).map(|(segment, _)| *segment).collect();
         if !gone.is_empty() {
-            let copies = forget_rows(&db, &levels, &gone)?;
+            let copies = forget_rows(&*db, &levels, &gone)?;
+            RarePath::SegmentMissingAtStart.reached();
             tracing::error!(
                 segments = gone.len(),
                 first = ?gone.first().map(|segment| segments.path(*segment)),
@@ -25,7 +25,7 @@ impl Index {
                 "pack segments are missing: their copies are repaired from other file servers, and are used again if \
                  the files are restored"
             );
-            levels = Levels::read(&db)?;
+            levels = Levels::read(&*db)?;
         }
         let through = levels.through;
         let unknown: Vec<u32> = numbers.into_iter().filter(|segment| *segment >= through.segment).collect();
@@ -33,7 +33,7 @@ impl Index {
             return Err(StoreError::Unready.into());
         }
         for &segment in &unknown {
-            if most > SOON_READ && self.is_closed() {
+            if most > soon_read() && self.is_closed() {
                 return Err(self.closed().into());
             }
             let offset = if segment == through.segment { through.offset } else { 0 };
@@ -43,21 +43,28 @@ impl Index {
             let may_be_torn = through != Place::default()
                 && unknown.last() == Some(&segment)
                 && levels.of(segment).coverage.is_some_and(is_continued);
-            replay(&db, &mut levels, segments, Place { segment, offset }, may_be_torn)?;
+            replay(&*db, &mut levels, segments, Place { segment, offset }, may_be_torn)?;
         }
         Ok((db, levels))
     }
 }
 
 /// Adds the sound records of one segment, starting at `from`. Unreadable parts are left to `Packs::examine_segments`.
-fn replay(db: &DB, levels: &mut Levels, segments: &Segments, from: Place, may_be_torn: bool) -> Result<(), Failure> {
+fn replay(
+    db: &dyn Database,
+    levels: &mut Levels,
+    segments: &Segments,
+    from: Place,
+    may_be_torn: bool,
+) -> Result<(), Failure> {
     let segment = from.segment;
     let Some(file) = segments.open_sound(segment)? else { return Ok(()) };
     // A killed process may have written records without syncing them, and the index takes its records for durable. Pages
     // that a failed sync could not write stay in the page cache, so the cache is dropped as well.
     segments.sync(&file, segment)?;
-    disk::forget_cached(&file, 0, 0);
+    file.forget_cached(0, 0);
     let take_in = |levels: &mut Levels, records: Vec<(Place, Head)>| -> Result<(), Failure> {
+        RarePath::RecordsReplayed.reached();
         // This process may still be writing to the segment.
         segments.sync(&file, segment)?;
         let changed = write(db, levels.through, |segment| levels.of(segment), &records)?;
@@ -71,7 +78,7 @@ fn replay(db: &DB, levels: &mut Levels, segments: &Segments, from: Place, may_be
         } else {
             has_bad_record = true;
         }
-        if records.len() == AT_ONCE { take_in(levels, std::mem::take(&mut records)) } else { Ok(()) }
+        if records.len() == records_per_write() { take_in(levels, std::mem::take(&mut records)) } else { Ok(()) }
     })?;
     if !records.is_empty() {
         take_in(levels, records)?;

@@ -14,14 +14,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rocksdb::{DB, Direction, IteratorMode, ReadOptions, WriteBatch};
-
 use super::super::record::{FIELDS, Head, Kind, Place};
-use super::AT_ONCE;
+use super::database::{Batch, Caching, Database, DatabaseError};
+use super::records_per_write;
 use ringmaster_types::BlobId;
 
 /// Behind all ids, as a longer key.
-const THROUGH: [u8; 17] = marker(0);
+pub(super) const THROUGH: [u8; 17] = marker(0);
 const SEGMENTS: [u8; 17] = marker(1);
 /// The format of a segment's row that has a [`Coverage`].
 const WITH_COVERAGE: u8 = 2;
@@ -130,18 +129,15 @@ impl Levels {
         self.live.get(&segment).copied().unwrap_or_default()
     }
 
-    pub(super) fn read(db: &DB) -> Result<Self, rocksdb::Error> {
-        let through = db.get(THROUGH)?.and_then(|value| Place::decode(&value)).unwrap_or_default();
+    pub(super) fn read(db: &dyn Database) -> Result<Self, DatabaseError> {
+        let through = db.get(&THROUGH)?.and_then(|value| Place::decode(&value)).unwrap_or_default();
         let mut live = BTreeMap::new();
-        for row in db.iterator(IteratorMode::From(&SEGMENTS, Direction::Forward)) {
-            let (key, value) = row?;
-            if !key.starts_with(&SEGMENTS) {
-                break;
-            }
-            if let (Some(segment), Some(known)) = (key.last_chunk::<4>(), Live::decode(&value)) {
+        db.scan(&SEGMENTS, &marker(2), Caching::Fill, &mut |key, value| {
+            if let (Some(segment), Some(known)) = (key.last_chunk::<4>(), Live::decode(value)) {
                 live.insert(u32::from_be_bytes(*segment), known);
             }
-        }
+            Ok(())
+        })?;
         let totals = live.values().fold((0, 0), |(bytes, copies), live| (bytes + live.bytes, copies + live.copies));
         Ok(Self { through, live, totals })
     }
@@ -159,11 +155,11 @@ impl Levels {
 /// Writes the rows of some records, which may be known already, and answers with what changed. `through` is up to where all are
 /// known, and `live` what of a segment is of use.
 pub(super) fn write(
-    db: &DB,
+    db: &dyn Database,
     through: Place,
     live: impl Fn(u32) -> Live,
     records: &[(Place, Head)],
-) -> Result<Levels, rocksdb::Error> {
+) -> Result<Levels, DatabaseError> {
     let mut rows: BTreeMap<BlobId, Option<Row>> = BTreeMap::new();
     let mut changed = Levels { through, ..Levels::default() };
     for (place, head) in records {
@@ -195,23 +191,16 @@ pub(super) fn write(
         }
         rows.insert(blob_id, after);
     }
-    let mut batch = WriteBatch::default();
-    for (blob_id, row) in rows {
-        match row {
-            Some(row) => batch.put(blob_id.0.to_be_bytes(), encode(&row)),
-            None => batch.delete(blob_id.0.to_be_bytes()),
-        }
-    }
-    for (segment, live) in &changed.live {
-        batch.put(segment_key(*segment), live.encode());
-    }
-    batch.put(THROUGH, changed.through.encode());
-    db.write_opt(batch, &ringmaster_rocks::unsynced())?;
+    let mut batch = Batch::with_capacity(rows.len() + changed.live.len() + 1);
+    batch.extend(rows.iter().map(|(blob_id, row)| (blob_id.0.to_be_bytes().into(), row.as_ref().map(encode))));
+    batch.extend(changed.live.iter().map(|(segment, live)| (segment_key(*segment), Some(live.encode()))));
+    batch.push((THROUGH.into(), Some(changed.through.encode().into())));
+    db.write(batch)?;
     Ok(changed)
 }
 
-pub(super) fn get(db: &DB, blob_id: BlobId) -> Result<Option<Row>, rocksdb::Error> {
-    Ok(db.get_pinned(blob_id.0.to_be_bytes())?.and_then(|value| decode(&value)))
+pub(super) fn get(db: &dyn Database, blob_id: BlobId) -> Result<Option<Row>, DatabaseError> {
+    Ok(db.get(&blob_id.0.to_be_bytes())?.and_then(|value| decode(&value)))
 }
 
 fn encode(row: &Row) -> Vec<u8> {
@@ -228,57 +217,49 @@ pub(super) fn segment_key(segment: u32) -> Vec<u8> {
 }
 
 /// Whether the stored counts of all segments are those of the rows. It reads the whole index, as of one moment.
-pub(super) fn counts_match_rows(db: &DB) -> Result<bool, rocksdb::Error> {
-    let mut options = ReadOptions::default();
-    options.fill_cache(false);
-    options.set_iterate_upper_bound(marker(2));
-    let (mut counted, mut stored) = (BTreeMap::<u32, Live>::new(), BTreeMap::new());
-    for row in db.iterator_opt(IteratorMode::Start, options) {
-        let (key, value) = row?;
+pub(super) fn counts_match_rows(db: &dyn Database) -> Result<bool, DatabaseError> {
+    let (mut counted, mut stored, mut is_malformed) = (BTreeMap::<u32, Live>::new(), BTreeMap::new(), false);
+    db.scan(&[], &marker(2), Caching::Bypass, &mut |key, value| {
         if key.len() == size_of::<BlobId>() {
-            let Some(row) = decode(&value) else { return Ok(false) };
-            counted.entry(row.place.segment).or_default().count(&row.head, true);
+            match decode(value) {
+                Some(row) => counted.entry(row.place.segment).or_default().count(&row.head, true),
+                None => is_malformed = true,
+            }
         } else if key.starts_with(&SEGMENTS)
-            && let (Some(segment), Some(live)) = (key.last_chunk::<4>(), Live::decode(&value))
+            && let (Some(segment), Some(live)) = (key.last_chunk::<4>(), Live::decode(value))
             && live.copies > 0
         {
             stored.insert(u32::from_be_bytes(*segment), Live { coverage: Live::default().coverage, ..live });
         }
-    }
-    Ok(counted == stored)
+        Ok(())
+    })?;
+    Ok(!is_malformed && counted == stored)
 }
 
-pub(super) fn put_segment(db: &DB, segment: u32, live: Live) -> Result<(), rocksdb::Error> {
-    db.put_opt(segment_key(segment), live.encode(), &ringmaster_rocks::unsynced())
+pub(super) fn put_segment(db: &dyn Database, segment: u32, live: Live) -> Result<(), DatabaseError> {
+    db.write(vec![(segment_key(segment), Some(live.encode()))])
 }
 
 /// Forgets missing segments and their copies, so that the directory repairs them. Returns the number of copies.
 ///
 /// Each batch leaves the counts right and the coverage empty, so a segment that is put back is read again from its start, even
 /// if this was interrupted.
-pub(super) fn forget_rows(db: &DB, levels: &Levels, gone: &BTreeSet<u32>) -> Result<u64, rocksdb::Error> {
+pub(super) fn forget_rows(db: &dyn Database, levels: &Levels, gone: &BTreeSet<u32>) -> Result<u64, DatabaseError> {
     let unseen = |segment: &u32| (*segment, Live { coverage: Some(Coverage::default()), ..levels.of(*segment) });
     let mut left: BTreeMap<u32, Live> = gone.iter().map(unseen).collect();
-    let (mut batch, mut copies) = (WriteBatch::default(), 0);
-    for row in db.iterator(IteratorMode::Start) {
-        let (key, value) = row?;
-        if key.len() != size_of::<BlobId>() {
-            break;
-        }
-        if let Some(row) = decode(&value)
+    let (mut batch, mut copies) = (Batch::new(), 0);
+    db.scan(&[], &THROUGH, Caching::Fill, &mut |key, value| {
+        if let Some(row) = decode(value)
             && let Some(live) = left.get_mut(&row.place.segment)
         {
             live.count(&row.head, false);
-            batch.delete(key);
-            batch.put(segment_key(row.place.segment), live.encode());
+            batch.extend([(key.into(), None), (segment_key(row.place.segment), Some(live.encode()))]);
             copies += 1;
         }
-        if batch.len() >= AT_ONCE {
-            db.write_opt(std::mem::take(&mut batch), &ringmaster_rocks::unsynced())?;
-        }
-    }
-    gone.iter().for_each(|segment| batch.delete(segment_key(*segment)));
-    db.write_opt(batch, &ringmaster_rocks::unsynced())?;
+        if batch.len() >= records_per_write() { db.write(std::mem::take(&mut batch)) } else { Ok(()) }
+    })?;
+    batch.extend(gone.iter().map(|segment| (segment_key(*segment), None)));
+    db.write(batch)?;
     Ok(copies)
 }
 

@@ -1,0 +1,25 @@
+//! The configuration of a file server, apart from its monitoring.
+
+use std::path::PathBuf;
+
+use super::scrub::Scrubbing;
+use ringmaster_listener::Limits;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::join::SignedToken;
+
+/// As [`Options`](crate::Options), with a port in place of the sockets.
+#[derive(Clone)]
+pub struct Settings {
+    pub port: u16,
+    pub data_dir: PathBuf,
+    pub advertise: String,
+    pub zone: String,
+    pub machine: String,
+    pub directory: Vec<String>,
+    pub join_token: Option<SignedToken>,
+    pub clock: SharedClock,
+    pub capacity: Option<u64>,
+    pub pack_below: u64,
+    pub scrub: Scrubbing,
+    pub limits: Limits,
+}

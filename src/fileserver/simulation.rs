@@ -1,0 +1,73 @@
+//! The interface for the simulator (`src/simulation`): starting a file server, its hooks, and inspecting its disk.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+pub use super::hooks::{Bug, Erased, RarePath, SegmentUnlinked, Stored};
+pub use super::settings::Settings;
+pub use super::store::{Contents, CopyOnDisk, SegmentOnDisk};
+use super::store::{Room, Store};
+use super::{FileServer, launch};
+use ringmaster_listener::Socket;
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_types::{BlobId, CopyId};
+
+/// As [`start`](super::start), on a port of the calling simulated process and without monitoring.
+///
+/// # Errors
+/// As [`start`](super::start).
+pub async fn start(settings: Settings) -> anyhow::Result<FileServer> {
+    let socket = Socket::simulated(settings.port)?;
+    launch(settings, socket, None).await
+}
+
+/// The bytes and the number of the copies that a server believes it holds; `None` once it has ended.
+pub fn totals(server: &FileServer) -> Option<(u64, u64)> {
+    Some(server.store.upgrade()?.totals())
+}
+
+/// The copies in the files of a data directory; with `only`, those of one blob. It writes nothing and ignores the index, so a
+/// deleted copy reappears if the segment that recorded its deletion is gone.
+///
+/// # Errors
+/// When a directory cannot be listed.
+pub fn inspect(data_dir: &Path, only: Option<BlobId>) -> io::Result<Contents> {
+    Contents::read(data_dir, only).map_err(io::Error::other)
+}
+
+/// The copies that a file server would find if it started on a data directory.
+///
+/// Opening it does the recovery of a start, which writes, so use a private copy of the disk. It reports no events.
+#[derive(Debug)]
+pub struct Inspection(Arc<Store>);
+
+impl Inspection {
+    /// # Errors
+    /// When a file server could not start on `data_dir`.
+    pub fn open(data_dir: &Path) -> anyhow::Result<Self> {
+        let store = Store::open(data_dir, Room { capacity: None, pack_below: 0 }, SharedClock::system())?;
+        store.finish_recovery()?;
+        Ok(Self(store))
+    }
+
+    /// All copies, in the order of their blobs, without reading their bytes. `None` stands for an unreadable record.
+    ///
+    /// # Errors
+    /// When the disk cannot be read.
+    pub fn copies(&self) -> anyhow::Result<Vec<(BlobId, Option<CopyId>)>> {
+        let (listed, _) = self.0.list(None, usize::MAX)?;
+        Ok(listed.into_iter().map(|blob| (blob.blob_id, blob.record.map(|record| record.copy_id))).collect())
+    }
+
+    /// The copy of a blob, with its verified bytes.
+    ///
+    /// # Errors
+    /// When it is missing or damaged.
+    pub fn read(&self, blob_id: BlobId) -> anyhow::Result<(CopyId, Bytes)> {
+        let reader = self.0.read(blob_id)?;
+        Ok((reader.record().copy_id, reader.all()?))
+    }
+}

@@ -1,0 +1,79 @@
+//! Lists the packed copies from the segments alone, for the simulator's checks. It writes nothing.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use super::super::{CopyRecord, StoreError};
+use super::record::{HEAD, Kind};
+use super::segments::Segments;
+use ringmaster_types::{BlobId, CopyId};
+
+/// A copy as a file holds it.
+#[derive(Clone, Debug)]
+pub struct CopyOnDisk {
+    pub blob_id: BlobId,
+    /// `None` if its record is unreadable.
+    pub copy_id: Option<CopyId>,
+    pub size: u64,
+    pub path: PathBuf,
+    /// Its data in that file.
+    pub range: Range<u64>,
+    pub is_packed: bool,
+    /// Whether all checksums match.
+    pub is_intact: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct SegmentOnDisk {
+    pub number: u32,
+    pub path: PathBuf,
+    pub live_copies: u64,
+    pub is_newest: bool,
+}
+
+/// Replays the segments in `packs`; with `only`, the records of one blob.
+pub(in super::super) fn packed_copies(
+    packs: &Path,
+    only: Option<BlobId>,
+) -> Result<(Vec<CopyOnDisk>, Vec<SegmentOnDisk>), StoreError> {
+    let (mut copies, mut files) = (BTreeMap::<BlobId, CopyOnDisk>::new(), Vec::new());
+    for segments in Segments::all_in(packs)? {
+        let numbers = segments.numbers()?;
+        for &segment in &numbers {
+            let path = segments.path(segment);
+            // A segment that cannot be read holds no copies.
+            _ = segments.each::<StoreError>(segment, 0, false, |place, head, bytes| {
+                let CopyRecord { blob_id, copy_id, size, .. } = head.copy;
+                if only.is_some_and(|only| only != blob_id) {
+                    return Ok(());
+                }
+                let (copy_id, is_intact) = (Some(copy_id), crc32c::crc32c(bytes) == head.crc);
+                let earlier = copies.get(&blob_id);
+                if head.kind == Kind::Deleted {
+                    if earlier.is_some_and(|earlier| earlier.copy_id == copy_id) {
+                        copies.remove(&blob_id);
+                    }
+                } else if is_intact || earlier.is_none_or(|earlier| !earlier.is_intact) {
+                    let start = u64::from(place.offset) + HEAD as u64;
+                    let (path, range) = (path.clone(), start..start + size);
+                    copies.insert(
+                        blob_id,
+                        CopyOnDisk { blob_id, copy_id, size, path, range, is_packed: true, is_intact },
+                    );
+                }
+                Ok(())
+            });
+            files.push(SegmentOnDisk {
+                number: segment,
+                path,
+                live_copies: 0,
+                is_newest: numbers.last() == Some(&segment),
+            });
+        }
+    }
+    for file in &mut files {
+        file.live_copies = copies.values().filter(|copy| copy.path.as_os_str() == file.path).count() as u64;
+    }
+    Ok((copies.into_values().collect(), files))
+}
