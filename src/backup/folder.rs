@@ -3,7 +3,6 @@
 mod label;
 mod sweep;
 
-use std::fs::{self, File, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
@@ -13,7 +12,7 @@ pub use self::sweep::Swept;
 use super::index::Index;
 use super::sync_dir;
 use ringmaster_domain::BlobId;
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, File, TryLockError};
 
 /// Names in `tmp/`; the others there are of blobs.
 const INDEX: &str = "index";
@@ -51,10 +50,10 @@ impl Folder {
     /// When it is none, or old backups are just being removed.
     pub fn open(root: &Path) -> anyhow::Result<Self> {
         let folder = Self { root: root.to_owned(), _lock: None };
-        if !folder.label_path().is_file() || !folder.indexes().is_dir() {
+        if !fs::is_file(folder.label_path()) || !fs::is_dir(folder.indexes()) {
             bail!("{} is not a backup: it does not contain backup.json and indexes/", root.display());
         }
-        let lock = local::open_file(&root.join(READERS)).ok();
+        let lock = fs::open_file(&root.join(READERS)).ok();
         if let Some(lock) = &lock
             && matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock))
         {
@@ -65,7 +64,7 @@ impl Folder {
 
     /// Whether there is a backup, or the beginning of one.
     pub fn is_one(root: &Path) -> bool {
-        root.join("backup.json").exists() || root.join("indexes").is_dir()
+        fs::exists(root.join("backup.json")) || fs::is_dir(root.join("indexes"))
     }
 
     /// Opens a folder to write into, or makes it, readable by its owner alone: it holds everybody's files. What a broken
@@ -80,7 +79,7 @@ impl Folder {
                 for entry in entries {
                     let entry = entry.with_context(cannot)?;
                     let name = entry.file_name();
-                    let of_the_disk = name == "lost+found" && entry.file_type().is_ok_and(|kind| kind.is_dir());
+                    let of_the_disk = name == "lost+found" && entry.is_dir().unwrap_or(false);
                     if !of_the_disk && !NAMES.iter().any(|ours| name == *ours) {
                         bail!(
                             "{} contains files that are not backups ({}): specify an empty or new folder",
@@ -91,14 +90,14 @@ impl Folder {
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                if root.is_symlink() {
+                if fs::symlink_metadata(root).is_ok_and(|found| found.is_symlink()) {
                     bail!("{} is a broken symbolic link: remove it, or create its target folder", root.display());
                 }
             }
             Err(error) => return Err(error).with_context(cannot),
         }
         for dir in [root.to_owned(), root.join("indexes"), root.join("blobs"), root.join("tmp")] {
-            local::make_folders(&dir, PRIVATE).with_context(cannot)?;
+            fs::make_folders(&dir, PRIVATE).with_context(cannot)?;
         }
         let lock = private(&root.join(LOCK))?;
         match lock.try_lock() {
@@ -159,7 +158,7 @@ impl Folder {
     pub fn land_blob(&self, temporary: &Path, blob: BlobId) -> anyhow::Result<()> {
         let path = self.blob_path(blob);
         let dir = path.parent().expect("a blob is in a folder");
-        local::make_folders(dir, PRIVATE)
+        fs::make_folders(dir, PRIVATE)
             .and_then(|()| fs::rename(temporary, &path))
             .with_context(|| format!("cannot write {}", path.display()))
     }
@@ -194,7 +193,7 @@ impl Folder {
         sync_dir(&self.blobs())?;
         let name = index_name(applied_index);
         let path = self.indexes().join(&name);
-        if path.exists() {
+        if fs::exists(&path) {
             let new = Index::open(temporary)?;
             if !Index::open(&path).and_then(|old| old.has_rows_of(&new)).unwrap_or(false) {
                 let aside = self.indexes().join(format!("{name}.replaced-{}", new.sha256));
@@ -239,7 +238,7 @@ impl Folder {
         let known = match read_text(&path) {
             Ok(text) => {
                 let named = self.indexes().join(text.trim_end_matches('\n'));
-                named.extension().is_some_and(|extension| extension == "idx") && named.is_file()
+                named.extension().is_some_and(|extension| extension == "idx") && fs::is_file(&named)
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => older == 0,
             Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
@@ -277,7 +276,7 @@ impl Folder {
             let entry = entry.with_context(cannot)?;
             let name = entry.file_name();
             let ours = name.len() == 2 && name.as_encoded_bytes().iter().all(u8::is_ascii_hexdigit);
-            if ours && entry.path().is_dir() {
+            if ours && fs::is_dir(entry.path()) {
                 found.push(entry.path());
             }
         }
@@ -287,7 +286,7 @@ impl Folder {
     fn write_whole(&self, path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
         let temporary = self.temporary(WHOLE);
         let write = || -> io::Result<()> {
-            let mut file = local::create_private(&temporary)?;
+            let mut file = fs::create_private(&temporary)?;
             file.write_all(bytes)?;
             file.sync_all()?;
             fs::rename(&temporary, path)
@@ -320,11 +319,11 @@ pub(super) fn log_entry(index: &Path) -> Option<u64> {
 
 /// A file to be locked.
 fn private(path: &Path) -> anyhow::Result<File> {
-    local::open_private(path).with_context(|| format!("cannot write {}", path.display()))
+    fs::open_private(path).with_context(|| format!("cannot write {}", path.display()))
 }
 
 fn read_text(path: &Path) -> io::Result<String> {
     let mut text = String::new();
-    local::open_file(path)?.read_to_string(&mut text)?;
+    fs::open_file(path)?.read_to_string(&mut text)?;
     Ok(text)
 }

@@ -6,9 +6,7 @@
 //! as much disk again, and `check` asks mostly for rows that are near one another.
 
 use std::collections::VecDeque;
-use std::fs::File;
 use std::io::BufReader;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -20,7 +18,7 @@ use ringmaster_domain::restored::{self, BackedUp, Piece};
 use ringmaster_domain::rows::{Extent, FileVersion};
 use ringmaster_domain::store::Row;
 use ringmaster_domain::{ContentId, Fault, FileId, ReadStore, Scope, Sha256, Table};
-use ringmaster_platform::local;
+use ringmaster_platform::fs::{self, File};
 
 /// Blocks that are kept: 16 MiB.
 const KEPT: usize = 256;
@@ -50,7 +48,7 @@ impl Index {
     /// # Errors
     /// When it cannot be read, or is not what was written. The message names the file and says what to do.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
-        let file = local::open_file(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let file = fs::open_file(path).with_context(|| format!("cannot read {}", path.display()))?;
         let index = Self::read(path, file)?;
         if !ringmaster_legacy::has_old_rows(&index)? {
             return Ok(index);
@@ -59,7 +57,7 @@ impl Index {
             format!("cannot convert {}, an intact index of release 279eb89, in the temporary folder", path.display())
         })?;
         // A restore identifies the backup by the digest of the stored file.
-        Ok(Self { sha256: index.sha256, ..Self::read(path, converted)? })
+        Ok(Self { sha256: index.sha256, ..Self::read(path, converted.into())? })
     }
 
     fn read(path: &Path, file: File) -> anyhow::Result<Self> {

@@ -32,6 +32,8 @@ pub use walk::{NamedContent, NamedExtent, contents, extents};
 
 use anyhow::Context;
 
+use ringmaster_platform::fs::File;
+
 /// What to do about a damaged backup: said wherever one is found.
 pub const ADVICE: &str = "if the cluster is still running, back up again with `ringmaster backup --check` (if the \
     file is an index, move it aside first). Otherwise restore from another copy of this folder, restore an older \
@@ -42,8 +44,8 @@ fn damaged(file: &std::path::Path, what: impl std::fmt::Display) -> anyhow::Erro
 }
 
 /// Makes the names in a directory durable.
+#[track_caller]
 fn sync_dir(dir: &std::path::Path) -> anyhow::Result<()> {
-    std::fs::File::open(dir)
-        .and_then(|file| file.sync_all())
-        .with_context(|| format!("cannot sync the directory {}", dir.display()))
+    let cannot = || format!("cannot sync the directory {}", dir.display());
+    File::open(dir).with_context(cannot)?.sync_all().with_context(cannot)
 }

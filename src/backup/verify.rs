@@ -13,8 +13,8 @@ use super::folder::{Folder, log_entry};
 use super::index::Index;
 use ringmaster_domain::check::Violation;
 use ringmaster_domain::{BlobId, ContentId, FileId, Sha256, check, query};
+use ringmaster_platform::fs;
 use ringmaster_platform::hashing::Hasher;
-use ringmaster_platform::local;
 
 /// Ids of blobs that are known to be right: beyond so many a blob that several indexes name is read again.
 const REMEMBERED: usize = 4_000_000;
@@ -177,7 +177,7 @@ pub fn file_sha256(path: &Path) -> io::Result<(u64, Sha256)> {
 }
 
 fn sum(path: &Path, seen: &Seen) -> io::Result<(u64, Sha256)> {
-    let mut file = local::open_file(path)?;
+    let mut file = fs::open_file(path)?;
     let (mut hash, mut size) = (Hasher::new(), 0);
     let mut buffer = vec![0; 256 * 1024];
     loop {

@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 use super::index::Index;
 use ringmaster_domain::rows::Extent;
 use ringmaster_domain::{BlobId, ContentId, Sha256, Table, restored};
+use ringmaster_platform::task;
 
 /// An extent as an index has it.
 #[derive(Clone, Debug)]
@@ -52,7 +53,7 @@ fn walk<T: Send + 'static>(
     walk: impl FnOnce(&dyn Fn(T) -> anyhow::Result<()>) -> anyhow::Result<()> + Send + 'static,
 ) -> mpsc::Receiver<anyhow::Result<T>> {
     let (sender, receiver) = mpsc::channel(ahead);
-    tokio::task::spawn_blocking(move || {
+    task::spawn_blocking(move || {
         let give = |found| sender.blocking_send(Ok(found)).map_err(|_| anyhow::anyhow!("the reader has stopped"));
         if let Err(error) = walk(&give) {
             // Whoever has gone has no use for it.

@@ -7,6 +7,7 @@ use super::{Folder, read_text};
 use crate::damaged;
 use crate::format::Head;
 use crate::index::Index;
+use ringmaster_platform::fs;
 
 /// The format of a folder of index-only backups. A folder of full backups names no format.
 const INDEX_ONLY_FORMAT: u32 = 2;
@@ -42,7 +43,7 @@ impl Folder {
     /// The kinds do not share a folder, so that frequent index-only backups never displace the full ones.
     fn claim_for(&self, head: &Head, index_only: bool) -> anyhow::Result<()> {
         let (path, root) = (self.label_path(), self.root.display());
-        if path.exists() {
+        if fs::exists(&path) {
             self.belongs(head)?;
             let kind = if index_only { "full" } else { "index-only" };
             ensure!(self.is_index_only()? == index_only, "{root} holds {kind} backups: use one folder for each kind");

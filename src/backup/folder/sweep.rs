@@ -1,7 +1,6 @@
 //! Removes old backups, and the blobs that only they name.
 
 use std::collections::HashSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -11,6 +10,7 @@ use super::{Fetched, Folder, READERS, index_name, log_entry, private};
 use crate::index::Index;
 use crate::sync_dir;
 use ringmaster_domain::BlobId;
+use ringmaster_platform::fs;
 
 /// Ids of blobs that a sweep holds in memory at once: 64 MiB or so.
 const SWEPT_AT_ONCE: u64 = 2_000_000;

@@ -89,6 +89,10 @@ impl Metadata {
         self.modified.0
     }
 
+    pub fn mtime_nsec(&self) -> i64 {
+        self.modified.1
+    }
+
     pub fn ctime(&self) -> i64 {
         self.changed.0
     }

@@ -1,0 +1,187 @@
+//! The durability of a file's data: what reads see, what is on the medium, and the writes in between.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use fastrand::Rng;
+
+use super::content::{Content, PAGE_BYTES, blocks};
+
+/// The unit that a disk writes atomically.
+pub(super) const SECTOR_BYTES: u64 = 512;
+
+/// Which of the unsynced changes reach the medium before the power fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Survivors {
+    None,
+    All,
+    /// The changes up to some moment, separately for each file and for the names.
+    Prefix,
+    Subset,
+}
+
+impl Survivors {
+    pub(super) fn choose(random: &mut Rng) -> Self {
+        [Self::None, Self::None, Self::All, Self::Prefix, Self::Subset, Self::Subset][random.usize(..6)]
+    }
+}
+
+#[derive(Clone)]
+enum Change {
+    Write { offset: u64, bytes: Arc<[u8]> },
+    SetLen(u64),
+}
+
+impl Change {
+    fn apply(&self, content: &mut Content) {
+        match self {
+            Self::Write { offset, bytes } => content.write(bytes, *offset),
+            Self::SetLen(len) => content.set_len(*len),
+        }
+    }
+}
+
+#[derive(Clone, Default)]
+pub(super) struct File {
+    cached: Content,
+    durable: Content,
+    unsynced: Vec<Change>,
+    /// A sync has failed, so `cached` has bytes that no later sync writes.
+    has_forgotten_writes: bool,
+    /// The end of the space reserved by `fallocate`.
+    preallocated: u64,
+}
+
+impl File {
+    pub(super) fn len(&self) -> u64 {
+        self.cached.len()
+    }
+
+    /// The space that the file takes. Holes count too.
+    pub(super) fn allocated(&self) -> u64 {
+        self.len().max(self.preallocated).next_multiple_of(PAGE_BYTES)
+    }
+
+    pub(super) fn is_durable(&self) -> bool {
+        self.unsynced.is_empty() && !self.has_forgotten_writes
+    }
+
+    pub(super) fn read(&self, buffer: &mut [u8], offset: u64) -> usize {
+        self.cached.read(buffer, offset)
+    }
+
+    pub(super) fn write(&mut self, bytes: &[u8], offset: u64) {
+        self.cached.write(bytes, offset);
+        self.unsynced.push(Change::Write { offset, bytes: bytes.into() });
+    }
+
+    pub(super) fn set_len(&mut self, len: u64) {
+        if len <= self.len() {
+            self.preallocated = 0;
+        }
+        if len != self.len() {
+            self.cached.set_len(len);
+            self.unsynced.push(Change::SetLen(len));
+        }
+    }
+
+    pub(super) fn preallocate(&mut self, end: u64) {
+        self.preallocated = self.preallocated.max(end);
+    }
+
+    pub(super) fn sync(&mut self) {
+        self.durable = if self.has_forgotten_writes { self.written_back() } else { self.cached.clone() };
+        self.unsynced.clear();
+    }
+
+    /// As Linux does after a failed write-back: the dirty pages become clean, whether or not they reached the medium.
+    pub(super) fn fail_sync(&mut self, random: &mut Rng) {
+        if !self.unsynced.is_empty() {
+            let truncations = self.unsynced.iter().filter(|change| matches!(change, Change::SetLen(_)));
+            let lengths = truncations.cloned().chain([Change::SetLen(self.len())]).collect();
+            self.write_back(Survivors::choose(random), random);
+            self.unsynced = lengths;
+            self.has_forgotten_writes = true;
+        }
+    }
+
+    /// Drops the clean pages, so that reads show what a failed sync has lost.
+    pub(super) fn evict(&mut self) {
+        if std::mem::take(&mut self.has_forgotten_writes) {
+            self.cached = self.written_back();
+        }
+    }
+
+    pub(super) fn cut_power(&mut self, survivors: Survivors, random: &mut Rng) {
+        self.write_back(survivors, random);
+        self.cached = self.durable.clone();
+        self.has_forgotten_writes = false;
+    }
+
+    /// Inverts bits on the medium and in the cache.
+    pub(super) fn corrupt(&mut self, offset: u64, mask: u8) {
+        for content in [&mut self.cached, &mut self.durable] {
+            let mut byte = [0];
+            if content.read(&mut byte, offset) == 1 {
+                content.write(&[byte[0] ^ mask], offset);
+            }
+        }
+    }
+
+    fn written_back(&self) -> Content {
+        let mut content = self.durable.clone();
+        self.unsynced.iter().for_each(|change| change.apply(&mut content));
+        content
+    }
+
+    fn write_back(&mut self, survivors: Survivors, random: &mut Rng) {
+        let changes = std::mem::take(&mut self.unsynced);
+        match survivors {
+            Survivors::None => {}
+            Survivors::All => changes.iter().for_each(|change| change.apply(&mut self.durable)),
+            Survivors::Prefix => apply_prefix(&changes, &mut self.durable, random),
+            Survivors::Subset => apply_subset(&changes, &mut self.durable, random),
+        }
+    }
+}
+
+/// The last write of the prefix may be torn between two sectors.
+fn apply_prefix(changes: &[Change], content: &mut Content, random: &mut Rng) {
+    let (complete, rest) = changes.split_at(random.usize(..=changes.len()));
+    complete.iter().for_each(|change| change.apply(content));
+    if let Some(Change::Write { offset, bytes }) = rest.first() {
+        let end = (offset + random.u64(..=bytes.len() as u64)) / SECTOR_BYTES * SECTOR_BYTES;
+        if end > *offset {
+            content.write(&bytes[..(end - offset) as usize], *offset);
+        }
+    }
+}
+
+/// Each sector stays as it was at some moment of its own, and the length is independent of the sectors. Nothing that was
+/// written after a lost truncation survives.
+fn apply_subset(changes: &[Change], content: &mut Content, random: &mut Rng) {
+    let loss = [0.05, 0.3, 0.7][random.usize(..3)];
+    let mut is_frozen: BTreeMap<u64, bool> = BTreeMap::new();
+    let (mut shortest, mut longest) = (content.len(), content.len());
+    for change in changes {
+        match change {
+            Change::SetLen(len) if *len >= longest => longest = *len,
+            Change::SetLen(_) if random.f64() < loss => break,
+            Change::SetLen(len) => {
+                content.set_len(*len);
+                (shortest, longest) = (shortest.min(*len), *len);
+            }
+            Change::Write { offset, bytes } => {
+                for (sector, _, part) in blocks(*offset, bytes.len(), SECTOR_BYTES) {
+                    let is_frozen = is_frozen.entry(sector).or_default();
+                    *is_frozen |= random.f64() < loss;
+                    if !*is_frozen {
+                        content.write(&bytes[part.clone()], offset + part.start as u64);
+                    }
+                }
+                longest = longest.max(offset + bytes.len() as u64);
+            }
+        }
+    }
+    content.set_len(if random.bool() { longest } else { random.u64(shortest..=longest) });
+}

@@ -1,0 +1,133 @@
+//! The steps of `ringmaster restore`, into a new cluster without faults.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use fastrand::Rng;
+
+use super::take::FOLDER;
+use crate::cluster::{Cluster, happens_within};
+use crate::disk::Disk;
+use crate::scenario::{Scenario, one_of};
+use ringmaster_backup::{Folder, Index};
+use ringmaster_client::{Directory as Client, Limits, Source, restored_row};
+use ringmaster_domain::restored::{self, Piece};
+use ringmaster_domain::{ContentId, Sha256, Table, TokenId, query};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::fs;
+use ringmaster_protocol::join::JoinToken;
+use ringmaster_protocol::restore::{Done, Row, Rows};
+use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
+
+/// The order of the command. Access keys are left out, as they are without `--old-secret-file`.
+const TABLES: [Table; 11] = [
+    Table::Meta,
+    Table::Policy,
+    Table::Entries,
+    Table::Users,
+    Table::Versions,
+    Table::Trash,
+    Table::Usage,
+    Table::Retention,
+    Table::Properties,
+    Table::Groups,
+    Table::Grants,
+];
+
+/// Everything that a restore sends.
+struct Backup {
+    digest: Sha256,
+    taken_at: u64,
+    /// Each with its row and its bytes.
+    contents: Vec<(ContentId, Vec<u8>, Vec<u8>)>,
+    rows: Vec<Row>,
+    done: Done,
+}
+
+/// Restores the newest backup on `disk`, and logs the administrator in.
+pub(super) async fn restore(old: &Scenario, disk: &Disk, random: &mut Rng) -> anyhow::Result<Arc<Cluster>> {
+    let backup = disk.inspect(read)?;
+    let scenario = Scenario { nodes: one_of(random, [1, 1, 3]), has_faults: false, ..old.clone() };
+    let cluster = Cluster::form(scenario, random.fork());
+    let ca = CertificateAuthority::new(&cluster.secret)?;
+    for _ in 0..old.storage.copies {
+        let token =
+            JoinToken { authority: ca.public(), id: TokenId(random.u128(..)), ends_ms: u64::MAX / 2, replaces: None };
+        cluster.new_server(token.sign(&cluster.secret)).start();
+    }
+    let are_admitted = || cluster.servers().iter().all(|server| server.id().is_some());
+    ensure!(happens_within(Duration::from_secs(30), are_admitted).await, "the new file servers are not admitted");
+
+    let urls = cluster.nodes().iter().map(|node| node.member().peer.as_str().parse().expect("a URL")).collect();
+    let rows_at_once = random.usize(3..=50);
+    let sending = async move {
+        let credentials = Credentials::issued(&ca, Identity::Operator, &SharedClock::system())?;
+        send(&Client::of_member(urls, credentials, Limits::default())?, backup, rows_at_once).await
+    };
+    cluster.admin.run(sending).await.context("the command has panicked")??;
+    cluster.log_in().await.context("cannot log in with the restored password")?;
+    Ok(cluster)
+}
+
+async fn send(client: &Client, backup: Backup, rows_at_once: usize) -> anyhow::Result<()> {
+    let Backup { digest, taken_at, contents, rows, done } = backup;
+    for (content_id, row, bytes) in contents {
+        client
+            .restore_content(&digest, content_id, &row, Source::bytes(bytes))
+            .await
+            .context("cannot send a content")?;
+    }
+    for rows in rows.chunks(rows_at_once) {
+        let rows = Rows { backup: digest.to_string(), rows: rows.to_vec(), taken_at };
+        client.restore_rows(&rows).await.context("cannot send rows")?;
+    }
+    client.restore_done(&done).await.context("cannot finish the restore")
+}
+
+fn read() -> anyhow::Result<Backup> {
+    let folder = Folder::open(Path::new(FOLDER))?;
+    let index = Index::open(&folder.latest()?)?;
+    let mut contents = Vec::new();
+    index.each(Table::Contents, |key, value| {
+        if let Some((content_id, blobs)) = restored::blobs(&index, key, value)? {
+            let parts = blobs.into_iter().map(|blob| fs::read(folder.blob_path(blob)));
+            contents.push((content_id, value.to_vec(), parts.collect::<Result<Vec<_>, _>>()?.concat()));
+        }
+        Ok(())
+    })?;
+    let mut done = Done {
+        backup: index.sha256.to_string(),
+        contents: contents.len() as u64,
+        entries: 0,
+        users: 0,
+        grants: 0,
+        versions: 0,
+        trash: 0,
+        retentions: 0,
+        properties: 0,
+        keys: 0,
+        groups: 0,
+    };
+    let mut rows = Vec::new();
+    for table in TABLES {
+        index.each(table, |key, value| {
+            match restored::piece(table, key, value)? {
+                Piece::Content(..) | Piece::Left => return Ok(()),
+                Piece::Entry(_) => done.entries += 1,
+                Piece::User(_) => done.users += 1,
+                Piece::Group(..) => done.groups += 1,
+                Piece::Grant(..) => done.grants += 1,
+                Piece::Version(..) => done.versions += 1,
+                Piece::Trash(..) => done.trash += 1,
+                Piece::Retention(..) => done.retentions += 1,
+                Piece::Property(..) => done.properties += 1,
+                _ => {}
+            }
+            rows.push(restored_row(table.name(), key, value));
+            Ok(())
+        })?;
+    }
+    Ok(Backup { digest: index.sha256, taken_at: query::cluster_time(&index)?.0, contents, rows, done })
+}
