@@ -1,0 +1,127 @@
+//! The guarantees that a run has given up, because a fault went beyond what the cluster survives.
+//!
+//! The faults write here before they act, and the history and the checks read. Everything that is not listed still holds.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use crate::machine::lock;
+use crate::world;
+use ringmaster_types::BlobId;
+
+/// The index goes back to a state that has every change acknowledged before `since`, and a prefix of the later ones.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rewind {
+    pub since: Duration,
+    /// When the last node of the old timeline stopped. Operations that begin later see only the new timeline.
+    pub until: Option<Duration>,
+}
+
+#[derive(Default)]
+pub(crate) struct Excuses(Mutex<Declared>);
+
+#[derive(Default)]
+struct Declared {
+    has_faults: bool,
+    has_disk_faults: bool,
+    rewinds: Vec<Rewind>,
+    is_rewind_accepted: bool,
+    /// By the name of the machine: when rows were removed from its node, and when it was seen to be rebuilt.
+    divergences: BTreeMap<String, (Duration, Option<Duration>)>,
+    unreadable: BTreeSet<BlobId>,
+    lost: BTreeSet<BlobId>,
+}
+
+impl Excuses {
+    /// Whether any fault or disruptive administration has begun.
+    pub(crate) fn has_faults(&self) -> bool {
+        lock(&self.0).has_faults
+    }
+
+    /// Whether a disk has failed, filled up or lost data.
+    pub(crate) fn has_disk_faults(&self) -> bool {
+        lock(&self.0).has_disk_faults
+    }
+
+    /// A run has at most one.
+    pub(crate) fn rewinds(&self) -> Vec<Rewind> {
+        lock(&self.0).rewinds.clone()
+    }
+
+    /// Whether the operator has asked to leave the safe mode that followed the rewind.
+    pub(crate) fn rewind_accepted(&self) -> bool {
+        lock(&self.0).is_rewind_accepted
+    }
+
+    /// When rows were removed from the node on this machine. It may give wrong responses until it is rebuilt.
+    pub(crate) fn diverged(&self, machine: &str) -> Option<Duration> {
+        lock(&self.0).divergences.get(machine).map(|(since, _)| *since)
+    }
+
+    /// When rows were removed from any node. A run does so at most once.
+    pub(crate) fn divergence(&self) -> Option<Duration> {
+        lock(&self.0).divergences.values().next().map(|(since, _)| *since)
+    }
+
+    /// From when that node's responses are right again.
+    pub(crate) fn divergence_ended(&self) -> Option<Duration> {
+        lock(&self.0).divergences.values().next().and_then(|(_, until)| *until)
+    }
+
+    /// Whether all copies of the blob are hidden or damaged now. A read may fail, but not return wrong bytes.
+    pub(crate) fn may_be_unreadable(&self, blob: BlobId) -> bool {
+        lock(&self.0).unreadable.contains(&blob) || self.is_lost(blob)
+    }
+
+    pub(crate) fn has_unreadable_blobs(&self) -> bool {
+        let declared = lock(&self.0);
+        !declared.unreadable.is_empty() || !declared.lost.is_empty()
+    }
+
+    /// Whether no copy of the blob will come back.
+    pub(crate) fn is_lost(&self, blob: BlobId) -> bool {
+        lock(&self.0).lost.contains(&blob)
+    }
+
+    pub(crate) fn begin_faults(&self) {
+        lock(&self.0).has_faults = true;
+    }
+
+    pub(crate) fn begin_disk_faults(&self) {
+        lock(&self.0).has_disk_faults = true;
+    }
+
+    pub(crate) fn begin_rewind(&self, since: Duration) {
+        lock(&self.0).rewinds.push(Rewind { since, until: None });
+    }
+
+    pub(crate) fn end_old_timeline(&self) {
+        lock(&self.0).rewinds.iter_mut().for_each(|rewind| rewind.until = Some(world::now()));
+    }
+
+    pub(crate) fn accept_rewind(&self) {
+        let mut declared = lock(&self.0);
+        declared.is_rewind_accepted = declared.rewinds.iter().any(|rewind| rewind.until.is_some());
+    }
+
+    pub(crate) fn begin_divergence(&self, machine: &str) {
+        lock(&self.0).divergences.insert(machine.to_owned(), (world::now(), None));
+    }
+
+    pub(crate) fn end_divergence(&self) {
+        lock(&self.0).divergences.values_mut().for_each(|(_, until)| *until = until.or(Some(world::now())));
+    }
+
+    pub(crate) fn make_unreadable(&self, blobs: &[BlobId]) {
+        lock(&self.0).unreadable.extend(blobs);
+    }
+
+    pub(crate) fn make_readable(&self, blobs: &[BlobId]) {
+        lock(&self.0).unreadable.retain(|blob| !blobs.contains(blob));
+    }
+
+    pub(crate) fn lose(&self, blobs: &[BlobId]) {
+        lock(&self.0).lost.extend(blobs);
+    }
+}

@@ -1,0 +1,100 @@
+//! A server program on its machine, as a service manager sees it: started, asked to stop, or exited with a reason.
+
+use std::sync::{Arc, Mutex};
+
+use tokio_util::sync::CancellationToken;
+
+use crate::machine::{Machine, Process, lock};
+
+/// `T` is the handle of the running server.
+pub(crate) struct Program<T> {
+    pub machine: Arc<Machine>,
+    current: Mutex<Arc<Instance<T>>>,
+    /// The latest process, until its end has been examined.
+    unexamined: Mutex<Option<Arc<Process>>>,
+}
+
+/// One process of the program.
+pub(super) struct Instance<T> {
+    /// Set while the server is up.
+    pub server: Mutex<Option<T>>,
+    /// As `SIGTERM`.
+    pub terminate: CancellationToken,
+    error: Mutex<Option<String>>,
+}
+
+impl<T> Instance<T> {
+    fn new() -> Arc<Self> {
+        Arc::new(Self { server: Mutex::new(None), terminate: CancellationToken::new(), error: Mutex::new(None) })
+    }
+}
+
+/// Drops the server when its process ends, within that process.
+struct Owner<T>(Arc<Instance<T>>);
+
+impl<T> Drop for Owner<T> {
+    fn drop(&mut self) {
+        let server = lock(&self.0.server).take();
+        drop(server);
+    }
+}
+
+impl<T: Send + 'static> Program<T> {
+    pub(super) fn new(machine: Arc<Machine>) -> Self {
+        Self { machine, current: Mutex::new(Instance::new()), unexamined: Mutex::default() }
+    }
+
+    /// Starts a process that runs `main` and then exits. A process that is still running is killed.
+    pub(super) fn launch<F>(&self, main: impl FnOnce(Arc<Instance<T>>) -> F)
+    where
+        F: Future<Output = anyhow::Result<()>> + Send + 'static,
+    {
+        note!(self.machine.name, "starts");
+        let instance = Instance::new();
+        *lock(&self.current) = Arc::clone(&instance);
+        let (main, owner, machine) = (main(Arc::clone(&instance)), Owner(instance), Arc::clone(&self.machine));
+        let process = self.machine.launch();
+        let own = Arc::clone(&process);
+        *lock(&self.unexamined) = Some(Arc::clone(&process));
+        process.spawn(async move {
+            let result = main.await;
+            if own.has_ended() {
+                return;
+            }
+            match result {
+                Ok(()) => note!(machine.name, "has stopped"),
+                Err(error) => {
+                    note!(machine.name, "exits: {error:#}");
+                    *lock(&owner.0.error) = Some(format!("{error:#}"));
+                }
+            }
+            machine.kill();
+        });
+    }
+
+    /// Whether a process exists. It may be paused, or still starting.
+    pub(crate) fn is_running(&self) -> bool {
+        self.machine.process().is_some()
+    }
+
+    /// Why the latest process exited by itself, if it did. Only the first call after the exit returns the reason.
+    pub(super) fn take_failure(&self) -> Option<String> {
+        let process = lock(&self.unexamined).take_if(|process| process.has_ended())?;
+        let error = lock(&lock(&self.current).error).take();
+        error.or_else(|| process.has_exited().then(|| "it exited at once; its log has the reason".to_owned()))
+    }
+
+    /// Looks at the server if it is up, even while it is paused. Nothing that owns its files may be kept afterwards.
+    pub(crate) fn inspect<R>(&self, look: impl FnOnce(&T) -> R) -> Option<R> {
+        let instance = Arc::clone(&lock(&self.current));
+        self.machine.process()?.within(|| lock(&instance.server).as_ref().map(look))
+    }
+
+    /// Asks the process to stop, and waits until it has ended.
+    pub(crate) async fn terminate(&self) {
+        let Some(process) = self.machine.process() else { return };
+        note!(self.machine.name, "is asked to stop");
+        lock(&self.current).terminate.cancel();
+        process.ended().await;
+    }
+}

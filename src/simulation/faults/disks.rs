@@ -1,0 +1,90 @@
+//! Disks that are slow, failing or full for a while, and keep their data.
+
+use std::path::{Path, PathBuf};
+
+use fastrand::Rng;
+use futures_util::future::join_all;
+
+use super::Faults;
+use super::mix::Kind;
+use crate::cluster::{DATA_DIR, Member, RESERVE_BYTES};
+use crate::disk::Errors;
+use crate::machine::Latency;
+use crate::scenario::one_of;
+
+impl Faults {
+    pub(super) async fn slow_down_disk(&self, member: &Member, random: &mut Rng) -> Option<()> {
+        let latency =
+            Latency { fraction: one_of(random, [0.1, 1.0, 1.0]), most_ms: one_of(random, [30, 200, 600, 2000]) };
+        self.begin(Kind::SlowDisk.name(), format_args!("{} {latency:?}", member.machine().name));
+        member.machine().set_latency(latency);
+        match random.bool() {
+            true => self.endure(random).await,
+            false => self.wait(self.cluster.scenario.duration / 2).await,
+        }
+        member.machine().set_latency(self.usual.1);
+        Some(())
+    }
+
+    pub(super) async fn fail_disk(&self, member: &Member, random: &mut Rng) -> Option<()> {
+        let folders = match member {
+            Member::Node(_) => ["raft", "state", "snapshots"],
+            Member::Server(_) => ["blobs", "packs", "packs/index"],
+        };
+        let under = if random.bool() { PathBuf::new() } else { Path::new(DATA_DIR).join(one_of(random, folders)) };
+        let [lookup, read, write, sync] = [(); 4].map(|()| one_of(random, [0.0, 0.0, 0.0, 0.03, 0.3, 1.0]));
+        let (errors, is_read_only) = match random.u32(..8) {
+            0 => (Errors::default(), true),
+            _ => (Errors { lookup, read, write, sync, under }, false),
+        };
+        self.claim_disk(member)?;
+        let (name, disk) = (&member.machine().name, &member.machine().disk);
+        self.begin(Kind::DiskErrors.name(), format_args!("{name} {errors:?}, read-only: {is_read_only}"));
+        disk.set_errors(errors);
+        disk.set_read_only(is_read_only);
+        self.endure(random).await;
+        self.release_disk(member);
+        Some(())
+    }
+
+    pub(super) async fn fill_disk(&self, member: &Member, random: &mut Rng) -> Option<()> {
+        let free_bytes = one_of(random, [0, 0, 4 << 10, 32 << 10, RESERVE_BYTES / 2]);
+        self.claim_disk(member)?;
+        self.begin(Kind::FullDisk.name(), format_args!("{} has {free_bytes} bytes left", member.machine().name));
+        member.machine().disk.set_free_bytes(Some(free_bytes));
+        self.endure(random).await;
+        self.release_disk(member);
+        Some(())
+    }
+
+    /// Takes all nodes below `storage.reserve`, where the leader accepts only deletions.
+    pub(super) async fn fill_directory(&self, random: &mut Rng) -> Option<()> {
+        let nodes = self.cluster.nodes();
+        let members: Vec<_> = nodes.iter().map(Member::from).filter(|node| self.claim_disk(node).is_some()).collect();
+        self.begin(Kind::FullDirectory.name(), format_args!("{} nodes", members.len()));
+        let shortages = members.iter().map(|member| {
+            member.machine().disk.set_free_bytes(Some(RESERVE_BYTES / 2));
+            let time = crate::world::millis(random, 1000..=4000);
+            async move {
+                self.wait(time).await;
+                self.release_disk(member);
+            }
+        });
+        join_all(shortages.collect::<Vec<_>>()).await;
+        Some(())
+    }
+
+    /// `None` if the disk has another fault.
+    pub(super) fn claim_disk(&self, member: &Member) -> Option<()> {
+        self.supervisor.begin_disk_fault(member).then(|| self.cluster.excuses.begin_disk_faults())
+    }
+
+    pub(super) fn release_disk(&self, member: &Member) {
+        note!(member.machine().name, "has a working disk again");
+        let disk = &member.machine().disk;
+        disk.set_errors(Errors::default());
+        disk.set_read_only(false);
+        disk.set_free_bytes(None);
+        self.supervisor.end_disk_fault(member);
+    }
+}

@@ -1,0 +1,232 @@
+//! The fault injector. Each seed selects a mix of faults, and some also a [`Disaster`](crate::scenario::Disaster).
+//!
+//! A fault is a future that does its damage, waits, and undoes what can be undone. What cannot be undone becomes an
+//! [`Incident`] for the operator. Ordinary faults stay within `docs/use/guarantees.md`; a disaster first declares which
+//! guarantees it breaks, in the cluster's excuses. Start with [`Faults::run`].
+
+mod aim;
+mod copies;
+mod disasters;
+mod disks;
+mod incident;
+mod links;
+mod mix;
+mod nodes;
+mod processes;
+mod supervisor;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use fastrand::Rng;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::sync::RwLock;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::aim::reached;
+pub(crate) use self::incident::{Calm, DirectoryPermit, Incident};
+pub(crate) use self::mix::EXPECTED;
+use self::mix::{Kind, Mix};
+pub(crate) use self::supervisor::Supervisor;
+use crate::cluster::{Cluster, Member};
+use crate::machine::{Latency, Machine, lock};
+use crate::network::Conditions;
+use crate::scenario::one_of;
+use crate::world::{self, Group, millis};
+
+pub(crate) struct Faults {
+    pub supervisor: Supervisor,
+    cluster: Arc<Cluster>,
+    stop: CancellationToken,
+    /// Taken when the faults have stopped, which tells the operator that no incident follows.
+    incidents: Mutex<Option<UnboundedSender<Incident>>>,
+    directory: Arc<tokio::sync::Mutex<()>>,
+    /// Each ordinary fault holds a read guard.
+    calm: Arc<RwLock<()>>,
+    /// Held by a fault that keeps files of a file server aside or intends to roll its disk back.
+    files: tokio::sync::Mutex<()>,
+    /// How many faults block each direction of a link.
+    blocked: Mutex<BTreeMap<(IpAddr, IpAddr), u32>>,
+    /// The member that was last restarted or worked on, which makes it a likely target.
+    focus: Mutex<Option<Member>>,
+    /// The network and the disks between faults.
+    usual: (Conditions, Latency),
+}
+
+impl Faults {
+    pub(crate) fn new(
+        cluster: &Arc<Cluster>,
+        stop: &CancellationToken,
+        incidents: UnboundedSender<Incident>,
+        mut random: Rng,
+    ) -> Self {
+        let latency =
+            Latency { fraction: one_of(&mut random, [0.0, 0.1, 0.5, 1.0]), most_ms: one_of(&mut random, [2, 10]) };
+        Self {
+            supervisor: Supervisor::new(cluster),
+            cluster: Arc::clone(cluster),
+            stop: stop.clone(),
+            incidents: Mutex::new(Some(incidents)),
+            directory: Arc::default(),
+            calm: Arc::default(),
+            files: tokio::sync::Mutex::default(),
+            blocked: Mutex::default(),
+            focus: Mutex::default(),
+            usual: (Conditions::random(&mut random).without_faults(), latency),
+        }
+    }
+
+    /// Injects faults until the stop signal, and returns when all are undone or reported as incidents.
+    pub(crate) async fn run(&self, mut random: Rng) {
+        let mix = Mix::choose(&mut random, &self.cluster.scenario);
+        self.cluster.network.set_conditions(self.usual.0);
+        self.cluster.members().iter().for_each(|member| member.machine().set_latency(self.usual.1));
+        let mut sightings = aim::watch(random.fork());
+        if mix.is_empty() || random.bool() {
+            sightings.close();
+        }
+        let mut active = FuturesUnordered::new();
+        if let Some(disaster) = self.cluster.scenario.disaster {
+            active.push(self.disaster(disaster, random.fork()).boxed_local());
+        }
+        let arrival = |random: &mut Rng| {
+            let next = mix.next(random);
+            Box::pin(async move {
+                let (delay, kind) = next?;
+                sleep(delay).await;
+                Some(kind)
+            })
+            .fuse()
+        };
+        let mut next = arrival(&mut random);
+        loop {
+            tokio::select! {
+                biased;
+                () = self.stop.cancelled() => break,
+                Some(_) = active.next() => {}
+                Some((path, machine)) = sightings.recv() => active.push(self.strike(path, machine, random.fork()).boxed_local()),
+                Some(kind) = &mut next => {
+                    active.push(self.inject(kind, random.fork()).boxed_local());
+                    next = arrival(&mut random);
+                }
+            }
+        }
+        drop(sightings);
+        while active.next().await.is_some() {}
+        lock(&self.incidents).take();
+    }
+
+    /// Returns `None` if the fault found no target, or would have gone beyond the guarantees.
+    async fn inject(&self, kind: Kind, mut random: Rng) -> Option<()> {
+        let _active = self.calm.try_read().ok()?;
+        let random = &mut random;
+        let target = self.target(random)?;
+        match kind {
+            Kind::BadNetwork => self.degrade_network(random).await,
+            Kind::Isolation => self.isolate(&target, random).await,
+            Kind::Partition | Kind::OneWayPartition => self.partition(kind, random).await,
+            Kind::CutLink => self.cut_link(&target, random).await,
+            Kind::Pause => self.pause(&target, random).await,
+            Kind::Kill | Kind::Restart | Kind::PowerCut => self.interrupt(kind, &target, random).await,
+            Kind::CrashLoop => self.crash_repeatedly(&target, random).await,
+            Kind::ClockJump => self.shift_clock(&target, random).await,
+            Kind::PowerCutInWork | Kind::KillInWork => self.interrupt_work(kind, &target, random).await,
+            Kind::PowerCutOfSeveral | Kind::PowerCutOfAll => self.black_out(kind, random).await,
+            Kind::SlowDisk => self.slow_down_disk(&target, random).await,
+            Kind::DiskErrors => self.fail_disk(&target, random).await,
+            Kind::FullDisk => self.fill_disk(&target, random).await,
+            Kind::FullDirectory => self.fill_directory(random).await,
+            Kind::Rot => self.rot(random),
+            Kind::VanishedFile => self.remove_file(random).await,
+            Kind::AbsentFiles => self.hide_redundant_files(random).await,
+            Kind::LostPackIndex => self.remove_pack_index(random).await,
+            Kind::ServerDiskLost => self.lose_server(random),
+            Kind::ServerRollback => self.roll_back_server(random).await,
+            Kind::NodeDiskLost => self.lose_node(random).await,
+            Kind::NodeRollback => self.roll_back_node(random).await,
+            Kind::StateLost => self.lose_state(random).await,
+        }
+    }
+
+    /// Hits a machine within milliseconds of a rare path.
+    async fn strike(&self, path: &'static str, machine: Arc<Machine>, mut random: Rng) -> Option<()> {
+        let _active = self.calm.try_read().ok()?;
+        let random = &mut random;
+        let target = self.cluster.members().into_iter().find(|member| member.machine().address == machine.address)?;
+        if random.bool() {
+            sleep(millis(random, 0..=5)).await;
+        }
+        self.begin(mix::Special::Aimed.name(), format_args!("{} after \"{path}\"", machine.name));
+        match random.u32(..10) {
+            0..3 => self.interrupt(Kind::PowerCut, &target, random).await,
+            3..5 => self.interrupt_work(Kind::PowerCutInWork, &target, random).await,
+            5..7 => self.black_out(Kind::PowerCutOfAll, random).await,
+            7 => self.interrupt_work(Kind::KillInWork, &target, random).await,
+            8 => self.pause(&target, random).await,
+            _ => self.isolate(&target, random).await,
+        }
+    }
+
+    /// Sometimes lets copies rot, because the operator is about to have the cluster drop others.
+    pub(crate) fn before_copies_are_dropped(&self, random: &mut Rng) {
+        if random.bool()
+            && !self.stop.is_cancelled()
+            && !self.cluster.scenario.rewinds()
+            && self.calm.try_read().is_ok()
+        {
+            self.rot(random);
+        }
+    }
+
+    /// `None` while a node is broken or the membership is being changed.
+    pub(crate) fn directory_permit(&self) -> Option<DirectoryPermit> {
+        Arc::clone(&self.directory).try_lock_owned().ok()
+    }
+
+    /// Makes the member a likely target of the next faults.
+    pub(crate) fn focus_on(&self, member: &Member) {
+        *lock(&self.focus) = Some(member.clone());
+    }
+
+    fn target(&self, random: &mut Rng) -> Option<Member> {
+        let preferred = match random.u32(..4) {
+            0 => self.cluster.leader().map(Member::Node),
+            1 => lock(&self.focus).clone().filter(|member| !self.cluster.is_retired(member.machine())),
+            _ => None,
+        };
+        preferred.or_else(|| random.choice(self.cluster.members()))
+    }
+
+    fn begin(&self, name: &'static str, detail: impl std::fmt::Display) {
+        note!("fault", "{name}: {detail}");
+        world::count(Group::Fault, name);
+        self.cluster.excuses.begin_faults();
+    }
+
+    fn report(&self, incident: Incident) {
+        // The operator listens for as long as the sender exists.
+        let _ = lock(&self.incidents).as_ref().map(|incidents| incidents.send(incident));
+    }
+
+    /// Waits for the time that a fault lasts: often less than a timeout, and sometimes long enough to start a repair.
+    async fn endure(&self, random: &mut Rng) {
+        let timers = &self.cluster.scenario.timers;
+        let time = match random.u32(..10) {
+            0..2 => millis(random, 0..=50),
+            2..5 => millis(random, 50..=800),
+            5..8 => millis(random, 800..=2500),
+            _ => timers.dead_after + timers.out_after + millis(random, 0..=3000),
+        };
+        self.wait(time).await;
+    }
+
+    /// Sleeps, but not beyond the stop signal.
+    async fn wait(&self, time: Duration) {
+        self.stop.run_until_cancelled(sleep(time)).await;
+    }
+}

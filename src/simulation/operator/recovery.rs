@@ -1,0 +1,166 @@
+//! The procedures of `docs/operate/recovery.md`, which follow a disaster.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use fastrand::Rng;
+use tokio::time::sleep;
+
+use super::{Operator, POLL, safe_mode};
+use crate::cluster::{DATA_DIR, Member, Node, happens_within};
+use crate::faults::Calm;
+use crate::world::{self, millis};
+use ringmaster_consensus::recovery::{self, Recovery};
+use ringmaster_domain::safe_mode::SafeModeReason;
+use ringmaster_domain::{Generation, NodeId, WallTime};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::fs;
+
+/// How long a rolled-back directory may take to elect a leader and to compare its log position with a file server's.
+const DETECTION_LIMIT: Duration = Duration::from_secs(30);
+/// How long an old node may take to notice that the cluster was recovered without it.
+const SUPERSEDED_LIMIT: Duration = Duration::from_secs(8);
+/// Checks that may fail before the operator concludes that no quorum decides which node is faulty.
+const CHECKS_BEFORE_INTERVENTION: u32 = 5;
+
+impl Operator<'_> {
+    pub(super) async fn recover_quorum(
+        &self,
+        survivor: &Arc<Node>,
+        lost: &[Arc<Node>],
+        random: &mut Rng,
+    ) -> Option<()> {
+        let investigation = self.investigation.read().await;
+        self.wait(millis(random, 0..=2000)).await;
+        let member = Member::from(survivor);
+        let off = self.faults.supervisor.stop(&member).await;
+        self.cluster.excuses.end_old_timeline();
+        loop {
+            while self.faults.supervisor.has_disk_fault(&member) {
+                sleep(POLL).await;
+            }
+            let process = survivor.machine.launch();
+            if random.bool() {
+                survivor.machine.disk.cut_power_after(random.u64(0..200));
+            }
+            note!("operator", "recovers node {}", survivor.id);
+            let outcome = process.within(|| recover(survivor));
+            survivor.machine.disk.cancel_power_cut();
+            if !process.has_ended() {
+                survivor.machine.kill();
+                outcome.map_err(|error| world::fail("recovery fails", format_args!("{error:#}"))).ok()?;
+                break;
+            }
+        }
+        if random.bool() {
+            survivor.machine.cut_power();
+        }
+        self.cluster.update_configurations();
+        drop(off);
+        if let Some(old) = random.choice(lost).filter(|_| random.u32(..3) == 0) {
+            self.let_old_node_return(old).await;
+        }
+        if random.u32(..3) == 0 {
+            self.add_node().await;
+        }
+        self.examine_files().await;
+        drop(investigation);
+        Some(())
+    }
+
+    /// A node of the old generation is no quorum by itself, so it must not be able to do harm.
+    async fn let_old_node_return(&self, node: &Arc<Node>) {
+        node.start();
+        happens_within(SUPERSEDED_LIMIT, || !node.is_running()).await;
+        node.machine.kill();
+    }
+
+    pub(super) async fn accept_rollback(&self, calm: Calm) -> Option<()> {
+        let _investigation = self.investigation.read().await;
+        let is_detected = || safe_mode::causes().iter().any(|cause| cause.reason == SafeModeReason::DirectoryBehind);
+        if !happens_within(DETECTION_LIMIT, is_detected).await {
+            world::fail("rolled-back index not detected", "safe mode is still off");
+        }
+        drop(calm);
+        self.examine_files().await;
+        Some(())
+    }
+
+    /// Keeps safe mode on until an orphan would have been erased without it.
+    async fn examine_files(&self) {
+        let timers = &self.cluster.scenario.timers;
+        sleep(timers.grace + timers.inventory + timers.quarantine + timers.linger).await;
+    }
+
+    /// "Comparing replicas". The operator notices late, so that the node has time to do harm.
+    pub(super) async fn resolve_divergence(&self, node: &Arc<Node>, random: &mut Rng) -> Option<()> {
+        let _investigation = self.investigation.read().await;
+        let member = Member::from(node);
+        let is_left_alone = random.u32(..4) > 0;
+        let resolving = async {
+            if is_left_alone {
+                self.examine_files().await;
+            }
+            for checks in 1.. {
+                if self.check_replicas().await.is_some_and(|check| check.agree) {
+                    break;
+                }
+                if checks % CHECKS_BEFORE_INTERVENTION == 0 {
+                    self.move_state_aside(node).await;
+                }
+                sleep(POLL).await;
+            }
+        };
+        let reviving = async {
+            loop {
+                sleep(POLL).await;
+                if self.faults.supervisor.has_failed_as_expected(&member) {
+                    self.move_state_aside(node).await;
+                }
+            }
+        };
+        tokio::select! {
+            () = resolving => {}
+            () = reviving => {}
+        }
+        self.faults.supervisor.expect_failure(&member, None);
+        self.cluster.excuses.end_divergence();
+        Some(())
+    }
+
+    async fn move_state_aside(&self, node: &Arc<Node>) {
+        let member = Member::from(node);
+        let _off = self.faults.supervisor.stop(&member).await;
+        note!("operator", "moves the state of node {} aside", node.id);
+        let (data, suffix) = (Path::new(DATA_DIR), world::now().as_millis());
+        node.machine.disk.inspect(|| {
+            for folder in ["state", "snapshots"] {
+                // Either may be absent.
+                let _ = fs::rename(data.join(folder), data.join(format!("{folder}.{suffix}")));
+            }
+        });
+        self.faults.supervisor.expect_failure(&member, Some(""));
+    }
+}
+
+/// As `ringmaster cluster recover --yes`, without the survey of the file servers: they all have the survivor's generation.
+fn recover(node: &Node) -> anyhow::Result<()> {
+    let folder = Path::new(DATA_DIR);
+    let standing = recovery::standing(folder)?.context("the folder has no node.json")?;
+    if standing.unfinished {
+        return recovery::finish(folder).map(drop);
+    }
+    let prepared = Recovery::of_node(folder, false)?;
+    let summary = prepared.summary();
+    anyhow::ensure!(summary.warnings.is_empty(), "the preview warns: {:?}", summary.warnings);
+    if summary.is_freshly_recovered {
+        return Ok(());
+    }
+    let clock = SharedClock::system();
+    let generation = Generation::after(summary.counter, clock.random_u128()).context("no generation is left")?;
+    let peer = node.member().peer.as_str().to_owned();
+    let own = ringmaster_consensus::Member { id: NodeId(node.id), url: node.url(), peer };
+    prepared.commit(generation, own, WallTime(clock.wall_ms())).map(drop)
+}

@@ -1,0 +1,80 @@
+//! Entering and leaving safe mode. Safe mode without a cause fails the run.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use fastrand::Rng;
+use tokio::time::sleep;
+
+use super::{Operator, POLL, Task};
+use crate::checks;
+use crate::scenario::Disaster;
+use crate::world::{self, millis};
+use ringmaster_domain::safe_mode::{self, Cause, SafeModeReason};
+use ringmaster_protocol::safe_mode::SafeModeChange;
+
+/// Why safe mode is on. This stands for the alert, which costs no request.
+pub(super) fn causes() -> Vec<Cause> {
+    checks::with_committed(|store| safe_mode::causes(store).unwrap_or_default())
+}
+
+impl Operator<'_> {
+    /// Leaves safe mode whenever it is on and no task needs it. Runs until it is dropped, because late orphans can turn it
+    /// on during the final checks.
+    pub(crate) async fn attend(&self) {
+        loop {
+            sleep(POLL).await;
+            let causes = causes();
+            if let Some(Cause { reason, detail }) = causes.iter().find(|cause| !self.explains(cause.reason)) {
+                world::fail(&format!("safe mode without a cause: {reason:?}"), detail);
+            }
+            if !causes.is_empty() && self.may_leave() {
+                self.track(Task::LeaveSafeMode, self.leave_safe_mode()).await;
+            }
+        }
+    }
+
+    fn explains(&self, reason: SafeModeReason) -> bool {
+        let excuses = &self.cluster.excuses;
+        let has_rewound = |disaster| self.cluster.scenario.disaster == Some(disaster) && !excuses.rewinds().is_empty();
+        match reason {
+            SafeModeReason::Operator => self.has_entered_safe_mode.load(Relaxed),
+            SafeModeReason::ReplicasDisagree => excuses.divergence().is_some(),
+            SafeModeReason::Recovered => has_rewound(Disaster::LostQuorum),
+            SafeModeReason::DirectoryBehind => has_rewound(Disaster::DirectoryRollback),
+            // Any interrupted write leaves orphans, and the simulator lowers the threshold to a few.
+            SafeModeReason::TooManyOrphans => excuses.has_faults(),
+            _ => false,
+        }
+    }
+
+    fn may_leave(&self) -> bool {
+        self.investigation.try_write().is_ok()
+    }
+
+    async fn leave_safe_mode(&self) -> Option<()> {
+        let seen = self.call(|client| async move { client.safe_mode().await }).await.ok()?;
+        if !seen.on || !self.may_leave() {
+            return None;
+        }
+        if seen.causes.iter().any(|cause| ["recovered", "directory_behind"].contains(&cause.reason.as_str())) {
+            self.cluster.excuses.accept_rewind();
+        }
+        let off = SafeModeChange::off(&seen);
+        self.cluster.as_admin(|client| async move { client.set_safe_mode(&off).await }).await.ok().map(drop)
+    }
+
+    pub(super) async fn enter_safe_mode(&self, random: &mut Rng) -> Option<()> {
+        let _investigation = self.investigation.read().await;
+        self.has_entered_safe_mode.store(true, Relaxed);
+        self.call(|client| async move { client.set_safe_mode(&SafeModeChange::on(None)).await }).await.ok()?;
+        self.wait(millis(random, 0..=4000)).await;
+        Some(())
+    }
+
+    /// Waits until [`Self::attend`] has left safe mode.
+    pub(super) async fn safe_mode_is_off(&self) {
+        while !causes().is_empty() {
+            sleep(POLL).await;
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Adding, draining, removing and restarting file servers, as "File servers" in `docs/operate/operations.md` describes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use tokio::time::sleep;
+
+use super::{Operator, POLL};
+use crate::checks;
+use crate::cluster::{Member, Server};
+use crate::machine::lock;
+use crate::scenario::{Scenario, WEEK};
+use crate::world::{self, millis};
+use ringmaster_protocol::admin::{Drain, JoinTokenAsked, Restart};
+use ringmaster_protocol::api::{ServerInfo, ServerState};
+use ringmaster_protocol::problem::Code;
+use ringmaster_types::ServerId;
+
+/// File servers that a run may gain.
+const MOST_ADDED: u64 = 2;
+/// How long a server that holds the last copies of an unreadable blob is waited for. It cannot be emptied.
+const BLOCKED_LIMIT: Duration = Duration::from_secs(10);
+
+/// What the administrator intends, so that concurrent tasks never leave fewer file servers than `copies`.
+pub(super) struct Plan {
+    /// The servers that stay, including the replacements for lost ones.
+    pub servers: u64,
+    /// The highest value that `copies` may have now.
+    pub copies: u32,
+    draining: BTreeSet<ServerId>,
+}
+
+impl Plan {
+    pub(super) const fn new(scenario: &Scenario) -> Self {
+        Self { servers: scenario.servers, copies: scenario.storage.copies, draining: BTreeSet::new() }
+    }
+}
+
+impl Operator<'_> {
+    pub(super) async fn grow_ring(&self) -> Option<()> {
+        if self.cluster.servers().len() as u64 >= self.cluster.scenario.servers + MOST_ADDED {
+            return None;
+        }
+        self.add_server().await;
+        lock(&self.ring).servers += 1;
+        Some(())
+    }
+
+    async fn add_server(&self) {
+        let asked = || JoinTokenAsked { ttl_ms: Some(WEEK.as_millis() as u64), replace: None };
+        let made = self.insist(move |client| async move { client.join_token(&asked()).await }).await;
+        let server = self.cluster.new_server(made.token);
+        self.faults.supervisor.revive(&Member::from(&server));
+        self.faults.focus_on(&Member::from(&server));
+        while server.id().is_none() {
+            sleep(POLL).await;
+        }
+    }
+
+    /// Switches a server off as soon as it is reported as drained.
+    pub(super) async fn remove_server(&self, random: &mut Rng) -> Option<()> {
+        let has_spare = || {
+            let plan = lock(&self.ring);
+            plan.servers > plan.copies.into()
+        };
+        if !has_spare() {
+            self.grow_ring().await?;
+        }
+        let (server, id) = has_spare().then(|| self.choose_for_drain(random))??;
+        lock(&self.ring).servers -= 1;
+        let began = world::now();
+        while !self.cluster.is_retired(&server.machine) {
+            if self.keep_draining(id).await?.drained && !self.cluster.is_retired(&server.machine) {
+                checks::switching_off(&server.machine);
+                let _off = self.faults.supervisor.hold(&Member::from(&server));
+                if random.bool() {
+                    self.faults.supervisor.stop(&Member::from(&server)).await;
+                }
+                self.cluster.retire(&server.machine);
+                return self.forget_server(id).await;
+            }
+            if self.may_be_blocked(began) {
+                self.cancel_drain(id).await;
+                lock(&self.ring).servers += 1;
+                return None;
+            }
+            sleep(millis(random, 50..=400)).await;
+        }
+        None
+    }
+
+    pub(super) async fn drain_and_cancel(&self, random: &mut Rng) -> Option<()> {
+        let (_, id) = self.choose_for_drain(random)?;
+        self.drain(id, false).await?;
+        self.wait(millis(random, 0..=4000)).await;
+        self.cancel_drain(id).await;
+        Some(())
+    }
+
+    fn choose_for_drain(&self, random: &mut Rng) -> Option<(Arc<Server>, ServerId)> {
+        let server = random.choice(self.cluster.servers())?;
+        let id = server.id().filter(|id| lock(&self.ring).draining.insert(*id))?;
+        self.faults.focus_on(&Member::from(&server));
+        self.faults.before_copies_are_dropped(random);
+        Some((server, id))
+    }
+
+    /// The server as `ring status` shows it, once its drain has begun. `None` if it has been removed.
+    async fn keep_draining(&self, id: ServerId) -> Option<ServerInfo> {
+        let shown = self.servers_shown().await.into_iter().find(|server| server.server_id == id.0)?;
+        if shown.leaving { Some(shown) } else { self.drain(id, false).await }
+    }
+
+    async fn drain(&self, id: ServerId, cancel: bool) -> Option<ServerInfo> {
+        note!("operator", "{} file server {id}", if cancel { "cancels the drain of" } else { "drains" });
+        loop {
+            let drain = move || Drain { server_id: id.0, cancel };
+            match self.call(move |client| async move { client.drain(&drain()).await }).await {
+                Ok(server) => return Some(server),
+                Err(error) if error.code() == Some(Code::NotFound) => return None,
+                Err(_) => sleep(POLL).await,
+            }
+        }
+    }
+
+    async fn cancel_drain(&self, id: ServerId) {
+        self.drain(id, true).await;
+        lock(&self.ring).draining.remove(&id);
+    }
+
+    /// Cancels the drains that a rewind of the index has brought back.
+    pub(super) async fn cancel_drains(&self) {
+        if self.cluster.scenario.rewinds() {
+            for server in self.servers_shown().await.iter().filter(|server| server.leaving) {
+                self.cancel_drain(ServerId(server.server_id)).await;
+            }
+        }
+    }
+
+    pub(super) async fn replace_server(&self, lost: ServerId, random: &mut Rng) -> Option<()> {
+        self.wait(millis(random, 0..=3000)).await;
+        self.add_server().await;
+        self.forget_server(lost).await
+    }
+
+    /// Runs `ring remove` until the copies of a stopped server have been rebuilt.
+    async fn forget_server(&self, id: ServerId) -> Option<()> {
+        let began = world::now();
+        loop {
+            match self.call(move |client| async move { client.remove_server(id.0).await }).await {
+                Err(error) if error.code() != Some(Code::NotFound) => sleep(POLL * 3).await,
+                _ => return Some(()),
+            }
+            if self.may_be_blocked(began) {
+                return None;
+            }
+        }
+    }
+
+    fn may_be_blocked(&self, since: Duration) -> bool {
+        self.stop.is_cancelled() && self.cluster.excuses.has_unreadable_blobs() && world::now() > since + BLOCKED_LIMIT
+    }
+
+    pub(super) async fn restart_server(&self, random: &mut Rng) -> Option<()> {
+        let server = random.choice(self.cluster.servers())?;
+        let (server_id, within_ms) = (server.id()?.0, random.u64(500..=5000));
+        let announced = self.call(move |client| async move { client.restart(&Restart { server_id, within_ms }).await });
+        announced.await.ok()?;
+        let _off = self.faults.supervisor.stop(&Member::from(&server)).await;
+        self.wait(millis(random, 0..=4000)).await;
+        Some(())
+    }
+
+    /// Restarts the file servers that missed the replacement of every node they knew, with the current `cluster.directory`.
+    pub(super) async fn restart_stranded_servers(&self) {
+        while self.faults.directory_permit().is_none() {
+            sleep(POLL).await;
+        }
+        let nodes: Vec<_> = self.cluster.nodes().iter().map(|node| node.member().peer.as_str().to_owned()).collect();
+        for server in self.cluster.servers() {
+            if !server.started_with().iter().any(|known| nodes.contains(known)) {
+                sleep(self.cluster.scenario.timers.dead_after * 2).await;
+                let is_up = |shown: &ServerInfo| {
+                    Some(ServerId(shown.server_id)) == server.id()
+                        && matches!(shown.state, ServerState::Up | ServerState::Draining)
+                };
+                if !self.servers_shown().await.iter().any(is_up) {
+                    self.faults.supervisor.stop(&Member::from(&server)).await;
+                }
+            }
+        }
+    }
+
+    pub(super) async fn rebalance(&self, random: &mut Rng) -> Option<()> {
+        let stop = random.u32(..5) == 0;
+        self.cluster.as_admin(move |client| async move { client.rebalance(stop).await }).await.ok()
+    }
+
+    pub(super) async fn scrub(&self) -> Option<()> {
+        self.call(|client| async move { client.scrub(None).await }).await.ok().map(drop)
+    }
+
+    async fn servers_shown(&self) -> Vec<ServerInfo> {
+        self.insist(|client| async move { client.ring().await }).await.servers
+    }
+}

@@ -1,0 +1,201 @@
+//! The configuration that a seed selects: the shape of the cluster, its policy and its timers.
+//!
+//! Timers are seconds where the product's defaults are minutes or days, so that repair and garbage collection race with
+//! clients and faults within one short run.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use crate::world::millis;
+
+/// The order of magnitude of a run. Most bugs need few machines and operations, and small runs cost the least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Size {
+    Small,
+    Medium,
+    Large,
+}
+
+impl Size {
+    pub(crate) fn choose(random: &mut Rng) -> Self {
+        match random.u32(0..100) {
+            0..85 => Self::Small,
+            85..98 => Self::Medium,
+            _ => Self::Large,
+        }
+    }
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Small => "small",
+            Self::Medium => "medium",
+            Self::Large => "large",
+        }
+    }
+}
+
+/// A fault that goes beyond what the cluster survives. It must then stop or fail without deleting anything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disaster {
+    /// All directory nodes but one are lost, and the operator recovers the survivor.
+    LostQuorum,
+    /// The disks of all directory nodes are rolled back, and the file servers stay as they are.
+    DirectoryRollback,
+    /// Rows vanish from one node, which then becomes the leader.
+    Divergence,
+    /// The last copies of some blobs are absent for a while.
+    AbsentCopies,
+    /// All copies of a blob rot.
+    RottenCopies,
+}
+
+impl Disaster {
+    fn choose(random: &mut Rng, nodes: u64) -> Option<Self> {
+        match random.u32(..100) {
+            0..4 if nodes > 1 => Some(Self::LostQuorum),
+            4..8 => Some(Self::DirectoryRollback),
+            8..12 if nodes > 2 => Some(Self::Divergence),
+            12..17 => Some(Self::AbsentCopies),
+            17..19 => Some(Self::RottenCopies),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Scenario {
+    pub size: Size,
+    /// False for a run without faults and administration, which helps to debug the workload.
+    pub has_faults: bool,
+    pub disaster: Option<Disaster>,
+    /// Directory nodes and file servers at the start.
+    pub nodes: u64,
+    pub servers: u64,
+    pub clients: u64,
+    /// Operations of all clients together, spread over `duration`.
+    pub operations: u64,
+    /// How long clients, faults and the operator are active.
+    pub duration: Duration,
+    pub storage: Storage,
+    pub timers: Timers,
+    /// Log entries between snapshots.
+    pub snapshot_after: u64,
+    pub snapshot_piece_bytes: u64,
+    /// Whether the log is purged as soon as a snapshot covers it.
+    pub purges_log: bool,
+}
+
+/// The initial policy, and how bytes are stored.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Storage {
+    pub copies: u32,
+    pub min_copies: u32,
+    pub extent_bytes: u64,
+    pub part_min_bytes: u64,
+    /// Blobs up to this size are packed.
+    pub pack_below: u64,
+    pub versions_keep: u32,
+    /// Versions and trash outlive the run.
+    pub has_trash: bool,
+    pub file_cache_bytes: u64,
+}
+
+/// Each is named after its configuration key or policy value.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timers {
+    pub raft_heartbeat: Duration,
+    pub election_min: Duration,
+    pub election_max: Duration,
+    pub heartbeat: Duration,
+    pub dead_after: Duration,
+    pub lone_after: Duration,
+    pub out_after: Duration,
+    pub repair_interval: Duration,
+    pub inventory: Duration,
+    pub scrub: Duration,
+    pub linger: Duration,
+    pub grace: Duration,
+    pub quarantine: Duration,
+    pub receipt_ttl: Duration,
+}
+
+/// Longer than any run.
+pub(crate) const WEEK: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// One of `values`, each as likely as the others.
+pub(crate) fn one_of<T: Copy, const N: usize>(random: &mut Rng, values: [T; N]) -> T {
+    values[random.usize(..N)]
+}
+
+impl Scenario {
+    pub(crate) fn choose(random: &mut Rng, size: Size, has_faults: bool) -> Self {
+        let (nodes, servers, clients, operations, seconds) = match size {
+            Size::Small => (one_of(random, [1, 3, 3]), 1..=3, 2..=3, 10..=40, 2..=6),
+            Size::Medium => (one_of(random, [1, 2, 3, 3, 3, 3]), 2..=5, 2..=4, 40..=150, 6..=20),
+            Size::Large => (one_of(random, [3, 3, 4, 5]), 3..=7, 3..=6, 150..=600, 20..=60),
+        };
+        let servers = random.u64(servers.clone()).max(random.u64(servers));
+        let disaster = Disaster::choose(random, nodes).filter(|_| has_faults);
+        Self {
+            size,
+            has_faults,
+            disaster,
+            nodes,
+            servers,
+            clients: random.u64(clients),
+            operations: random.u64(operations),
+            duration: Duration::from_secs(random.u64(seconds) + disaster.map_or(0, |_| 3)),
+            storage: Storage::choose(random, servers),
+            timers: Timers::choose(random),
+            snapshot_after: one_of(random, [10, 30, 100, 50_000]),
+            snapshot_piece_bytes: one_of(random, [2 << 10, 8 << 10, 1 << 20]),
+            purges_log: random.u32(..4) > 0,
+        }
+    }
+
+    /// Whether the index will go back in time. A copy that is safe to destroy now may be the last one that it then names.
+    pub(crate) const fn rewinds(&self) -> bool {
+        matches!(self.disaster, Some(Disaster::LostQuorum | Disaster::DirectoryRollback))
+    }
+}
+
+impl Storage {
+    fn choose(random: &mut Rng, servers: u64) -> Self {
+        let copies = one_of(random, [1, 2, 2, 2, 2, 3]).min(servers as u32);
+        Self {
+            copies,
+            min_copies: one_of(random, [1, copies.min(2), copies]),
+            extent_bytes: one_of(random, [4 << 10, 4 << 10, 8 << 10, 16 << 10, 128 << 10]),
+            part_min_bytes: one_of(random, [1 << 10, 6 << 10]),
+            pack_below: one_of(random, [0, 1 << 10, 4 << 10, 4 << 10, 64 << 10]),
+            versions_keep: one_of(random, [0, 0, 1, 5]),
+            has_trash: random.bool(),
+            file_cache_bytes: one_of(random, [0, 64 << 10, 32 << 20]),
+        }
+    }
+}
+
+impl Timers {
+    fn choose(random: &mut Rng) -> Self {
+        let raft_heartbeat = Duration::from_millis(one_of(random, [100, 200, 200]));
+        let heartbeat = Duration::from_millis(one_of(random, [500, 1000]));
+        let lone_after = millis(random, 0..=3000);
+        Self {
+            raft_heartbeat,
+            election_min: raft_heartbeat * 4,
+            election_max: raft_heartbeat * 5,
+            heartbeat,
+            dead_after: heartbeat * random.u32(2..=4),
+            lone_after,
+            out_after: lone_after + millis(random, 0..=3000),
+            repair_interval: millis(random, 300..=1500),
+            inventory: millis(random, 1000..=3000),
+            scrub: if random.bool() { WEEK } else { millis(random, 2000..=10_000) },
+            linger: millis(random, 200..=2000),
+            grace: millis(random, 500..=3000),
+            quarantine: millis(random, 0..=2000),
+            receipt_ttl: millis(random, 1000..=4000),
+        }
+    }
+}
