@@ -1,0 +1,136 @@
+//! Checks that every acknowledged byte is on a disk: a copy is durable from its receipt until it is erased or a fault
+//! destroys it, and records name only such copies.
+
+use std::collections::BTreeSet;
+
+use super::committed::Transition;
+use super::disks;
+use super::ledger::{Condition, CopyOn};
+use super::truth::Truth;
+use crate::machine::Machine;
+use crate::world::{self, Group};
+use ringmaster_domain::BlobId;
+use ringmaster_fileserver::simulation::{Contents, CopyOnDisk, SegmentUnlinked, Stored};
+
+/// One in this many receipts is compared with the disk.
+const CHECKED_RECEIPTS: u32 = 3;
+
+fn intact(contents: &Contents, blob: BlobId) -> Option<&CopyOnDisk> {
+    contents.copies.iter().find(|copy| copy.blob_id == blob && copy.is_intact)
+}
+
+fn has(contents: &Contents, wanted: CopyOn) -> bool {
+    contents
+        .copies
+        .iter()
+        .any(|copy| (copy.blob_id, copy.copy_id, copy.is_intact) == (wanted.blob, Some(wanted.copy), true))
+}
+
+pub(super) fn stored(truth: &mut Truth, server: &Machine, stored: &Stored) {
+    let copy = CopyOn { blob: stored.blob_id, host: server.address, copy: stored.copy_id };
+    detail!(server.name, "has stored {copy}");
+    // A fault may hit a file between its write and its receipt.
+    let is_changed = truth.changed_disks.contains(&copy.host);
+    if is_changed || truth.random.u32(..CHECKED_RECEIPTS) == 0 {
+        world::count(Group::Check, "receipt is durable");
+        if !has(&disks::durable(server, Some(copy.blob)), copy) {
+            if is_changed && !has(&disks::current(server, Some(copy.blob)), copy) {
+                return truth.ledger.set(copy, Condition::Corrupt);
+            }
+            world::fail("receipt is not durable", format_args!("{} acknowledges {copy}", server.name));
+        }
+    }
+    truth.ledger.set(copy, Condition::Intact);
+}
+
+/// Checks a copy that the committed state has begun to name.
+pub(super) fn named(truth: &mut Truth, copy: CopyOn) {
+    let condition = truth.ledger.condition(copy);
+    if !condition.is_some_and(Condition::is_promised) {
+        // The server crashed before its receipt, or a fault has brought the copy back, and the directory has verified it.
+        world::count(Group::Check, "copy without a receipt named");
+        let machine = truth.machine(copy.host);
+        let restarted = machine.as_ref().map(|machine| disks::restart(machine, [copy.blob]));
+        if restarted.is_some_and(|found| found.is_ok_and(|found| found.intact.get(&copy.blob) == Some(&copy.copy))) {
+            truth.ledger.set(copy, Condition::Intact);
+        } else if condition == Some(Condition::Erased) && !truth.was_released_before_rewind(copy) {
+            world::fail("erased copy recorded", format_args!("entry {:?} names {copy}", truth.committed.index()));
+        } else if condition.is_none() && machine.is_some() && !truth.changed_disks.contains(&copy.host) {
+            world::fail(
+                "recorded copy is not durable",
+                format_args!("entry {:?} names {copy}", truth.committed.index()),
+            );
+        } else if condition != Some(Condition::Corrupt) {
+            truth.ledger.set(copy, Condition::Missing);
+        }
+    }
+    truth.ledger.set_named(copy);
+}
+
+/// Checks the extents that an entry has created.
+pub(super) fn check_min_copies(truth: &Truth, transition: &Transition) {
+    let blobs: BTreeSet<BlobId> = transition.named.iter().map(|copy| copy.blob_id).collect();
+    let records = blobs.into_iter().filter_map(|blob| truth.committed.record(blob));
+    for extent in records.filter(|extent| extent.placement_rev == 1) {
+        world::count(Group::Check, "min_copies");
+        let required = truth.committed.min_copies().min(transition.previous_min_copies.unwrap_or(usize::MAX));
+        let machines = truth.recorded(&extent).map(|copy| copy.host).collect::<BTreeSet<_>>().len();
+        if machines < required {
+            let message = format!("blob {} is committed on {machines} machines instead of {required}", extent.blob_id);
+            world::fail("write below min_copies", message);
+        }
+    }
+}
+
+/// Checks that a segment's copies have been erased, or are durable elsewhere.
+pub(super) fn segment_unlinked(truth: &Truth, server: &Machine, unlinked: &SegmentUnlinked) {
+    world::count(Group::Check, "segment unlinked");
+    let mut sole = unlinked.copies.iter().map(|&(blob, copy)| CopyOn { blob, host: server.address, copy });
+    let is_intact = |copy: &CopyOn| truth.ledger.condition(*copy) == Some(Condition::Intact);
+    let lost = sole.find(is_intact).or_else(|| {
+        let durable = disks::durable(server, None);
+        let segment = durable.segments.iter().find(|segment| segment.number == unlinked.segment)?;
+        let inside = durable.copies.iter().filter(|copy| copy.path == segment.path);
+        inside
+            .filter_map(|copy| Some(CopyOn { blob: copy.blob_id, host: server.address, copy: copy.copy_id? }))
+            .find(is_intact)
+    });
+    if let Some(copy) = lost {
+        let message = format!("{} unlinks segment {}, which holds {copy}", server.name, unlinked.segment);
+        world::fail("segment with a live copy unlinked", message);
+    }
+}
+
+/// Checks that all copies of a file server would survive a power cut now.
+pub(super) fn verify_disk(truth: &Truth, server: &Machine) {
+    let promised = truth.ledger.promised_on(server.address);
+    if promised.is_empty() {
+        return;
+    }
+    world::count(Group::Check, "disk keeps its copies");
+    let durable = disks::durable(server, None);
+    if let Some(copy) = promised.into_iter().find(|copy| intact(&durable, copy.blob).is_none()) {
+        world::fail("copy lost without a fault", format_args!("{copy} is not durable on {}", server.name));
+    }
+}
+
+/// Updates the ledger after a fault has changed a disk. `loss` is the condition of the copies that it has destroyed.
+pub(super) fn book_fault(truth: &mut Truth, server: &Machine, loss: Condition) {
+    let host = server.address;
+    truth.changed_disks.insert(host);
+    let current = disks::current(server, None);
+    for copy in truth.ledger.promised_on(host) {
+        let is_replaced = truth.ledger.condition(copy) == Some(Condition::BeingReplaced);
+        if !(has(&current, copy) || is_replaced && intact(&current, copy.blob).is_some()) {
+            detail!(server.name, "has lost {copy}");
+            truth.ledger.set(copy, loss);
+        }
+    }
+    // A copy that is put back need only be kept if a record still names it.
+    for extent in truth.committed.live_extents().values() {
+        let Some(copy) = truth.recorded(extent).find(|copy| copy.host == host) else { continue };
+        if truth.ledger.promised(copy.blob, host).is_none() && has(&current, copy) {
+            truth.ledger.set(copy, Condition::Intact);
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Checks that no erasure hits a needed copy, and that nothing is erased while `docs/develop/deletion.md` forbids it.
+
+use std::collections::BTreeSet;
+
+use super::committed::readable;
+use super::disks;
+use super::ledger::{Condition, CopyOn};
+use super::truth::Truth;
+use crate::machine::Machine;
+use crate::world::{self, Group};
+use ringmaster_domain::query::{self, CopyState};
+use ringmaster_domain::{CopyAt, CopyId};
+use ringmaster_fileserver::simulation::Erased;
+
+pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
+    let (blob, host) = (erased.blob_id, server.address);
+    let promised = truth.ledger.promised(blob, host);
+    if let Some(new) = erased.replaced_by {
+        detail!(server.name, "replaces its copy of blob {blob} by {new}");
+        return promised.into_iter().for_each(|copy| truth.ledger.set(copy, Condition::BeingReplaced));
+    }
+    // A copy whose record is unreadable is either damaged, or the intact one behind a temporary read error.
+    let copy = erased.copy_id.or(promised.map(|copy| copy.copy)).unwrap_or(CopyId(0));
+    let copy = CopyOn { blob, host, copy };
+    detail!(server.name, "erases {copy}");
+    if !truth.was_released_before_rewind(copy) {
+        let was_named = truth.ledger.get(copy).is_some_and(|fate| fate.was_named);
+        world::count(
+            Group::Check,
+            if was_named { "erasure of a released copy" } else { "erasure of an unrecorded copy" },
+        );
+        if let Some(check) = violation(truth, server, copy, was_named) {
+            world::fail(check, format_args!("{} erases {copy} at entry {:?}", server.name, truth.committed.index()));
+        }
+    }
+    truth.ledger.set(copy, Condition::Erased);
+}
+
+/// The name of the first check that an erasure violates.
+fn violation(truth: &Truth, server: &Machine, copy: CopyOn, was_named: bool) -> Option<&'static str> {
+    let committed = &truth.committed;
+    // A node may withdraw its own unrecorded write at any time, and an erasure that is under way is not recalled.
+    let is_forbidden = |earlier: &Option<BTreeSet<CopyAt>>| {
+        let was_listed = |earlier: &BTreeSet<CopyAt>| truth.references(copy).any(|copy| earlier.contains(&copy));
+        was_named && earlier.as_ref().is_some_and(|earlier| !was_listed(earlier))
+    };
+    if truth.references(copy).any(|copy| readable(query::copy_state(committed.rows(), copy)) == CopyState::Named) {
+        Some("erasure of a recorded copy")
+    } else if is_last_good_copy(truth, server, copy) {
+        Some("erasure of the last good copy")
+    } else if is_forbidden(&committed.garbage_before_safe_mode) {
+        Some("erasure in safe mode")
+    } else if is_forbidden(&committed.garbage_before_hold) {
+        Some("erasure during a backup")
+    } else if is_kept_for_the_operator(truth, copy) {
+        Some("erasure after an unconfirmed rewind")
+    } else {
+        None
+    }
+}
+
+fn is_last_good_copy(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {
+    let is_good_elsewhere = |other: CopyOn| other.host != copy.host && truth.is_good(other);
+    if truth.ledger.of_blob(copy.blob).any(|(other, _)| is_good_elsewhere(other))
+        || truth.committed.record(copy.blob).is_none()
+        || truth.may_be_lost(copy.blob)
+        || !truth.committed.live_extents().contains_key(&copy.blob)
+    {
+        return false;
+    }
+    // The ledger lacks copies whose server crashed before it sent a receipt.
+    let has_it = |machine: &Machine| disks::current(machine, Some(copy.blob)).copies.iter().any(|copy| copy.is_intact);
+    let others = truth.cluster.servers();
+    has_it(server) && !others.iter().any(|other| other.machine.address != copy.host && has_it(&other.machine))
+}
+
+/// Whether a copy holds a write that was acknowledged before a rewind which the operator has not confirmed.
+fn is_kept_for_the_operator(truth: &Truth, copy: CopyOn) -> bool {
+    let is_needed = truth.abandoned.as_ref().is_some_and(|timeline| timeline.needed.contains(&copy));
+    is_needed && !truth.cluster.excuses.rewind_accepted()
+}

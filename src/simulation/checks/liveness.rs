@@ -1,0 +1,268 @@
+//! Checks that after the faults the cluster repairs every file and removes all garbage within a bound.
+//!
+//! The conditions are tested from the cheapest to the most expensive, so the disks are usually read only once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+
+use super::committed::readable;
+use super::ledger::{Condition, CopyOn};
+use super::truth::{Truth, read_truth, with_truth};
+use super::{disks, health, replicas};
+use crate::cluster::{Cluster, Server};
+use crate::scenario::Timers;
+use crate::world::{self, Group};
+use ringmaster_consensus::simulation as consensus;
+use ringmaster_domain::rows::{Extent, ServerState};
+use ringmaster_domain::{BlobId, Table, query, safe_mode, simulation};
+use ringmaster_fileserver::simulation as fileserver;
+use ringmaster_protocol::cluster_health::HealthLevel;
+
+/// The longest fixed backoff of the product is two minutes: that of a disk which has refused writes.
+const LONGEST_BACKOFF: Duration = Duration::from_secs(150);
+const POLL: Duration = Duration::from_millis(200);
+/// Between two scrubs that are ordered because a corrupt copy has not been noticed.
+const SCRUB_PAUSE: Duration = Duration::from_secs(20);
+
+/// Repairs and erasures can each cause more of the other, so the sum of the timers is allowed several times.
+fn bound(timers: &Timers) -> Duration {
+    let repair = timers.dead_after + timers.out_after + timers.repair_interval + timers.inventory;
+    let erasure = timers.grace + timers.quarantine + 2 * timers.linger + timers.receipt_ttl;
+    LONGEST_BACKOFF + 3 * (repair + erasure)
+}
+
+pub(super) async fn wait(cluster: &Cluster) {
+    let began = world::now();
+    with_truth(|truth| truth.calm_since = Some(began));
+    let (mut next_scrub, mut shown) = (began, String::new());
+    loop {
+        let Err(remaining) = settled(cluster).await else {
+            world::count(Group::Check, "settled");
+            return read_truth(replicas::check_invariants);
+        };
+        let waited = world::now() - began;
+        if waited > bound(&cluster.scenario.timers) {
+            return world::fail(&format!("not settled: {remaining}"), format_args!("after {waited:?}: {remaining:#}"));
+        }
+        if world::shows(world::Detail::Events) && shown != remaining.to_string() {
+            note!("checks", "wait for {remaining:#}");
+            shown = remaining.to_string();
+        }
+        if world::now() >= next_scrub && read_truth(has_unnoticed_corruption) {
+            note!("checks", "order a scrub");
+            // A scrub that cannot be ordered now is ordered again.
+            _ = cluster.as_admin(|client| async move { client.scrub(None).await }).await;
+            next_scrub = world::now() + SCRUB_PAUSE;
+        }
+        tokio::time::sleep(POLL.max(waited / 20)).await;
+    }
+}
+
+/// The outermost context of the error names the kind of work that remains.
+async fn settled(cluster: &Cluster) -> anyhow::Result<()> {
+    let expects_health = read_truth(|truth| {
+        let outlook = Outlook::of(truth);
+        directory_is_current(truth).context("the directory")?;
+        repairs_are_done(truth, &outlook).context("repairs")?;
+        if !outlook.is_held {
+            garbage_rows_are_gone(truth).context("garbage rows")?;
+            unrecorded_copies_are_erased(truth).context("unrecorded copies")?;
+        }
+        for server in cluster.servers() {
+            disk_matches(truth, &outlook, &server).context("disks")?;
+        }
+        replicas_are_equal(truth).context("replicas")?;
+        if !outlook.is_held {
+            world::count(Group::Check, "settled without garbage");
+        }
+        anyhow::Ok(outlook.can_be_healthy)
+    })?;
+    if expects_health {
+        leader_reports_health(cluster).await.context("health")?;
+        world::count(Group::Check, "settled and healthy");
+    }
+    Ok(())
+}
+
+/// What the cluster can achieve with the machines and the data that it has left.
+struct Outlook {
+    /// The live extents, except those without an intact copy after a fault beyond the guarantees.
+    repairable: BTreeMap<BlobId, Extent>,
+    /// The copies that each of them must have on servers that stay.
+    copies: usize,
+    /// Whether no repair or drain is blocked by lost data or too few servers.
+    can_finish: bool,
+    can_be_healthy: bool,
+    /// A backup that was interrupted holds garbage collection for longer than a run.
+    is_held: bool,
+}
+
+impl Outlook {
+    fn of(truth: &Truth) -> Self {
+        let mut repairable = truth.committed.live_extents();
+        let all = repairable.len();
+        repairable.retain(|blob, extent| !truth.may_be_lost(*blob) || !truth.good_copies(extent).is_empty());
+        let (servers, machines) = (truth.committed.servers(), truth.cluster.servers());
+        let exists = |id| machines.iter().any(|server| server.id() == Some(id));
+        let staying = servers.values().filter(|server| exists(server.server_id) && !server.leaving).count();
+        let can_finish = repairable.len() == all && staying >= truth.committed.copies();
+        Self {
+            repairable,
+            copies: truth.committed.copies().min(staying),
+            can_finish,
+            can_be_healthy: can_finish && servers.keys().all(|id| exists(*id)),
+            is_held: truth.committed.has_rows(Table::Holds),
+        }
+    }
+}
+
+fn directory_is_current(truth: &Truth) -> anyhow::Result<()> {
+    for node in truth.cluster.nodes() {
+        let name = &node.machine.name;
+        let status = node.inspect(|directory| directory.handle().status());
+        let status = status.with_context(|| format!("{name} is not running"))?;
+        ensure!(status.ready, "{name} is not ready: leader {:?}, waiting for {:?}", status.leader, status.waiting_for);
+    }
+    if let Some(cause) = readable(safe_mode::causes(truth.committed.rows())).first() {
+        bail!("safe mode is on: {}", cause.detail);
+    }
+    Ok(())
+}
+
+fn replicas_are_equal(truth: &Truth) -> anyhow::Result<()> {
+    for node in truth.cluster.nodes() {
+        let name = &node.machine.name;
+        let state = node.inspect(|directory| consensus::state(directory.handle())).context("a node has stopped")?;
+        let (applied, committed) = (state.applied_index(), truth.committed.index());
+        ensure!(applied == committed, "{name} has applied entry {applied:?} of {committed:?}");
+        ensure!(!state.is_damaged(), "{name} has not rebuilt its state");
+        if let Some(difference) = replicas::difference(truth, &state) {
+            bail!("{name}: {difference}");
+        }
+    }
+    Ok(())
+}
+
+fn repairs_are_done(truth: &Truth, outlook: &Outlook) -> anyhow::Result<()> {
+    let servers = truth.committed.servers();
+    for server in truth.cluster.servers() {
+        let row = server.id().and_then(|id| servers.get(&id));
+        let is_serving = row.is_some_and(|row| row.is_serving() && row.doubt.is_none() && row.recount.is_none());
+        ensure!(is_serving && server.is_running(), "{} is not serving: {row:?}", server.machine.name);
+    }
+    for (blob, extent) in &outlook.repairable {
+        let fit = extent.replicas.iter().filter(|replica| {
+            let server = &servers[&replica.server_id];
+            server.counts(replica) && server.state == ServerState::Up
+        });
+        let good = fit.map(|replica| truth.locate_replica(extent, replica)).filter(|copy| truth.is_good(*copy));
+        let machines = good.map(|copy| copy.host).collect::<BTreeSet<_>>().len();
+        if machines < outlook.copies || (outlook.can_finish && extent.replicas.len() > outlook.copies) {
+            let fates: Vec<_> = truth.ledger.of_blob(*blob).map(|(copy, fate)| format!("{copy}: {fate:?}")).collect();
+            bail!("blob {blob} has {machines} of {} good copies; {:?}; {fates:?}", outlook.copies, extent.replicas);
+        }
+    }
+    let work = readable(query::upkeep(truth.committed.rows()));
+    let is_idle = work.pending() == 0 && work.to_move == 0 && work.sweeps.iter().all(|(_, sweep)| sweep.resting);
+    ensure!(is_idle || !outlook.can_finish || outlook.is_held, "work is pending: {work:?}");
+    Ok(())
+}
+
+fn garbage_rows_are_gone(truth: &Truth) -> anyhow::Result<()> {
+    let servers = truth.committed.servers();
+    // The garbage of a server that is down waits for its return or its removal.
+    let is_waiting = |id| servers.get(&id).is_some_and(|server| !server.is_serving());
+    let rows = readable(simulation::garbage(truth.committed.rows()));
+    if let Some((copy, row)) = rows.iter().find(|(copy, _)| !is_waiting(copy.server_id)) {
+        bail!("{} are left, such as {}: {row:?}", rows.len(), truth.locate(*copy));
+    }
+    ensure!(!truth.committed.has_rows(Table::Dead), "a deleted content has not been reaped");
+    Ok(())
+}
+
+/// The blobs that a machine is allowed to hold. An unrecorded copy of a blob that lacks copies is kept for adoption.
+fn allowed_blobs(truth: &Truth, server: &Server) -> BTreeSet<BlobId> {
+    let copies = truth.committed.copies();
+    let is_allowed = |extent: &Extent| {
+        truth.recorded(extent).any(|copy| copy.host == server.machine.address)
+            || truth.good_copies(extent).len() < copies
+    };
+    truth.committed.live_extents().into_values().filter(is_allowed).map(|extent| extent.blob_id).collect()
+}
+
+/// The cheap part of [`disk_matches`].
+fn unrecorded_copies_are_erased(truth: &Truth) -> anyhow::Result<()> {
+    for server in truth.cluster.servers() {
+        let allowed = allowed_blobs(truth, &server);
+        let promised = truth.ledger.promised_on(server.machine.address);
+        if let Some(copy) = promised.iter().find(|copy| !allowed.contains(&copy.blob)) {
+            bail!("{copy} has not been erased");
+        }
+    }
+    Ok(())
+}
+
+/// Compares what a file server would find after a power cut with the records, and with its own totals.
+fn disk_matches(truth: &Truth, outlook: &Outlook, server: &Server) -> anyhow::Result<()> {
+    let (machine, name) = (&server.machine, &server.machine.name);
+    let promised = truth.ledger.promised_on(machine.address);
+    let found = disks::restart(machine, promised.iter().map(|copy| copy.blob)).with_context(|| name.clone())?;
+    world::count(Group::Check, "copies survive a restart");
+    if let Some(copy) = promised.iter().find(|copy| !found.intact.contains_key(&copy.blob)) {
+        bail!("{name} would not find {copy} after a restart");
+    }
+    if outlook.is_held {
+        return Ok(());
+    }
+    let allowed = allowed_blobs(truth, server);
+    if let Some(blob) = found.listed.iter().find(|blob| !allowed.contains(blob)) {
+        bail!("{name} holds an unrecorded copy of blob {blob}");
+    }
+    let contents = disks::current(machine, None);
+    ensure!(contents.temporary_files == 0, "{name} has {} temporary files", contents.temporary_files);
+    if truth.changed_disks.contains(&machine.address) {
+        // Segments with damaged parts are retained, and files that changed behind the server's back distort its totals.
+        return Ok(());
+    }
+    if let Some(segment) = contents.segments.iter().find(|segment| segment.live_copies == 0 && !segment.is_newest) {
+        bail!("{name} keeps the empty segment {}", segment.path.display());
+    }
+    if outlook.can_finish {
+        totals_match(truth, server, found.listed.len())?;
+    }
+    Ok(())
+}
+
+fn totals_match(truth: &Truth, server: &Server, copies_on_disk: usize) -> anyhow::Result<()> {
+    let name = &server.machine.name;
+    let is_here = |extent: &Extent| truth.recorded(extent).any(|copy| copy.host == server.machine.address);
+    let bytes: u64 = truth.committed.live_extents().into_values().filter(is_here).map(|extent| extent.size).sum();
+    let expected = Some((bytes, copies_on_disk as u64));
+    let own = server.inspect(|server| fileserver::totals(server)).flatten();
+    let recorded = server.id().and_then(|id| truth.committed.servers().remove(&id)).map(|row| (row.bytes, row.named()));
+    world::count(Group::Check, "totals");
+    ensure!(own == expected, "{name} counts {own:?} bytes and copies, but holds {expected:?}");
+    ensure!(
+        recorded == expected,
+        "the directory counts {recorded:?} bytes and copies on {name}, which holds {expected:?}"
+    );
+    Ok(())
+}
+
+async fn leader_reports_health(cluster: &Cluster) -> anyhow::Result<()> {
+    let leader = cluster.leader().context("there is no leader")?;
+    let report = health::current_report(&leader).await.context("the leader has no current report")?;
+    ensure!(report.level == HealthLevel::Healthy, "{} reports {report:?}", leader.machine.name);
+    Ok(())
+}
+
+/// Whether a record relies on a corrupt copy. Nothing but a read finds it, and the regular scrub may be a week away.
+fn has_unnoticed_corruption(truth: &Truth) -> bool {
+    let is_corrupt = |copy: CopyOn| truth.ledger.condition(copy) == Some(Condition::Corrupt);
+    truth.ledger.all().any(|(copy, _)| is_corrupt(copy))
+        && truth.committed.live_extents().values().any(|extent| {
+            extent.replicas.iter().any(|replica| !replica.damaged && is_corrupt(truth.locate_replica(extent, replica)))
+        })
+}

@@ -1,0 +1,153 @@
+//! The checks that look inside the cluster. `history` checks what clients see.
+//!
+//! Events from the servers maintain a ground truth: the committed state, and which copies are really on which disk. The
+//! checks compare the cluster with it, and the faults use it to stay within the guarantees.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `committed`, `ledger`, `disks`, `truth` | the ground truth |
+//! | `replicas` | every node applies the same log and has the same state |
+//! | `erasures` | no erasure hits a needed copy |
+//! | `durability` | every acknowledged byte is on a disk |
+//! | `health` | the reported health is true |
+//! | `liveness` | everything is repaired and all garbage is gone after the faults |
+//! | `tolerance` | which copies a fault may destroy |
+
+mod committed;
+mod disks;
+mod durability;
+mod erasures;
+mod health;
+mod ledger;
+mod liveness;
+mod replicas;
+mod tolerance;
+mod truth;
+
+use std::any::Any;
+use std::sync::Arc;
+
+use fastrand::Rng;
+use tokio::task::JoinHandle;
+
+use self::ledger::Condition;
+use self::truth::{Truth, with_truth};
+use crate::cluster::Cluster;
+use crate::machine::{self, Machine};
+use crate::world;
+use ringmaster_consensus::simulation::Applied;
+use ringmaster_domain::{BlobId, ReadStore};
+use ringmaster_fileserver::simulation::{CopyOnDisk, Erased, SegmentUnlinked, Stored};
+
+/// The counters of the checks that a long run must reach.
+pub(crate) const EXPECTED: &[&str] = &[
+    "entry applied again",
+    "replica compared",
+    "invariants",
+    "erasure of a released copy",
+    "erasure of an unrecorded copy",
+    "segment unlinked",
+    "receipt is durable",
+    "disk keeps its copies",
+    "copies survive a restart",
+    "min_copies",
+    "healthy report",
+    "settled",
+    "settled without garbage",
+    "settled and healthy",
+];
+
+/// The checks of the run on this thread. They end when this is dropped.
+pub(crate) struct Checks {
+    cluster: Arc<Cluster>,
+    sampling: JoinHandle<()>,
+}
+
+impl Checks {
+    /// Must be called before any server has run.
+    pub(crate) fn start(cluster: &Arc<Cluster>, mut random: Rng) -> Arc<Self> {
+        truth::install(Some(Truth::new(Arc::clone(cluster), random.fork())));
+        let sampling = tokio::spawn(sample(Arc::clone(cluster), random));
+        Arc::new(Self { cluster: Arc::clone(cluster), sampling })
+    }
+
+    /// Waits until the cluster has recovered, which it must within a bound. To be called once the faults have stopped.
+    /// Nothing is checked afterwards.
+    pub(crate) async fn settle(&self) {
+        liveness::wait(&self.cluster).await;
+        self.sampling.abort();
+        with_truth(|truth| truth.is_observing = false);
+    }
+}
+
+impl Drop for Checks {
+    fn drop(&mut self) {
+        self.sampling.abort();
+        truth::install(None);
+    }
+}
+
+/// Runs the checks that no event triggers.
+async fn sample(cluster: Arc<Cluster>, mut random: Rng) {
+    loop {
+        tokio::time::sleep(world::millis(&mut random, 200..=1800)).await;
+        if let Some(server) = random.choice(cluster.servers()).filter(|_| random.bool()) {
+            with_truth(|truth| durability::verify_disk(truth, &server.machine));
+        }
+        if let Some(node) = random.choice(cluster.nodes()) {
+            health::check_report(&node).await;
+        }
+    }
+}
+
+/// Handles an event of the production code. A process that has ended no longer reaches its disk, so its events are void.
+pub(crate) fn observe(event: &dyn Any) {
+    let Some(machine) = machine::executing().filter(|machine| machine.process().is_some()) else { return };
+    truth::while_observing(|truth| {
+        if let Some(applied) = event.downcast_ref::<Applied>() {
+            replicas::state_changed(truth, &machine, applied);
+        } else if let Some(stored) = event.downcast_ref::<Stored>() {
+            durability::stored(truth, &machine, stored);
+        } else if let Some(erased) = event.downcast_ref::<Erased>() {
+            erasures::erased(truth, &machine, erased);
+        } else if let Some(unlinked) = event.downcast_ref::<SegmentUnlinked>() {
+            durability::segment_unlinked(truth, &machine, unlinked);
+        }
+    });
+}
+
+/// Reads the newest committed state. It is independent of the nodes, so it is available while they are down or corrupted.
+pub(crate) fn with_committed<T>(query: impl FnOnce(&dyn ReadStore) -> T) -> T {
+    truth::read_truth(|truth| query(truth.committed.rows()))
+}
+
+/// The index of the newest log entry that any node has applied.
+pub(crate) fn committed_index() -> u64 {
+    truth::read_truth(|truth| truth.committed.index().unwrap_or(0))
+}
+
+/// The copies on a file server's disk, whether it runs or not. Packed copies that were deleted may be among them.
+pub(crate) fn copies_on(machine: &Machine) -> Vec<CopyOnDisk> {
+    disks::current(machine, None).copies
+}
+
+/// Whether the guarantees still hold if the copies of `blobs` on this file server are destroyed now. `None` stands for its
+/// whole disk.
+pub(crate) fn may_destroy(machine: &Machine, blobs: Option<&[BlobId]>) -> bool {
+    truth::read_truth(|truth| tolerance::may_destroy(truth, machine, blobs))
+}
+
+/// Books a fault that has just removed, replaced or restored files of a file server. Any other loss of a copy fails a check.
+pub(crate) fn disk_changed(machine: &Machine) {
+    with_truth(|truth| durability::book_fault(truth, machine, Condition::Missing));
+}
+
+/// As [`disk_changed`], for damage that only reading the copies reveals.
+pub(crate) fn disk_corrupted(machine: &Machine) {
+    with_truth(|truth| durability::book_fault(truth, machine, Condition::Corrupt));
+}
+
+/// Checks the cluster's report that this file server is drained and can be switched off.
+pub(crate) fn switching_off(machine: &Machine) {
+    truth::read_truth(|truth| health::check_drained(truth, machine));
+}

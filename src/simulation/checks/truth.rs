@@ -1,0 +1,154 @@
+//! The ground truth of the run on this thread, and the questions about it that several checks ask.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use super::committed::Committed;
+use super::ledger::{Condition, CopyOn, Ledger};
+use crate::cluster::Cluster;
+use crate::machine::Machine;
+use ringmaster_domain::rows::Extent;
+use ringmaster_domain::{BlobId, CopyAt, Replica};
+
+pub(super) struct Truth {
+    pub cluster: Arc<Cluster>,
+    /// Chooses samples.
+    pub random: Rng,
+    pub is_observing: bool,
+    pub committed: Committed,
+    pub ledger: Ledger,
+    pub abandoned: Option<AbandonedTimeline>,
+    /// File servers whose disk a fault has changed.
+    pub changed_disks: BTreeSet<IpAddr>,
+    /// Nodes whose state was opened or replaced, and has not been compared since.
+    pub uncompared: BTreeSet<IpAddr>,
+    /// Nodes that may have received a snapshot from a corrupted one.
+    pub tainted: BTreeSet<IpAddr>,
+    /// Since when all servers have been running without faults.
+    pub calm_since: Option<Duration>,
+}
+
+/// The last committed state before the index was rolled back or recovered.
+pub(super) struct AbandonedTimeline {
+    /// The copies of its live blobs, which hold acknowledged writes.
+    pub needed: BTreeSet<CopyOn>,
+    /// All other copies of that time. The old leader was free to erase them, and its requests may still arrive.
+    pub released: BTreeSet<CopyOn>,
+}
+
+thread_local! {
+    static TRUTH: RefCell<Option<Truth>> = const { RefCell::new(None) };
+}
+
+pub(super) fn install(truth: Option<Truth>) {
+    drop(TRUTH.replace(truth));
+}
+
+pub(super) fn read_truth<T>(read: impl FnOnce(&Truth) -> T) -> T {
+    TRUTH.with_borrow(|truth| read(truth.as_ref().expect("the checks have started")))
+}
+
+pub(super) fn with_truth<T>(change: impl FnOnce(&mut Truth) -> T) -> T {
+    TRUTH.with_borrow_mut(|truth| change(truth.as_mut().expect("the checks have started")))
+}
+
+/// As [`with_truth`], but does nothing before the checks have started, after they have ended, and for events that a check
+/// causes itself.
+pub(super) fn while_observing(change: impl FnOnce(&mut Truth)) {
+    TRUTH.with(|truth| {
+        if let Ok(mut truth) = truth.try_borrow_mut()
+            && let Some(truth) = truth.as_mut().filter(|truth| truth.is_observing)
+        {
+            change(truth);
+        }
+    });
+}
+
+impl Truth {
+    pub(super) fn new(cluster: Arc<Cluster>, random: Rng) -> Self {
+        Self {
+            cluster,
+            random,
+            is_observing: true,
+            committed: Committed::default(),
+            ledger: Ledger::default(),
+            abandoned: None,
+            changed_disks: BTreeSet::new(),
+            uncompared: BTreeSet::new(),
+            tainted: BTreeSet::new(),
+            calm_since: None,
+        }
+    }
+
+    pub(super) fn locate(&self, copy: CopyAt) -> CopyOn {
+        CopyOn { blob: copy.blob_id, host: self.committed.host(copy.server_id), copy: copy.copy_id }
+    }
+
+    pub(super) fn locate_replica(&self, extent: &Extent, replica: &Replica) -> CopyOn {
+        self.locate(CopyAt { server_id: replica.server_id, blob_id: extent.blob_id, copy_id: replica.copy_id })
+    }
+
+    /// The copies that a record names.
+    pub(super) fn recorded(&self, extent: &Extent) -> impl Iterator<Item = CopyOn> {
+        extent.replicas.iter().map(|replica| self.locate_replica(extent, replica))
+    }
+
+    /// The ways in which the index may refer to a copy: one for each file server that has run on its machine.
+    pub(super) fn references(&self, copy: CopyOn) -> impl Iterator<Item = CopyAt> {
+        let servers = self.committed.servers_on(copy.host);
+        servers.map(move |server_id| CopyAt { server_id, blob_id: copy.blob, copy_id: copy.copy })
+    }
+
+    /// The machine of a file server, unless it is retired.
+    pub(super) fn machine(&self, host: IpAddr) -> Option<Arc<Machine>> {
+        let server = self.cluster.servers().into_iter().find(|server| server.machine.address == host)?;
+        Some(Arc::clone(&server.machine))
+    }
+
+    /// Whether a copy is intact on a machine that is not retired.
+    pub(super) fn is_good(&self, copy: CopyOn) -> bool {
+        self.ledger.condition(copy) == Some(Condition::Intact) && self.machine(copy.host).is_some()
+    }
+
+    /// The good copies that a record names.
+    pub(super) fn good_copies(&self, extent: &Extent) -> Vec<CopyOn> {
+        self.recorded(extent).filter(|copy| self.is_good(*copy)).collect()
+    }
+
+    /// Whether a fault beyond the guarantees may have destroyed all copies of a blob. After a rewind that includes the blobs
+    /// that the abandoned timeline has deleted.
+    pub(super) fn may_be_lost(&self, blob: BlobId) -> bool {
+        let was_deleted = |timeline: &AbandonedTimeline| {
+            let has = |copies: &BTreeSet<CopyOn>| self.ledger.of_blob(blob).any(|(copy, _)| copies.contains(&copy));
+            has(&timeline.released) && !has(&timeline.needed)
+        };
+        self.cluster.excuses.may_be_unreadable(blob) || self.abandoned.as_ref().is_some_and(was_deleted)
+    }
+
+    /// Whether a node's state may differ from the committed one because of a fault.
+    pub(super) fn may_diverge(&self, node: &Machine) -> bool {
+        self.tainted.contains(&node.address) || self.cluster.excuses.diverged(&node.name).is_some()
+    }
+
+    /// Starts a new timeline if the faults have ended the old one.
+    pub(super) fn follow_rewind(&mut self) {
+        if self.abandoned.is_some() || self.cluster.excuses.rewinds().iter().all(|rewind| rewind.until.is_none()) {
+            return;
+        }
+        let needed: BTreeSet<_> =
+            self.committed.live_extents().values().flat_map(|extent| self.recorded(extent)).collect();
+        let released = self.ledger.all().map(|(copy, _)| copy).filter(|copy| !needed.contains(copy)).collect();
+        self.abandoned = Some(AbandonedTimeline { needed, released });
+        self.committed.forget_log();
+    }
+
+    /// Whether the abandoned timeline was free to erase a copy.
+    pub(super) fn was_released_before_rewind(&self, copy: CopyOn) -> bool {
+        self.abandoned.as_ref().is_some_and(|timeline| timeline.released.contains(&copy))
+    }
+}
