@@ -1,0 +1,78 @@
+//! Checks that what clients saw is linearizable: one copy of the files, changed by one operation at a time, could have
+//! given the same responses.
+//!
+//! No operation crosses from one user's tree into another, so each tree is checked by itself (linearizability is local:
+//! Herlihy and Wing, 1990). This module knows neither HTTP nor the product's state machine.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `operation` | the calls and responses of a history |
+//! | `tree` | the state of the model |
+//! | `rules` | the documented effect and refusals of each call |
+//! | `model` | one step of the model, with expiry and rollbacks |
+//! | `search` | the search for a linearization |
+//! | `explain` | the text of a failure |
+
+mod explain;
+mod model;
+pub(crate) mod operation;
+mod rules;
+mod search;
+#[cfg(test)]
+mod tests;
+mod tree;
+
+use std::time::Duration;
+
+use operation::{Call, Moment, Operation, Outcome, Reply, User};
+pub(crate) use tree::{Retention, Rules};
+
+/// The operations on one user's tree.
+pub(crate) struct History {
+    pub rules: Rules,
+    pub operations: Vec<Operation>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Linearizable,
+    /// With an explanation.
+    Violated(String),
+    /// The search reached its limit.
+    Undecided,
+}
+
+impl History {
+    pub(crate) fn check(&self) -> Verdict {
+        let mut operations: Vec<&Operation> = self.operations.iter().filter(|it| it.is_relevant()).collect();
+        operations.sort_by_key(|operation| operation.invoked);
+        match search::linearize(&self.rules, &operations) {
+            search::Found::Order => Verdict::Linearizable,
+            search::Found::Nothing(dead_end) => Verdict::Violated(explain::explain(&operations, &dead_end)),
+            search::Found::Limit => Verdict::Undecided,
+        }
+    }
+
+    /// Allows the tree to have been rolled back at `until`, to a state that it had between `since` and `until`.
+    pub(crate) fn allow_rollback(&mut self, since: Duration, until: Duration) {
+        // The idempotency record is rolled back too, so a change that is retried across the rollback can happen twice.
+        let spans = |it: &&Operation| it.call.is_change() && it.invoked.time <= until && until <= it.returned.time;
+        let repeated = self.operations.iter().filter(spans);
+        let repeated: Vec<_> = repeated.map(|it| Operation { outcome: Outcome::Unknown, ..it.clone() }).collect();
+        self.operations.extend(repeated);
+        let end = |order| Moment { time: until, order: u32::MAX - order };
+        let start = Moment { time: since, order: 0 };
+        for (call, invoked, returned) in [(Call::Checkpoint, start, end(2)), (Call::RollBack, end(1), end(0))] {
+            let (user, outcome) = (User(0), Outcome::Success(Reply::Done));
+            self.operations.push(Operation { client: 0, user, session: None, call, invoked, returned, outcome });
+        }
+    }
+
+    /// Leaves out all responses from `time` on.
+    pub(crate) fn truncate(&mut self, time: Duration) {
+        self.operations.retain(|operation| operation.invoked.time < time);
+        for operation in self.operations.iter_mut().filter(|operation| operation.returned.time >= time) {
+            operation.outcome = Outcome::Unknown;
+        }
+    }
+}

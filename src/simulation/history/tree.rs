@@ -1,0 +1,137 @@
+//! The state of the model: one user's files, trash, shares and locks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::operation::{Content, Path, Permission, Session, Token, User};
+
+/// What is constant about a tree.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rules {
+    pub owner: User,
+    pub retention: Retention,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Retention {
+    pub versions_keep: usize,
+    pub versions: Duration,
+    /// Zero for no trash.
+    pub trash: Duration,
+}
+
+/// The server chooses file ids, and the model learns each from the first response that shows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Id {
+    /// Unique among the items of the history.
+    Unseen(u32),
+    Seen(u64),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Item {
+    pub id: Id,
+    /// The oldest first, the current one last. Empty for a folder.
+    pub versions: Vec<Version>,
+    pub shares: BTreeMap<User, Permission>,
+    pub lock: Option<Lock>,
+}
+
+/// Everything that expires has a time `lasts_until`, before which it must exist. Afterwards the model keeps it until a
+/// response shows that it is gone. The bound is in true time, because cluster time follows monotonic clocks: it can
+/// stand still, but it never runs fast, whatever the wall clocks do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Version {
+    pub number: u64,
+    pub content: Content,
+    pub lasts_until: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Lock {
+    pub token: Token,
+    pub holder: User,
+    /// It covers everything below its folder, not only the folder's names.
+    pub deep: bool,
+    pub lasts_until: Duration,
+}
+
+/// A file, or a folder and its files, in the order of their paths.
+pub(super) type Subtree = Vec<(Path, Item)>;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Trashed {
+    pub items: Subtree,
+    pub lasts_until: Duration,
+}
+
+impl Trashed {
+    pub(super) fn id(&self) -> Id {
+        self.items[0].1.id
+    }
+
+    pub(super) fn path(&self) -> Path {
+        self.items[0].0
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Tree {
+    pub items: BTreeMap<Path, Item>,
+    pub trash: Vec<Trashed>,
+    pub ended_sessions: BTreeSet<Session>,
+    /// The fence of the latest lock whose response is known.
+    pub fence: u64,
+}
+
+impl Item {
+    pub(super) const fn new(id: Id) -> Self {
+        Self { id, versions: Vec::new(), shares: BTreeMap::new(), lock: None }
+    }
+
+    pub(super) fn current(&self) -> Option<(u64, Content)> {
+        self.versions.last().map(|version| (version.number, version.content))
+    }
+}
+
+impl Tree {
+    pub(super) fn new() -> Self {
+        let items = BTreeMap::from([(Path::BASE, Item::new(Id::Unseen(u32::MAX)))]);
+        Self { items, trash: Vec::new(), ended_sessions: BTreeSet::new(), fence: 0 }
+    }
+
+    /// The highest permission that shares give `user` at a path, whether or not an item is there.
+    pub(super) fn permission(&self, rules: &Rules, user: User, path: Path) -> Option<Permission> {
+        if user == rules.owner {
+            return Some(Permission::Write);
+        }
+        path.upwards().filter_map(|path| self.items.get(&path)?.shares.get(&user).copied()).max()
+    }
+
+    pub(super) fn locks(&self) -> impl Iterator<Item = (Path, Lock)> + '_ {
+        self.items.iter().filter_map(|(path, item)| Some((*path, item.lock?)))
+    }
+
+    pub(super) fn end_lock(&mut self, path: Path) {
+        self.items.entry(path).and_modify(|item| item.lock = None);
+    }
+
+    /// Removes an item with everything below it. Their locks end.
+    pub(super) fn take(&mut self, root: Path) -> Subtree {
+        let paths: Vec<Path> = self.items.keys().copied().filter(|path| root.contains(*path)).collect();
+        let taken = paths.iter().filter_map(|path| self.items.remove_entry(path));
+        taken.map(|(path, item)| (path, Item { lock: None, ..item })).collect()
+    }
+
+    /// Inserts a subtree whose root gets the path `to`.
+    pub(super) fn put(&mut self, to: Path, items: Subtree) {
+        let moved = |(path, item): (Path, Item)| (Path { folder: to.folder, file: to.file.or(path.file) }, item);
+        self.items.extend(items.into_iter().map(moved));
+    }
+
+    /// All items, including those in the trash.
+    pub(super) fn all_items(&mut self) -> impl Iterator<Item = &mut Item> {
+        let trashed = self.trash.iter_mut().flat_map(|trashed| &mut trashed.items).map(|(_, item)| item);
+        self.items.values_mut().chain(trashed)
+    }
+}

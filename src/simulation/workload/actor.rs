@@ -1,0 +1,265 @@
+//! One user at one client, working in one tree: sends attempts, judges their statuses, and records operations.
+
+use std::fmt::Display;
+use std::io::ErrorKind;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::Duration;
+
+use fastrand::Rng;
+use http::Method;
+use tokio::task::JoinHandle;
+
+use super::exchange::{Manner, Response, exchange};
+use super::ledger::{Ledger, TreeLedger};
+use super::mix::Mix;
+use super::request::Request;
+use crate::cluster::Cluster;
+use crate::history::operation::{Call, Moment, Operation, Outcome, Session, User};
+use crate::machine::{Process, lock};
+use crate::world::{self, millis};
+use ringmaster_protocol::problem::{Code, Problem};
+
+/// Longer than the 10 s within which the API promises a response.
+const FULL_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// What all actors share.
+pub(super) struct Stage {
+    pub cluster: Arc<Cluster>,
+    pub mix: Mix,
+    pub clients: Vec<Arc<Process>>,
+    /// The login token of each user's lasting session.
+    pub logins: Mutex<Vec<Arc<str>>>,
+    pub ledger: Mutex<Ledger>,
+    /// Operations that continue while their clients go on.
+    pub background: Mutex<Vec<JoinHandle<()>>>,
+}
+
+pub(super) struct Actor {
+    pub stage: Arc<Stage>,
+    pub random: Rng,
+    pub client: u32,
+    pub user: User,
+    pub owner: User,
+    /// A session other than the lasting one, and its login token.
+    pub session: Option<(Session, Arc<str>)>,
+    /// When it stops retrying.
+    pub deadline: Duration,
+    /// It retries until the deadline and has none of the habits of the mix.
+    pub is_thorough: bool,
+    /// When an attempt of the current request first sent the last piece of its body.
+    pub body_sent: Arc<OnceLock<Moment>>,
+}
+
+/// The result of one attempt.
+pub(super) enum Attempt {
+    /// Only a download can be incomplete.
+    Success(Response),
+    Refused(Code),
+    /// Nothing was changed, and a retry may succeed.
+    Unavailable,
+    Unknown,
+}
+
+impl Actor {
+    pub(super) fn fork(&mut self) -> Self {
+        let (stage, random, session) = (Arc::clone(&self.stage), self.random.fork(), self.session.clone());
+        Self { stage, random, session, body_sent: Arc::default(), ..*self }
+    }
+
+    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        lock(&self.stage.ledger)
+    }
+
+    pub(super) fn with_tree<T>(&mut self, work: impl FnOnce(&mut TreeLedger, &mut Rng) -> T) -> T {
+        work(&mut lock(&self.stage.ledger).trees[self.owner.0 as usize], &mut self.random)
+    }
+
+    pub(super) fn now(&self) -> Moment {
+        self.ledger().now()
+    }
+
+    pub(super) fn name(&self) -> String {
+        format!("client-{}", self.client)
+    }
+
+    /// Draws against one of the probabilities of the mix.
+    pub(super) fn tends_to(&mut self, habit: fn(&Mix) -> f64) -> bool {
+        !self.is_thorough && self.random.f64() < habit(&self.stage.mix)
+    }
+
+    pub(super) fn in_background(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let task = self.stage.clients[self.client as usize].spawn(work);
+        lock(&self.stage.background).push(task);
+    }
+
+    /// Whether the index may have been rolled back, or a node may have lost rows.
+    pub(super) fn may_have_forgotten(&self) -> bool {
+        let excuses = &self.stage.cluster.excuses;
+        !excuses.rewinds().is_empty() || excuses.divergence().is_some()
+    }
+
+    /// Whether the bytes of a file that exists may be gone.
+    pub(super) fn may_be_unreadable(&self) -> bool {
+        self.stage.cluster.excuses.has_unreadable_blobs() || self.may_have_forgotten()
+    }
+
+    pub(super) fn fail(&self, check: &str, request: &Request, problem: impl Display) {
+        world::fail(check, format_args!("{} {} by {:?}: {problem}", request.method, request.uri, self.user));
+    }
+
+    /// Adds an operation that returns now to the history, and counts it as `kind`.
+    pub(super) fn record(&mut self, kind: &'static str, call: Call, invoked: Moment, mut outcome: Outcome) {
+        let session = self.session.as_ref().map(|(session, _)| *session);
+        if outcome == Outcome::Refused(Code::Unauthenticated) && session.is_some() && self.may_have_forgotten() {
+            outcome = Outcome::NoEffect;
+        }
+        let name = match &outcome {
+            Outcome::Success(_) => "done",
+            Outcome::Refused(_) => "refused",
+            Outcome::NoEffect => "no effect",
+            Outcome::Unknown => "unknown",
+        };
+        self.ledger().count(kind, name);
+        note!(self.name(), "{:?} in the tree of {:?}: {call:?} -> {outcome:?}", self.user, self.owner);
+        let (client, user, returned) = (self.client, self.user, self.now());
+        self.with_tree(|tree, _| tree.record(Operation { client, user, session, call, invoked, returned, outcome }));
+    }
+
+    /// Waits before the next attempt, after `failures` of them. False if the deadline has passed.
+    pub(super) async fn back_off(&mut self, failures: u32) -> bool {
+        tokio::time::sleep(millis(&mut self.random, 0..=50 << failures.min(5))).await;
+        world::now() < self.deadline
+    }
+
+    /// How to send the attempt that follows `failures` others.
+    pub(super) fn manner(&mut self, request: &Request, failures: u32) -> Manner {
+        let timeout = if self.is_thorough { FULL_TIMEOUT } else { self.stage.mix.timeout * (1 << failures.min(7)) };
+        let timeout = timeout.min(FULL_TIMEOUT);
+        let mut manner = Manner { is_chunked: false, pieces: 1, pause: Duration::ZERO, cut: None, timeout };
+        if request.is_upload {
+            (manner.is_chunked, manner.pieces) = (self.random.u32(..4) == 0, self.random.usize(1..=3));
+            if !request.body.is_empty() && self.tends_to(|mix| mix.abandons) {
+                manner.cut = Some(self.random.usize(..request.body.len()));
+            }
+        }
+        let has_file = request.is_upload || request.uri.starts_with("/read");
+        if has_file && (self.tends_to(|mix| mix.trickles) || self.session.is_some()) {
+            let most_ms = 20 << self.random.u32(1..=5);
+            (manner.pieces, manner.pause) = (self.random.usize(2..=4), millis(&mut self.random, 10..=most_ms));
+        }
+        manner
+    }
+
+    pub(super) async fn attempt(&mut self, request: &Request, failures: u32) -> Attempt {
+        let manner = self.manner(request, failures);
+        self.attempt_in(manner, request).await
+    }
+
+    /// Sends a request to a random node. Fails the run if no fault explains an error.
+    pub(super) async fn attempt_in(&mut self, manner: Manner, request: &Request) -> Attempt {
+        let Some(node) = self.random.choice(self.stage.cluster.nodes()) else { return Attempt::Unavailable };
+        let lasting = lock(&self.stage.logins).get(self.user.0 as usize).cloned();
+        let login = self.session.as_ref().map(|(_, login)| Arc::clone(login)).or(lasting);
+        let (stage, body_sent) = (Arc::clone(&self.stage), Arc::clone(&self.body_sent));
+        let before_last_piece = move || _ = body_sent.set(lock(&stage.ledger).now());
+        let number = self.ledger().number();
+        note!(self.name(), "#{number} to {}: {}", node.machine.name, describe(request, manner));
+        let result = exchange(&node.url(), login.as_deref(), request, manner, before_last_piece).await;
+
+        let error = match result {
+            Ok(response) => {
+                note!(self.name(), "#{number} gets {}", summarise(&response));
+                match response.interruption {
+                    Some(_) if response.status.is_success() && request.uri.starts_with("/read") => {
+                        self.check_download(request, manner, &response);
+                        return Attempt::Success(response);
+                    }
+                    Some(error) => error,
+                    None if response.status.is_success() => return Attempt::Success(response),
+                    None => return self.judge_error(request, manner, &response),
+                }
+            }
+            Err(error) => error.kind(),
+        };
+        note!(self.name(), "#{number} fails: {error}");
+        if !self.stage.cluster.excuses.has_faults() && !is_own_fault(error, manner) {
+            self.fail("error without a fault", request, error);
+        }
+        match error {
+            ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable => Attempt::Unavailable,
+            _ => Attempt::Unknown,
+        }
+    }
+
+    /// A download continues if its file is replaced or deleted, for as long as deleted copies linger.
+    fn check_download(&self, request: &Request, manner: Manner, response: &Response) {
+        let cluster = &self.stage.cluster;
+        let is_excused = cluster.excuses.has_faults()
+            || response.interruption.is_some_and(|error| is_own_fault(error, manner))
+            || manner.pause * manner.pieces as u32 * 2 > cluster.scenario.timers.linger;
+        if !is_excused {
+            self.fail("error without a fault", request, format_args!("cut off after {} bytes", response.body.len()));
+        }
+    }
+
+    fn judge_error(&self, request: &Request, manner: Manner, response: &Response) -> Attempt {
+        let code = match request.method {
+            Method::HEAD => Code::ALL.iter().copied().rfind(|code| code.status() == response.status.as_u16()),
+            _ => response.json::<Problem>().and_then(|problem| Code::parse(&problem.code)),
+        };
+        let excuses = &self.stage.cluster.excuses;
+        let has_bad_disk = excuses.has_disk_faults() || self.may_be_unreadable();
+        match (response.status.as_u16(), code) {
+            (429 | 503, _) => Attempt::Unavailable,
+            (504, _) if excuses.has_faults() => Attempt::Unknown,
+            (507, _) if excuses.has_faults() => Attempt::Unavailable,
+            (500, _) if has_bad_disk => Attempt::Unknown,
+            (400, _) if manner.cut.is_some() => Attempt::Unavailable,
+            (400..500, Some(code)) => Attempt::Refused(code),
+            _ => {
+                self.fail("undocumented status", request, summarise(response));
+                Attempt::Unknown
+            }
+        }
+    }
+
+    /// Repeats a request that is safe to repeat and not part of the history, until it succeeds or is refused.
+    pub(super) async fn insist(&mut self, request: &Request, most_attempts: u32) -> Option<Result<Response, Code>> {
+        for failures in 0..most_attempts {
+            match self.attempt(request, failures).await {
+                Attempt::Success(response) => return Some(Ok(response)),
+                Attempt::Refused(code) => return Some(Err(code)),
+                Attempt::Unavailable | Attempt::Unknown if self.back_off(failures).await => {}
+                Attempt::Unavailable | Attempt::Unknown => break,
+            }
+        }
+        None
+    }
+}
+
+/// Whether the client has caused the error, by breaking its request off or by impatience.
+fn is_own_fault(error: ErrorKind, manner: Manner) -> bool {
+    manner.cut.is_some() || error == ErrorKind::TimedOut && manner.timeout < FULL_TIMEOUT
+}
+
+fn describe(request: &Request, manner: Manner) -> String {
+    let mut words = vec![request.method.to_string(), request.uri.clone()];
+    words.extend(request.headers.iter().map(|(name, value)| format!("{name}={value:.24}")));
+    if request.is_upload {
+        words.push(format!("{} bytes{}", request.body.len(), if manner.is_chunked { ", chunked" } else { "" }));
+    } else if !request.body.is_empty() {
+        words.push(format!("{:.160}", String::from_utf8_lossy(&request.body)));
+    }
+    words.extend(manner.cut.map(|cut| format!("(breaks off after {cut})")));
+    words.extend((!manner.pause.is_zero()).then(|| format!("({} pauses of {:?})", manner.pieces, manner.pause)));
+    words.join(" ")
+}
+
+fn summarise(response: &Response) -> String {
+    let mut words = vec![response.status.as_u16().to_string()];
+    let shown = ["etag", "location", "upload-offset", "content-range"];
+    words.extend(shown.iter().filter_map(|name| Some(format!("{name}={}", response.header(name)?))));
+    words.extend(response.json::<Problem>().map(|problem| format!("{}: {}", problem.code, problem.detail)));
+    words.extend(response.interruption.map(|error| format!("({error} after {} bytes)", response.body.len())));
+    words.join(" ")
+}

@@ -1,0 +1,158 @@
+//! What the users of one seed do: a random subset of the operations, with random weights and habits.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use crate::history::Retention;
+use crate::history::operation::Path;
+use crate::scenario::{Scenario, Size, Storage, WEEK, one_of};
+use crate::world::millis;
+
+/// A file and a folder that only the audit uses.
+pub(super) const SPARE_FILE: Path = Path { folder: None, file: Some(3) };
+pub(super) const SPARE_FOLDER: Path = Path { folder: Some(2), file: None };
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Activity {
+    Write,
+    Resumable,
+    Multipart,
+    /// An upload whose session ends meanwhile.
+    EndSession,
+    Read,
+    Stat,
+    List,
+    MakeFolder,
+    Move,
+    Copy,
+    Delete,
+    Versions,
+    Trash,
+    Lock,
+    Share,
+}
+
+/// Each activity, the fraction of the seeds that have it, and its greatest weight.
+const ACTIVITIES: [(Activity, f64, u32); 15] = [
+    (Activity::Write, 1.0, 16),
+    (Activity::Resumable, 0.5, 8),
+    (Activity::Multipart, 0.35, 5),
+    (Activity::EndSession, 0.3, 3),
+    (Activity::Read, 1.0, 12),
+    (Activity::Stat, 0.5, 3),
+    (Activity::List, 0.5, 3),
+    (Activity::MakeFolder, 0.2, 2),
+    (Activity::Move, 0.5, 5),
+    (Activity::Copy, 0.5, 5),
+    (Activity::Delete, 0.7, 6),
+    (Activity::Versions, 0.4, 5),
+    (Activity::Trash, 0.4, 5),
+    (Activity::Lock, 0.3, 8),
+    (Activity::Share, 0.35, 5),
+];
+
+/// Fields of type `f64` are probabilities for each operation that they apply to.
+#[derive(Debug)]
+pub(super) struct Mix {
+    weights: Vec<(Activity, u32)>,
+    pub users: u32,
+    /// The users with the lowest numbers each own a tree.
+    pub trees: u32,
+    pub files: Vec<Path>,
+    pub folders: Vec<Path>,
+    pub lock_ttl: Duration,
+    /// For the first attempt of a request.
+    pub timeout: Duration,
+    pub keyed: f64,
+    pub conditional: f64,
+    /// Reads the item at once after changing it.
+    pub reads_back: f64,
+    /// Sends a request again some time after its response.
+    pub repeats: f64,
+    /// Waits for seconds before it retries an unknown outcome, or gives up.
+    pub hesitates: f64,
+    /// Sends or receives a body in pieces, with pauses.
+    pub trickles: f64,
+    /// Breaks a request off within its body.
+    pub abandons: f64,
+    /// Chooses the size of a file near a multiple of the extent size.
+    large: f64,
+    storage: Storage,
+}
+
+impl Mix {
+    pub(super) fn choose(random: &mut Rng, scenario: &Scenario) -> Self {
+        let mut weights = Vec::new();
+        for (activity, fraction, most) in ACTIVITIES {
+            if random.f64() < fraction {
+                weights.push((activity, random.u32(most.div_ceil(4)..=most)));
+            }
+        }
+        let is_small = scenario.size == Size::Small;
+        let trees = if is_small { one_of(random, [1, 1, 1, 2]) } else { random.u32(1..=3) };
+        let shares = weights.iter().any(|(activity, _)| *activity == Activity::Share);
+        let folders = (0..2).map(|folder| Path { folder: Some(folder), file: None }).collect();
+        let in_folder = |folder| (0..3).map(move |file| Path { folder, file: Some(file) });
+        let mut files: Vec<Path> = [None, Some(0), Some(1)].into_iter().flat_map(in_folder).collect();
+        random.shuffle(&mut files);
+        files.truncate(one_of(random, [2, 3, 4, 6, 9]));
+        Self {
+            weights,
+            users: trees.max(if shares { random.u32(2..=3) } else { 1 }),
+            trees,
+            files,
+            folders,
+            lock_ttl: Duration::from_millis(one_of(random, [1000, 1000, 2000, 3_600_000])),
+            timeout: Duration::from_millis(one_of(random, [100, 500, 1500, 4000, 12_000])),
+            keyed: one_of(random, [0.3, 0.8, 1.0]),
+            conditional: one_of(random, [0.0, 0.1, 0.4]),
+            reads_back: one_of(random, [0.0, 0.2, 0.6]),
+            repeats: one_of(random, [0.0, 0.1, 0.4]),
+            hesitates: one_of(random, [0.0, 0.2, 0.6]),
+            trickles: one_of(random, [0.0, 0.1, 0.4]),
+            abandons: one_of(random, [0.0, 0.0, 0.1, 0.25]),
+            large: one_of(random, [0.05, 0.25, 0.6]),
+            storage: scenario.storage,
+        }
+    }
+
+    pub(super) fn has(&self, activity: Activity) -> bool {
+        self.weights.iter().any(|(other, _)| *other == activity)
+    }
+
+    pub(super) fn activity(&self, random: &mut Rng) -> Activity {
+        let mut rest = random.u32(..self.weights.iter().map(|(_, weight)| weight).sum::<u32>());
+        let mut weights = self.weights.iter();
+        let chosen = weights.find(|(_, weight)| rest.checked_sub(*weight).map(|less| rest = less).is_none());
+        chosen.expect("the weights add up to more").0
+    }
+
+    /// A size in bytes, often at or next to a boundary of the storage.
+    pub(super) fn size(&self, random: &mut Rng) -> u64 {
+        let Storage { extent_bytes, pack_below, .. } = self.storage;
+        let boundary = if random.f64() < self.large {
+            extent_bytes * random.u64(1..=(96 * 1024 / extent_bytes).clamp(2, 5))
+        } else {
+            one_of(random, [0, 64, 512, 2048, pack_below.min(8 * 1024)])
+        };
+        match random.u32(..6) {
+            0 => boundary,
+            1 => boundary + 1,
+            2 => boundary.saturating_sub(1),
+            _ => random.u64(boundary / 2..=boundary + boundary / 4 + 100),
+        }
+    }
+
+    /// The retention of one tree, which is set on its base folder and so does not follow changes of the policy.
+    pub(super) fn retention(&self, random: &mut Rng) -> Retention {
+        let mut period = || if random.u32(..4) == 0 { millis(random, 300..=3000) } else { WEEK };
+        let has_trash = self.storage.has_trash || self.has(Activity::Trash);
+        let least = if self.has(Activity::Versions) { 2 } else { 0 };
+        Retention {
+            versions_keep: self.storage.versions_keep.max(least) as usize,
+            versions: period(),
+            trash: if has_trash { period() } else { Duration::ZERO },
+        }
+    }
+}

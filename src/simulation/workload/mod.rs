@@ -1,0 +1,226 @@
+//! The simulated users: concurrent clients that call the REST API at random nodes and record what they see.
+//!
+//! Clients know only what responses tell them, and which guarantees the faults have waived. They verify the bytes and
+//! statuses of each response at once; [`crate::history`] judges the order of the operations at the end.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `mix`, `activity` | the operations of a seed, and the choice of the next one |
+//! | `perform`, `resumable`, `multipart` | operations, with their retries |
+//! | `actor`, `exchange` | single attempts |
+//! | `request`, `reply` | the translation between calls and HTTP |
+//! | `content`, `ledger` | the bytes and the records that clients share |
+//! | `audit` | the requests after the faults |
+
+mod activity;
+mod actor;
+mod audit;
+mod content;
+mod exchange;
+mod ledger;
+mod mix;
+mod multipart;
+mod perform;
+mod reply;
+mod request;
+mod resumable;
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use fastrand::Rng;
+use futures_util::future::join_all;
+use serde_json::json;
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
+
+use self::actor::{Actor, Stage};
+use self::ledger::TreeLedger;
+use self::mix::Mix;
+use self::request::Request;
+use crate::checks::Checks;
+use crate::cluster::{Cluster, PASSWORD};
+use crate::history::operation::{BASE, User};
+use crate::history::{Rules, Verdict};
+use crate::machine::lock;
+use crate::world::{self, Group, millis};
+
+/// The counters that a long run must reach.
+pub(crate) const EXPECTED: &[&str] = &[
+    "write: done",
+    "write: unknown",
+    "update: done",
+    "update: refused",
+    "read range: done",
+    "read version: done",
+    "resumable upload: done",
+    "finish upload: done",
+    "multipart upload: done",
+    "copy: done",
+    "move: done",
+    "move folder: done",
+    "delete: done",
+    "restore version: done",
+    "restore from trash: done",
+    "empty trash: done",
+    "renew: done",
+    "unlock: done",
+    "break lock: done",
+    "unshare: done",
+    "logout: done",
+    "repetition: done",
+    "repetition: refused",
+];
+
+/// How long after the end of the faults clients still try to learn the outcomes of their requests.
+const OVERTIME: Duration = Duration::from_secs(15);
+/// The most operations that one client has in flight. It bounds the search for a linearization.
+const MOST_IN_FLIGHT: usize = 3;
+
+pub(crate) struct Workload {
+    stage: Arc<Stage>,
+    random: Mutex<Rng>,
+}
+
+impl Workload {
+    /// Creates the users and their base folders.
+    pub(crate) async fn set_up(cluster: &Arc<Cluster>, _: &Checks, mut random: Rng) -> anyhow::Result<Self> {
+        let mix = Mix::choose(&mut random, &cluster.scenario);
+        note!("workload", "{mix:?}");
+        let clients = (0..cluster.scenario.clients).map(|it| cluster.new_client(format!("client-{it}"))).collect();
+        let (logins, ledger, background) = Default::default();
+        let stage = Arc::new(Stage { cluster: Arc::clone(cluster), mix, clients, logins, ledger, background });
+        let workload = Self { stage, random: Mutex::new(random) };
+        for user in (0..workload.stage.mix.users).map(User) {
+            let signed_up = workload.stage.clients[0].run(sign_up(workload.thorough_actor(user))).await;
+            signed_up.flatten().with_context(|| format!("cannot set up {user:?}"))?;
+        }
+        Ok(workload)
+    }
+
+    /// Starts operations until `stop`, and waits for them. Clients work in simultaneous bursts, so that they collide.
+    pub(crate) async fn run(&self, stop: CancellationToken) {
+        const MEAN_BURST: u64 = 2;
+        let scenario = &self.stage.cluster.scenario;
+        let (begun, most_ms) = (Instant::now(), scenario.duration.as_millis() as u64);
+        let bursts = scenario.operations.div_ceil(scenario.clients * MEAN_BURST);
+        let mut starts: Vec<_> = (1..bursts).map(|_| begun + millis(&mut lock(&self.random), 0..=most_ms)).collect();
+        starts.push(begun);
+        starts.sort();
+        let deadline = world::now() + scenario.duration + OVERTIME;
+        let clients = (0..scenario.clients as u32).map(|client| {
+            let actor = Actor { client, deadline, is_thorough: false, ..self.thorough_actor(User(0)) };
+            run_client(actor, &starts, &stop)
+        });
+        join_all(clients).await;
+        loop {
+            let Some(task) = lock(&self.stage.background).pop() else { break };
+            _ = task.await;
+        }
+    }
+
+    /// Reads everything and checks the histories. Then it ends all unfinished uploads, and in some runs deletes all files.
+    pub(crate) async fn audit(&self) {
+        let Stage { mix, clients, .. } = &*self.stage;
+        for owner in (0..mix.trees).map(User) {
+            let mut actor = self.thorough_actor(owner);
+            clients[0].run(async move { actor.audit().await }).await;
+        }
+        self.check_histories();
+        let deletes_everything = lock(&self.random).u32(..4) == 0;
+        for user in (0..mix.users).map(User) {
+            let (mut actor, has_tree) = (self.thorough_actor(user), user.0 < mix.trees);
+            let clean_up = async move {
+                actor.end_uploads().await;
+                if deletes_everything && has_tree {
+                    actor.delete_everything().await;
+                }
+            };
+            clients[0].run(clean_up).await;
+        }
+    }
+
+    fn check_histories(&self) {
+        let excuses = &self.stage.cluster.excuses;
+        for TreeLedger { history, .. } in &mut lock(&self.stage.ledger).trees {
+            for rewind in excuses.rewinds() {
+                history.allow_rollback(rewind.since, rewind.until.unwrap_or_else(world::now));
+                world::count(Group::Check, "history with a rollback");
+            }
+            if let Some(since) = excuses.divergence() {
+                history.truncate(since);
+                world::count(Group::Check, "history cut short by a diverged node");
+            }
+            match history.check() {
+                Verdict::Linearizable => world::count(Group::Check, "history linearizable"),
+                Verdict::Undecided => world::count(Group::Check, "history undecided: search limit"),
+                Verdict::Violated(explanation) => {
+                    let owner = history.rules.owner;
+                    world::fail("linearizability", format_args!("in the tree of {owner:?}, {explanation}"));
+                }
+            }
+        }
+    }
+
+    /// A user in its own tree.
+    fn thorough_actor(&self, user: User) -> Actor {
+        Actor {
+            stage: Arc::clone(&self.stage),
+            random: lock(&self.random).fork(),
+            client: 0,
+            user,
+            owner: user,
+            session: None,
+            deadline: world::now() + OVERTIME,
+            is_thorough: true,
+            body_sent: Arc::default(),
+        }
+    }
+}
+
+async fn sign_up(mut actor: Actor) -> Option<()> {
+    let account = json!({"username": format!("{:?}", actor.user), "password": PASSWORD});
+    let request = Request::post("/signup", &account).keyed(&mut actor.ledger());
+    actor.insist(&request, u32::MAX).await?.ok()?;
+    let login = actor.log_in(u32::MAX).await?;
+    lock(&actor.stage.logins).push(login.into());
+    if actor.user.0 < actor.stage.mix.trees {
+        let retention = actor.stage.mix.retention(&mut actor.random);
+        let settings = json!({
+            "path": BASE,
+            "versions_keep": retention.versions_keep,
+            "versions_ms": retention.versions.as_millis(),
+            "trash_ms": retention.trash.as_millis(),
+        });
+        for request in [Request::post("/mkdir", &json!({"path": BASE})), Request::post("/retention", &settings)] {
+            let request = request.keyed(&mut actor.ledger());
+            actor.insist(&request, u32::MAX).await?.ok()?;
+        }
+        actor.ledger().trees.push(TreeLedger::new(Rules { owner: actor.user, retention }));
+    }
+    Some(())
+}
+
+/// Within a burst, each operation follows the previous one at once, or when that has taken too long.
+async fn run_client(mut client: Actor, starts: &[Instant], stop: &CancellationToken) {
+    let process = Arc::clone(&client.stage.clients[client.client as usize]);
+    let mut in_flight: Vec<tokio::task::JoinHandle<()>> = Vec::new();
+    for start in starts {
+        if stop.run_until_cancelled(sleep_until(*start)).await.is_none() {
+            break;
+        }
+        for _ in 0..client.random.u32(1..=3) {
+            in_flight.retain(|task| !task.is_finished());
+            if in_flight.len() >= MOST_IN_FLIGHT {
+                break;
+            }
+            let owner = User(client.random.u32(..client.stage.mix.trees));
+            let mut task = process.spawn(Actor { user: owner, owner, ..client.fork() }.act());
+            if timeout(millis(&mut client.random, 20..=400), &mut task).await.is_err() {
+                in_flight.push(task);
+            }
+        }
+    }
+    join_all(in_flight).await;
+}
