@@ -318,7 +318,7 @@ mod tests {
         let many = |form: fn(usize) -> String| (0..9_000).map(form).collect::<String>();
         let (names, spaces) = (many(|at| format!(" a{at}=''")), many(|at| format!(" xmlns:a{at}='b'")));
         for declared in [names, spaces] {
-            let begun = std::time::Instant::now();
+            let begun = tokio::time::Instant::now();
             let refused = wanted(&format!("<propfind xmlns='DAV:'{declared}>{}</propfind>", "<prop/>".repeat(9_000)));
             assert!(refused.is_err_and(|refused| refused.detail.contains("attributes")));
             assert!(begun.elapsed() < std::time::Duration::from_millis(500), "{:?}", begun.elapsed());

@@ -1,4 +1,5 @@
 //! A large body in a bounded space. In a process of its own, whose memory is measured.
+#![allow(clippy::disallowed_types, reason = "this test never runs in the simulator")]
 #![allow(clippy::print_stderr, reason = "measurements and seeds must be seen")]
 
 #[allow(dead_code, reason = "the other test program uses the rest")]

@@ -12,7 +12,7 @@ fn limits(server: u64, cluster: u64) -> Limits {
         bytes_per_second: cluster,
     };
     let (limits, giving) = Limits::start(settings);
-    tokio::spawn(giving);
+    ringmaster_platform::task::spawn(giving);
     limits
 }
 
@@ -112,7 +112,7 @@ async fn the_fewest_copies_come_first_and_then_the_smallest() {
     let asked = [(true, 0, 1), (false, 2, 1), (false, 1, MIB), (false, 1, 7), (false, 0, MIB)];
     let waiting = asked.map(|(is_move, counted, size)| {
         let (limits, order) = (limits.clone(), Arc::clone(&order));
-        tokio::spawn(async move {
+        ringmaster_platform::task::spawn(async move {
             let place = limits.place(Urgency { is_move, counted, size }, &[ServerId(1)]).await;
             order.lock().expect("no panic").push((is_move, counted, size));
             drop(place);
