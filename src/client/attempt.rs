@@ -24,12 +24,13 @@ use super::retry::{Attempts, Failure, Limits, RetryBudget};
 use super::source::{Progress, SourceReader};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api;
-use ringmaster_trust::distrust;
+use ringmaster_trust::{HttpClient, SendError};
+use ringmaster_types::simulation::tuned;
 
 /// How many redirects one attempt follows. One leads to the leader; another is an election on the way.
 const MAX_REDIRECTS: usize = 3;
 /// The part of a file that is in memory at a time.
-const CHUNK_BYTES: usize = 256 * 1024;
+const CHUNK_BYTES: u64 = 256 * 1024;
 /// How often a running upload is looked at.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a body is held back when it is sent again, times the attempts that broke off so far, `MAX_HOLD_BACKS` at most.
@@ -47,7 +48,7 @@ const SETTLE_BYTES_PER_SECOND: u64 = 16 * 1024 * 1024;
 /// What every attempt needs: connections, the nodes that may get the token, and the token.
 #[derive(Clone)]
 pub(super) struct Wire {
-    pub(super) http: reqwest::Client,
+    pub(super) http: HttpClient,
     pub(super) nodes: Arc<Nodes>,
     pub(super) limits: Limits,
     pub(super) token: Option<HeaderValue>,
@@ -65,7 +66,7 @@ struct Transfer {
 }
 
 impl Wire {
-    pub(super) fn new(http: reqwest::Client, nodes: Nodes, limits: Limits) -> Self {
+    pub(super) fn new(http: HttpClient, nodes: Nodes, limits: Limits) -> Self {
         let (probes, repeats) = (Arc::default(), Arc::default());
         Self { http, nodes: Arc::new(nodes), limits, token: None, probes, repeats }
     }
@@ -247,9 +248,9 @@ impl Wire {
 impl Wire {
     /// What a broken exchange means: without a connection nothing was sent. Where no node shows a certificate that is
     /// believed, it is of no use to go on.
-    pub(super) fn broken(&self, url: &Url, error: reqwest::Error) -> Failure {
+    pub(super) fn broken(&self, url: &Url, error: SendError) -> Failure {
         let node = origin(url);
-        match distrust(&error) {
+        match error.distrust() {
             Some(why) if self.nodes.distrust(url) => Failure::Final(ClientError::untrusted(format!("{node}: {why}"))),
             Some(why) => Failure::Unreachable { cause: format!("{node}: {why}") },
             None if error.is_connect() => Failure::Unreachable { cause: text(&node, error) },
@@ -298,23 +299,17 @@ fn body(
 }
 
 async fn read_chunk(reader: &mut SourceReader, left: u64) -> io::Result<Bytes> {
-    let most = usize::try_from(left).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
-    let mut buffer = BytesMut::with_capacity(most);
-    let read = reader.take(most as u64).read_buf(&mut buffer).await?;
+    let most = left.min(tuned("bytes in a chunk of an upload", CHUNK_BYTES, 4096..=65_536));
+    let mut buffer = BytesMut::with_capacity(most as usize);
+    let read = reader.take(most).read_buf(&mut buffer).await?;
     if read == 0 {
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it was truncated during the upload"));
     }
     Ok(buffer.freeze())
 }
 
-/// The innermost cause, which is the one that says something. Never the url, which may hold a ticket.
-fn text(node: &str, error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let mut innermost: &dyn std::error::Error = &error;
-    while let Some(source) = innermost.source() {
-        innermost = source;
-    }
-    format!("{node}: {innermost}")
+fn text(node: &str, error: SendError) -> String {
+    format!("{node}: {}", error.root_cause())
 }
 
 fn origin(url: &Url) -> String {

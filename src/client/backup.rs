@@ -1,11 +1,13 @@
 //! Calls of backup and restore.
 
+use std::io::{self, Write as _};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
-use tokio::io::AsyncWriteExt as _;
+use tokio::task::JoinHandle;
 
 use super::directory::Directory;
 use super::error::ClientError;
@@ -13,6 +15,7 @@ use super::request::{Request, Upload};
 use super::retry::{Attempts, Failure};
 use super::source::Source;
 use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::{fs, task};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::{admin, restore};
 use ringmaster_types::{BlobId, ContentId, Sha256};
@@ -45,6 +48,8 @@ impl Directory {
             match self.fetch_on(&Request::get("/admin/backup/index"), &attempts, &mut landing).await {
                 Ok(()) => return Ok(landing.end().await?.0),
                 Err(failure) => {
+                    // A write that is still running must not reach the next attempt's file.
+                    landing.wait().await?;
                     attempts.extend(begun.elapsed());
                     attempts.after(failure).await?;
                 }
@@ -152,7 +157,9 @@ impl Directory {
 /// A file that bytes arrive in, over several attempts.
 struct Landing<'a> {
     path: &'a Path,
-    file: tokio::fs::File,
+    file: Arc<fs::File>,
+    /// The write of the previous chunk, which runs while the next one arrives.
+    writing: Option<JoinHandle<io::Result<()>>>,
     hash: Hasher,
     size: u64,
 }
@@ -160,8 +167,8 @@ struct Landing<'a> {
 impl<'a> Landing<'a> {
     async fn create(path: &'a Path) -> Result<Self, ClientError> {
         // Everybody's bytes, for nobody but whoever backs up.
-        match ringmaster_platform::local::create_private(path).map(tokio::fs::File::from_std) {
-            Ok(file) => Ok(Self { path, file, hash: Hasher::new(), size: 0 }),
+        match fs::create_private(path) {
+            Ok(file) => Ok(Self { path, file: Arc::new(file), writing: None, hash: Hasher::new(), size: 0 }),
             Err(error) => Err(cannot_write(path, &error)),
         }
     }
@@ -170,10 +177,9 @@ impl<'a> Landing<'a> {
         loop {
             match tokio::time::timeout(stall, response.chunk()).await {
                 Ok(Ok(Some(chunk))) => {
-                    let written = self.file.write_all(&chunk).await;
-                    written.map_err(|error| Failure::Final(cannot_write(self.path, &error)))?;
                     self.hash.update(&chunk);
                     self.size += chunk.len() as u64;
+                    self.start(move |mut file| file.write_all(&chunk)).await.map_err(Failure::Final)?;
                 }
                 Ok(Ok(None)) => return Ok(()),
                 Ok(Err(_)) => return Err(Failure::BrokeOff { cause: format!("{node}: the stream was interrupted") }),
@@ -183,14 +189,29 @@ impl<'a> Landing<'a> {
     }
 
     async fn end(mut self) -> Result<(u64, Sha256), ClientError> {
-        let cannot = |error| cannot_write(self.path, &error);
-        self.file.flush().await.map_err(cannot)?;
-        self.file.sync_all().await.map_err(cannot)?;
+        self.start(|file| file.sync_all()).await?;
+        self.wait().await?;
         Ok((self.size, self.hash.finish()))
+    }
+
+    /// Starts `work` in the background once the previous write has succeeded.
+    async fn start(
+        &mut self,
+        work: impl FnOnce(&fs::File) -> io::Result<()> + Send + 'static,
+    ) -> Result<(), ClientError> {
+        self.wait().await?;
+        let file = Arc::clone(&self.file);
+        self.writing = Some(task::spawn_blocking(move || work(&file)));
+        Ok(())
+    }
+
+    async fn wait(&mut self) -> Result<(), ClientError> {
+        let Some(writing) = self.writing.take() else { return Ok(()) };
+        writing.await.unwrap_or_else(|error| Err(error.into())).map_err(|error| cannot_write(self.path, &error))
     }
 }
 
-fn cannot_write(path: &Path, error: &std::io::Error) -> ClientError {
+fn cannot_write(path: &Path, error: &io::Error) -> ClientError {
     ClientError::local(format_args!("cannot write {}", path.display()), error)
 }
 

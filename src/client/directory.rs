@@ -17,7 +17,8 @@ use super::request::{Request, RequestBody};
 use super::response::Answer;
 use super::retry::{Failure, Limits};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_trust::{Credentials, Expected, Members};
+use ringmaster_platform::host;
+use ringmaster_trust::{Credentials, Expected, HttpClient, Members};
 
 /// How long finding the leader may take before a change goes to any node, which forwards it.
 const DISCOVERY_LIMIT: Duration = Duration::from_secs(2);
@@ -67,17 +68,8 @@ impl Directory {
         ca_file: Option<&Path>,
     ) -> Result<Self, ClientError> {
         let clock = SharedClock::system();
-        // No proxy: a token in plain HTTP goes to the cluster's own nodes only. No redirects: a body has to be
-        // opened anew for each, and a ticket takes the place of the token. No retries: they are made here.
-        let http = ringmaster_trust::for_users(ca_file)
-            .map_err(|error| ClientError::usage(format!("{error:#}")))?
-            .retry(reqwest::retry::never())
-            .connect_timeout(limits.connect)
-            .tcp_nodelay(true)
-            .pool_idle_timeout(Duration::from_secs(20))
-            .user_agent(concat!("ringmaster/", env!("CARGO_PKG_VERSION")))
-            .build()
-            .map_err(|error| ClientError::usage(format!("cannot create an HTTP client: {error}")))?;
+        let http =
+            if host::is_simulated() { HttpClient::simulated() } else { users_client(ca_file, limits.connect)?.into() };
         let wire = Wire::new(http, Nodes::new(urls, true, clock.clone())?, limits);
         Self { wire, clock, key: None, learns: true }.with_token(token)
     }
@@ -93,7 +85,7 @@ impl Directory {
             client.retry(reqwest::retry::never()).connect_timeout(connect).tcp_nodelay(true)
         });
         let http = members
-            .of(Expected::AnyDirectory)
+            .client(Expected::AnyDirectory)
             .map_err(|error| ClientError::usage(format!("cannot create an HTTP client: {error:#}")))?;
         let wire = Wire::new(http, Nodes::new(urls, false, clock.clone())?, limits);
         Ok(Self { wire, clock, key: None, learns: false })
@@ -206,6 +198,20 @@ impl Directory {
             }
         }
     }
+}
+
+fn users_client(ca_file: Option<&Path>, connect_timeout: Duration) -> Result<reqwest::Client, ClientError> {
+    // No proxy: a token in plain HTTP goes to the cluster's own nodes only. No redirects: a body has to be
+    // opened anew for each, and a ticket takes the place of the token. No retries: they are made here.
+    ringmaster_trust::for_users(ca_file)
+        .map_err(|error| ClientError::usage(format!("{error:#}")))?
+        .retry(reqwest::retry::never())
+        .connect_timeout(connect_timeout)
+        .tcp_nodelay(true)
+        .pool_idle_timeout(Duration::from_secs(20))
+        .user_agent(concat!("ringmaster/", env!("CARGO_PKG_VERSION")))
+        .build()
+        .map_err(|error| ClientError::usage(format!("cannot create an HTTP client: {error}")))
 }
 
 impl fmt::Debug for Directory {

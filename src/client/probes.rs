@@ -12,6 +12,8 @@ use futures_util::future::{BoxFuture, Shared, WeakShared};
 use tokio::time::Instant;
 use url::Url;
 
+use ringmaster_trust::{HttpClient, HttpRequest};
+
 /// Nobody joins a question that was put so long ago: its connection may be what does not answer.
 const JOINED_WITHIN: Duration = Duration::from_millis(200);
 
@@ -35,7 +37,7 @@ pub(super) struct Probes(Mutex<HashMap<Url, Probe>>);
 
 impl Probes {
     /// Asks `path` of the node that `url` is at, or waits for what it says to somebody else; and how long that took it.
-    pub(super) async fn ask(&self, http: &reqwest::Client, url: &Url, path: &str) -> (Word, Duration) {
+    pub(super) async fn ask(&self, http: &HttpClient, url: &Url, path: &str) -> (Word, Duration) {
         let mut at = url.clone();
         at.set_path(path);
         at.set_query(None);
@@ -61,7 +63,7 @@ impl Probes {
     }
 }
 
-async fn word_of(question: reqwest::RequestBuilder) -> Word {
+async fn word_of(question: HttpRequest) -> Word {
     match question.send().await {
         Ok(answer) if answer.status().is_success() => Word::Ready,
         Ok(_) => Word::NotReady,

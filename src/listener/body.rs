@@ -14,13 +14,14 @@ use tokio::time::{Instant, Sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::admission::{InFlightRequest, Lease};
+use ringmaster_trust::simulated::Received;
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The body of a request. Where it is waited for longer than its sender may take, it ends with an error: a stranger must
 /// keep up a rate, who has authenticated may pause. Time counts only while somebody here asks for the next piece.
 pub struct Arriving {
-    body: Incoming,
+    body: Source,
     lease: Lease,
     in_hand: Option<InFlightRequest>,
     /// Says to the answer's side that no more of it comes, or is wanted.
@@ -31,8 +32,44 @@ pub struct Arriving {
     waits: Option<(Instant, Pin<Box<Sleep>>)>,
 }
 
+enum Source {
+    Socket(Incoming),
+    Simulated(Box<Received>),
+}
+
+impl Source {
+    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
+        match self {
+            Self::Socket(body) => Pin::new(body).poll_frame(cx).map_err(Into::into),
+            Self::Simulated(body) => Pin::new(&mut **body).poll_frame(cx),
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Self::Socket(body) => body.is_end_stream(),
+            Self::Simulated(body) => body.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Socket(body) => body.size_hint(),
+            Self::Simulated(body) => body.size_hint(),
+        }
+    }
+}
+
 impl Arriving {
     pub(super) fn new(body: Incoming, lease: Lease, in_hand: InFlightRequest) -> Self {
+        Self::of(Source::Socket(body), lease, in_hand)
+    }
+
+    pub(super) fn simulated(body: Received, lease: Lease, in_hand: InFlightRequest) -> Self {
+        Self::of(Source::Simulated(Box::new(body)), lease, in_hand)
+    }
+
+    fn of(body: Source, lease: Lease, in_hand: InFlightRequest) -> Self {
         let in_hand = Some(in_hand).filter(|_| !body.is_end_stream());
         Self { body, lease, in_hand, ends: None, waited: Duration::ZERO, bytes: 0, waits: None }
     }
@@ -66,7 +103,7 @@ impl Body for Arriving {
     type Error = BoxError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        match Pin::new(&mut self.body).poll_frame(cx) {
+        match self.body.poll_frame(cx) {
             Poll::Ready(Some(Ok(frame))) => {
                 self.came();
                 self.bytes += frame.data_ref().map_or(0, |bytes| bytes.len() as u64);
@@ -75,7 +112,7 @@ impl Body for Arriving {
             Poll::Ready(Some(Err(error))) => {
                 self.came();
                 self.ends = None;
-                Poll::Ready(Some(Err(error.into())))
+                Poll::Ready(Some(Err(error)))
             }
             Poll::Ready(None) => {
                 self.came();

@@ -21,12 +21,15 @@ mod origin;
 mod pace;
 mod rejection;
 mod sign;
+mod simulated;
+mod socket;
 mod tls;
 
 use std::convert::Infallible;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -50,8 +53,13 @@ pub use self::limits::Purpose;
 pub use self::metrics::Counts;
 pub use self::origin::{Origin, Proxies};
 use self::pace::Paced;
-pub use self::tls::Handshake;
+use self::socket::Bound;
+pub use self::socket::Socket;
+use self::tls::Kind;
+pub use self::tls::{Handshake, Tls};
+use ringmaster_platform::task;
 use ringmaster_trust::Proven;
+use ringmaster_types::simulation::IS_POSSIBLE;
 
 /// After a failed accept, most often for want of descriptors: those that were cut give theirs back meanwhile.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
@@ -76,28 +84,49 @@ where
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
     let Port { listener, gate, handshake } = port;
+    serve_on(listener.into(), gate, handshake.map(Tls::users), service, stop, grace).await;
+}
+
+/// As [`serve`], on a real or a simulated socket.
+pub async fn serve_on<S, B>(
+    socket: Socket,
+    gate: Gate,
+    tls: Option<Tls>,
+    service: S,
+    stop: CancellationToken,
+    grace: Duration,
+) where
+    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Clone + Send + Sync + 'static,
+    S::Future: Send + 'static,
+    B: Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<Box<dyn Error + Send + Sync>>,
+{
     let connections = TaskTracker::new();
     let abort = CancellationToken::new();
     let _abort_when_dropped = abort.clone().drop_guard();
-    loop {
-        let accepted = tokio::select! {
-            biased;
-            () = stop.cancelled() => break,
-            accepted = listener.accept() => accepted,
-        };
-        let Some((stream, held)) = let_in(&gate, accepted).await else { continue };
-        let (service, stop, abort, handshake) = (service.clone(), stop.clone(), abort.clone(), handshake.clone());
-        connections.spawn(async move {
-            let cut = held.lease().cut();
-            tokio::select! {
-                biased;
-                () = abort.cancelled() => {}
-                () = cut.cancelled() => {}
-                () = greet(stream, held.lease(), handshake, service, stop) => {}
+    match socket.0 {
+        Bound::Tcp(listener) => {
+            while let Some(accepted) = unless(&stop, listener.accept()).await {
+                let Some((stream, held)) = let_in(&gate, accepted).await else { continue };
+                let (service, stop, abort, tls) = (service.clone(), stop.clone(), abort.clone(), tls.clone());
+                task::spawn(connections.track_future(async move {
+                    let connection = pin!(greet(stream, held.lease(), tls, service, stop));
+                    until_cut(held.lease(), &abort, connection).await;
+                }));
             }
-        });
+        }
+        Bound::Simulated { mut requests, .. } if IS_POSSIBLE => {
+            while let Some(Some(incoming)) = unless(&stop, requests.recv()).await {
+                let Some(held) = gate.admit(incoming.from) else { continue };
+                let (service, abort, tls) = (service.clone(), abort.clone(), tls.clone());
+                task::spawn(connections.track_future(async move {
+                    let connection = pin!(simulated::hold(incoming, held.lease(), tls, service));
+                    until_cut(held.lease(), &abort, connection).await;
+                }));
+            }
+        }
+        Bound::Simulated { .. } => {}
     }
-    drop(listener);
     connections.close();
     if tokio::time::timeout(grace, connections.wait()).await.is_err() {
         tracing::warn!(listener = gate.name(), "aborting requests that did not finish before the shutdown timeout");
@@ -105,6 +134,20 @@ where
         // One that waits for a disk in its own task does not hear of it.
         _ = tokio::time::timeout(CUT_OFF, connections.wait()).await;
     }
+}
+
+/// `None` once `stop` is cancelled, even if `work` is ready.
+async fn unless<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        () = stop.cancelled() => None,
+        done = work => Some(done),
+    }
+}
+
+/// Runs a connection until it ends, loses its slot or is aborted.
+async fn until_cut(lease: &Lease, abort: &CancellationToken, connection: Pin<&mut impl Future<Output = ()>>) {
+    unless(abort, unless(&lease.cut(), connection)).await;
 }
 
 async fn let_in(gate: &Gate, accepted: io::Result<(TcpStream, SocketAddr)>) -> Option<(TcpStream, Held)> {
@@ -126,21 +169,18 @@ async fn let_in(gate: &Gate, accepted: io::Result<(TcpStream, SocketAddr)>) -> O
 }
 
 /// Serves one connection, from its handshake on.
-async fn greet<S, B>(
-    stream: TcpStream,
-    lease: &Lease,
-    handshake: Option<Handshake>,
-    service: S,
-    stop: CancellationToken,
-) where
+async fn greet<S, B>(stream: TcpStream, lease: &Lease, tls: Option<Tls>, service: S, stop: CancellationToken)
+where
     S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Send + Sync + 'static,
     S::Future: Send + 'static,
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
-    match handshake {
+    match tls {
         None => hold(stream, None, lease, service, stop).await,
-        Some(handshake) => {
+        // A simulated process has no TCP socket.
+        Some(Tls(Kind::Simulated { .. })) => {}
+        Some(Tls(Kind::Real(handshake))) => {
             let Some(stream) = tls::unless_plain(stream, lease).await else { return };
             let Some((stream, proven)) = tls::accept(stream, lease, &handshake).await else { return };
             // Who has shown a certificate of this cluster is no stranger from here on.
@@ -180,7 +220,7 @@ where
     let mut builder = http1::Builder::new();
     // Heads have their time from `Paced`, which tells waiting for one from waiting in the middle of one.
     builder.header_read_timeout(None).max_header_size(MOST_AT_ONCE).max_buf_size(MOST_AT_ONCE);
-    let mut connection = std::pin::pin!(builder.serve_connection(io, service));
+    let mut connection = pin!(builder.serve_connection(io, service));
     let ended = tokio::select! {
         ended = connection.as_mut() => ended,
         () = stop.cancelled() => {

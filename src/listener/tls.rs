@@ -12,7 +12,8 @@ use tokio_rustls::server::TlsStream;
 
 use super::admission::Lease;
 use super::rejection::Refusal;
-use ringmaster_trust::Proven;
+use ringmaster_platform::host;
+use ringmaster_trust::{Credentials, Proven};
 
 /// For who spoke plain HTTP to read why that is none.
 const FAREWELL: Duration = Duration::from_secs(1);
@@ -20,6 +21,34 @@ const FAREWELL: Duration = Duration::from_secs(1);
 /// What a listener shows and asks for, as of now: each handshake asks anew, so that certificates are exchanged without
 /// anybody noticing.
 pub type Handshake = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
+
+/// The TLS configuration of a port.
+#[derive(Clone)]
+pub struct Tls(pub(super) Kind);
+
+#[derive(Clone)]
+pub(super) enum Kind {
+    Real(Handshake),
+    Simulated { credentials: Credentials, allows_strangers: bool },
+}
+
+impl Tls {
+    /// For a port that members call. With `allows_strangers`, a caller may also connect without a certificate.
+    ///
+    /// # Errors
+    /// When the cryptography cannot be set up.
+    pub fn members(credentials: &Credentials, allows_strangers: bool) -> anyhow::Result<Self> {
+        if host::is_simulated() {
+            return Ok(Self(Kind::Simulated { credentials: credentials.clone(), allows_strangers }));
+        }
+        Ok(Self(Kind::Real(credentials.meeting(allows_strangers)?)))
+    }
+
+    /// For a port that users call. A simulated port ignores it.
+    pub fn users(handshake: Handshake) -> Self {
+        Self(Kind::Real(handshake))
+    }
+}
 
 /// Tells who speaks plain HTTP here to speak TLS, and ends the connection: a handshake would break it off without a word.
 /// Of TLS no first byte is a letter.

@@ -21,7 +21,7 @@ const DAY_MS: u64 = 24 * 3600 * 1000;
 /// How long a certificate holds. Its owner takes a new one when half of it is over.
 pub const LIFETIME_MS: u64 = 30 * DAY_MS;
 /// How long before its making it begins: clocks differ.
-const EARLY_MS: u64 = DAY_MS;
+pub(super) const EARLY_MS: u64 = DAY_MS;
 
 const NAME: &str = "ringmaster ";
 /// In DER: the common name, as text in UTF-8; its length and its bytes follow.

@@ -18,9 +18,10 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
-use super::ca::{CertificateAuthority, private_key, roots, subject};
+use super::ca::{CertificateAuthority, EARLY_MS, LIFETIME_MS, private_key, roots};
 use super::crypto::provider;
 use super::identity::{Expected, Identity, Proven};
+use super::users::certificate_expiry_ms;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::signature::SigningKey;
 use ringmaster_types::PublicKey;
@@ -37,13 +38,27 @@ struct Inner {
 }
 
 /// What is shown and believed, exchanged while connections go on.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Now {
     /// Another number with each exchange.
     generation: u64,
     own: Option<Arc<CertifiedKey>>,
+    shown: Option<Shown>,
     authorities: Vec<PublicKey>,
     roots: Arc<RootCertStore>,
+}
+
+/// The content of a member's certificate, for simulated handshakes.
+#[derive(Clone, Debug)]
+pub(super) struct Shown {
+    pub proven: Proven,
+    expiry_ms: u64,
+}
+
+impl Shown {
+    fn by(certificate: &CertificateDer<'_>) -> Option<Self> {
+        Some(Self { proven: Proven::by(certificate)?, expiry_ms: certificate_expiry_ms(certificate)? })
+    }
 }
 
 /// What a port of members meets its callers with, as of now.
@@ -64,7 +79,7 @@ impl Credentials {
     /// authority with this key has signed.
     pub fn new(authority: PublicKey, clock: SharedClock) -> Self {
         let authorities = vec![authority];
-        let now = Now { generation: 0, own: None, roots: Arc::new(roots(&authorities)), authorities };
+        let now = Now { generation: 0, own: None, shown: None, roots: Arc::new(roots(&authorities)), authorities };
         Self(Arc::new(Inner { clock, now: RwLock::new(now) }))
     }
 
@@ -91,7 +106,26 @@ impl Credentials {
 
     /// Whether what was proven when a connection began still holds: its authority may have ended meanwhile.
     pub fn believes(&self, proven: &Proven) -> bool {
-        self.now().authorities.iter().any(|authority| *proven.issuer == *subject(*authority))
+        self.now().roots.roots.iter().any(|anchor| *proven.issuer == *anchor.subject)
+    }
+
+    /// A copy that later changes do not affect.
+    pub(super) fn snapshot(&self) -> Self {
+        Self(Arc::new(Inner { clock: self.0.clock.clone(), now: RwLock::new(self.now().clone()) }))
+    }
+
+    pub(super) fn shown(&self) -> Option<Shown> {
+        self.now().shown.clone()
+    }
+
+    /// Checks a peer's certificate as a handshake does, except for the signature.
+    pub(super) fn verify(&self, peer: &Shown) -> Result<(), CertificateError> {
+        match peer.expiry_ms.checked_sub(self.0.clock.agreed_ms()) {
+            None => Err(CertificateError::Expired),
+            Some(left_ms) if left_ms > LIFETIME_MS + EARLY_MS => Err(CertificateError::NotValidYet),
+            Some(_) if self.believes(&peer.proven) => Ok(()),
+            Some(_) => Err(CertificateError::UnknownIssuer),
+        }
     }
 
     /// Of a member whose certificate `authority` signs here and now, for a key of its own that nobody else has.
@@ -122,8 +156,9 @@ impl Credentials {
         let key = PrivateKeyDer::Pkcs8(private_key(seed));
         let key =
             provider().key_provider.load_private_key(key).context("the certificate's private key cannot be used")?;
+        let shown = Shown::by(&certificate);
         let certified = Arc::new(CertifiedKey::new(vec![certificate], key));
-        self.change(|now| now.own = Some(certified));
+        self.change(|now| (now.own, now.shown) = (Some(certified), shown));
         Ok(())
     }
 

@@ -8,7 +8,10 @@ use anyhow::Context;
 
 use super::credentials::Credentials;
 use super::crypto::http;
+use super::http_client::HttpClient;
 use super::identity::{Expected, Identity};
+use super::simulated::Caller;
+use ringmaster_platform::host;
 
 /// Clients that are kept: more than a cluster has members. Beyond it all are made anew.
 const MOST: usize = 16_384;
@@ -46,6 +49,18 @@ impl Members {
     /// When the system's resources do not allow a client.
     pub fn member(&self, identity: Identity) -> anyhow::Result<reqwest::Client> {
         self.of(Expected::Member(identity))
+    }
+
+    /// As [`Self::of`], but it also works in a simulated process.
+    ///
+    /// # Errors
+    /// As [`Self::member`].
+    #[doc(hidden)]
+    pub fn client(&self, expected: Expected) -> anyhow::Result<HttpClient> {
+        if host::is_simulated() {
+            return Ok(HttpClient::simulated_as(Some(Caller::new(&self.0.credentials, expected))));
+        }
+        self.of(expected).map(HttpClient::from)
     }
 
     /// The client for whoever is `expected`.

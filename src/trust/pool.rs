@@ -4,6 +4,7 @@
 //! connection, parses an url for each call and passes it through layers that nothing here needs. It stays for what is streamed.
 
 use std::collections::HashMap;
+use std::error::Error;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
+use http_body::Body;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use tokio::task::JoinHandle;
@@ -19,8 +21,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::credentials::Credentials;
 use super::dial::{Stream, dial};
-use super::identity::Identity;
+use super::identity::{Expected, Identity};
 use super::reason::causes;
+use super::simulated::{self, Caller};
+use ringmaster_platform::{host, task};
 
 /// A connection is not used after so long without a call. Shorter than what the other side allows, so that this side closes.
 const IDLE: Duration = Duration::from_secs(20);
@@ -89,6 +93,9 @@ impl Pool {
     pub async fn post(&self, post: Post<'_>) -> Result<Response<Bytes>, PostError> {
         let (to, patience) = (post.to, post.timeout);
         let call = async {
+            if host::is_simulated() {
+                return Box::pin(self.post_simulated(post)).await;
+            }
             let mut connection = match self.take(to, post.address) {
                 Some(connection) => connection,
                 None => Box::pin(self.connect(to, post.address)).await.map_err(PostError)?,
@@ -98,6 +105,15 @@ impl Pool {
             Ok(answer)
         };
         timeout(patience, call).await.unwrap_or_else(|_| Err(PostError(format!("no response within {patience:.1?}"))))
+    }
+
+    async fn post_simulated(&self, post: Post<'_>) -> Result<Response<Bytes>, PostError> {
+        let request = Request::post([post.address.trim_end_matches('/'), post.path].concat());
+        let mut request = request.body(Full::new(post.body)).map_err(|error| PostError(causes(&error)))?;
+        *request.headers_mut() = post.headers;
+        let caller = Caller::new(&self.0.credentials, Expected::Member(post.to));
+        let response = simulated::exchange(request, Some(caller), None).await;
+        collect(response.map_err(|error| PostError(causes(&error)))?, post.max_answer).await
     }
 
     fn take(&self, to: Identity, address: &str) -> Option<Box<Connection>> {
@@ -117,7 +133,7 @@ impl Pool {
         if kept.len() < self.0.max_idle {
             kept.push(connection);
         }
-        idle.sweeper.get_or_insert_with(|| tokio::spawn(sweep(Arc::downgrade(&self.0))));
+        idle.sweeper.get_or_insert_with(|| task::spawn(sweep(Arc::downgrade(&self.0))));
     }
 
     async fn connect(&self, to: Identity, address: &str) -> Result<Box<Connection>, String> {
@@ -134,6 +150,15 @@ impl Inner {
         // Each change is one step.
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+async fn collect<B>(response: Response<B>, max_bytes: usize) -> Result<Response<Bytes>, PostError>
+where
+    B: Body<Error: Into<Box<dyn Error + Send + Sync>>>,
+{
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, max_bytes).collect().await;
+    Ok(Response::from_parts(head, body.map_err(|error| PostError(causes(&*error)))?.to_bytes()))
 }
 
 async fn sweep(pool: Weak<Inner>) {
@@ -161,11 +186,8 @@ impl Connection {
         *request.headers_mut() = post.headers;
         request.headers_mut().insert(header::HOST, self.host.clone());
         let sent = self.sender.send_request(request);
-        let mut answer = pin!(async {
-            let (head, body) = sent.await.map_err(|error| PostError(causes(&error)))?.into_parts();
-            let body = Limited::new(body, post.max_answer).collect().await;
-            Ok(Response::from_parts(head, body.map_err(|error| PostError(causes(&*error)))?.to_bytes()))
-        });
+        let mut answer =
+            pin!(async { collect(sent.await.map_err(|error| PostError(causes(&error)))?, post.max_answer).await });
         if let Some(driver) = &mut self.driver {
             tokio::select! {
                 biased;

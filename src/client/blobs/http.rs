@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::{FutureExt, StreamExt};
-use reqwest::{Method as HttpMethod, RequestBuilder, Response, StatusCode, header};
+use reqwest::{Method as HttpMethod, Response, StatusCode, header};
 
 use self::batches::{Batches, Deletion};
 use self::response::{Receiver, failure, read_json, unreachable};
@@ -29,7 +29,8 @@ use ringmaster_protocol::capability::{Capability, Method};
 use ringmaster_protocol::generation::Stamp;
 use ringmaster_protocol::safe_mode::LogPosition;
 use ringmaster_protocol::signature::SigningKey;
-use ringmaster_trust::{Credentials, Identity, Members, Pool};
+use ringmaster_trust::{Credentials, Expected, HttpRequest, Identity, Members, Pool};
+use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, ClusterId, CopyId, ServerId};
 
 /// A file server is on the same network: one that has not answered a SYN and its first repetition is not there.
@@ -259,8 +260,8 @@ impl HttpBlobs {
         method: HttpMethod,
         url: &str,
         capability: &str,
-    ) -> Result<RequestBuilder, BlobError> {
-        let client = self.members.member(Identity::FileServer(at.uuid));
+    ) -> Result<HttpRequest, BlobError> {
+        let client = self.members.client(Expected::Member(Identity::FileServer(at.uuid)));
         let client =
             client.map_err(|error| BlobError::Unreachable { server_id: at.server_id, cause: format!("{error:#}") })?;
         let request = client.request(method, url).bearer_auth(capability);
@@ -398,7 +399,8 @@ impl Blobs for HttpBlobs {
         range: Option<Range<u64>>,
     ) -> BoxFuture<'static, Result<OpenCopy, BlobError>> {
         if let Some(Range { start, end }) = range
-            && (1..=MAX_COPY_BYTES).contains(&end.saturating_sub(start))
+            && (1..=tuned("bytes in a batched read", MAX_COPY_BYTES, 1..=MAX_COPY_BYTES))
+                .contains(&end.saturating_sub(start))
         {
             let (this, from) = (self.on_behalf(), from.clone());
             let small = async move {

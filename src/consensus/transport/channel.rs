@@ -4,19 +4,19 @@
 //! answers as they get ready (`frames`). Calls that wait together share a TLS record, a system call and a wake-up on either side.
 //! HTTP/2 gives the same, at nearly twice the processor time of HTTP/1.1 for each call.
 
-#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a simulation replaces this module")]
-
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::error::Error;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt, future, stream};
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
+use http_body::Body;
 use http_body_util::{BodyExt, Limited, StreamBody};
-use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
@@ -24,7 +24,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::frames::{ANSWER, CANCEL, ENOUGH_BYTES, Frame, FrameReader, MAX_IN_HAND};
 use super::{Call, CallError, Lane, Target};
-use ringmaster_trust::{Credentials, Identity, causes, dial};
+use ringmaster_platform::{host, task};
+use ringmaster_trust::simulated::{self, Caller};
+use ringmaster_trust::{Credentials, Expected, Identity, causes, dial};
 
 /// Where a channel is opened. The number is that of the format of its frames and their bodies.
 pub(super) const PATH: &str = "/peer/1/calls";
@@ -103,7 +105,7 @@ impl Channel {
         let shared = Arc::new(Shared { heard: Mutex::new(opened), end: OnceLock::new() });
         let mut task =
             Connection { queued: Some(queued), unanswered: Unanswered::default(), shared: Arc::clone(&shared) };
-        let task = tokio::spawn(async move {
+        let task = task::spawn(async move {
             let Err(end) = task.run(&credentials, &target, headers).await;
             // Callers look at it when the task has let go of their calls.
             task.shared.end.get_or_init(|| end);
@@ -153,9 +155,14 @@ fn closed() -> CallError {
     CallError::Unreachable("the connection was closed".to_owned())
 }
 
-fn failed(error: &hyper::Error) -> CallError {
+fn failed(error: &(dyn Error + 'static)) -> CallError {
     CallError::Unreachable(causes(error))
 }
+
+/// The body of a channel's response, from a socket or from the simulated network.
+trait Answers: Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Unpin {}
+
+impl<B: Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Unpin> Answers for B {}
 
 struct Connection {
     /// Until the other side has accepted the channel: a call that it refuses has not arrived.
@@ -171,25 +178,26 @@ impl Connection {
         target: &Target,
         headers: HeaderMap,
     ) -> Result<Infallible, CallError> {
-        let dialled = dial(credentials, Identity::Directory(target.id), &target.address).await;
-        let (stream, host) = dialled.map_err(CallError::Unreachable)?;
-        self.hear();
-        let (mut sender, driver) = http1::handshake(stream).await.map_err(|error| failed(&error))?;
         let (accept, is_accepted) = oneshot::channel();
         let calls = stream::once(is_accepted).flat_map(stream::iter).flatten();
         let calls = calls.map(|bytes: Bytes| Ok::<_, Infallible>(http_body::Frame::data(bytes)));
         let mut request = Request::new(StreamBody::new(StreamExt::boxed(calls)));
         *request.method_mut() = Method::POST;
-        *request.uri_mut() = Uri::from_static(PATH);
         *request.headers_mut() = headers;
+        let peer = Identity::Directory(target.id);
+        if host::is_simulated() {
+            let uri = [target.address.trim_end_matches('/'), PATH].concat().parse::<Uri>();
+            *request.uri_mut() = uri.map_err(|error| failed(&error))?;
+            let response = simulated::exchange(request, Some(Caller::new(credentials, Expected::Member(peer))), None);
+            return self.converse(response.await.map_err(|error| failed(&error))?, accept).await;
+        }
+        let (stream, host) = dial(credentials, peer, &target.address).await.map_err(CallError::Unreachable)?;
+        self.hear();
+        let (mut sender, driver) = http1::handshake(stream).await.map_err(|error| failed(&error))?;
+        *request.uri_mut() = Uri::from_static(PATH);
         request.headers_mut().insert(header::HOST, host);
-        let exchange = async {
-            let answers = accepted(sender.send_request(request).await.map_err(|error| failed(&error))?).await?;
-            self.hear();
-            let queued = self.queued.take().ok_or_else(closed)?;
-            drop(accept.send(write_calls(queued, self.unanswered.clone()).boxed()));
-            self.read_answers(answers).await
-        };
+        let exchange =
+            async { self.converse(sender.send_request(request).await.map_err(|error| failed(&error))?, accept).await };
         // What came before its end is still read, and then the reader is told why no more comes.
         let drive = async {
             drop(driver.await);
@@ -202,14 +210,27 @@ impl Connection {
         }
     }
 
+    /// Starts to send calls through `accept` if the response accepts the channel, and reads their results.
+    async fn converse(
+        &mut self,
+        response: Response<impl Answers>,
+        accept: oneshot::Sender<BoxStream<'static, Bytes>>,
+    ) -> Result<Infallible, CallError> {
+        let answers = accepted(response).await?;
+        self.hear();
+        let queued = self.queued.take().ok_or_else(closed)?;
+        drop(accept.send(write_calls(queued, self.unanswered.clone()).boxed()));
+        self.read_answers(answers).await
+    }
+
     fn hear(&self) {
         *lock(&self.shared.heard) = Instant::now();
     }
 
-    async fn read_answers(&self, answers: Incoming) -> Result<Infallible, CallError> {
+    async fn read_answers(&self, answers: impl Answers) -> Result<Infallible, CallError> {
         let (mut answers, mut frames) = (answers.into_data_stream(), FrameReader::new());
         loop {
-            frames.feed(&answers.next().await.ok_or_else(closed)?.map_err(|error| failed(&error))?);
+            frames.feed(&answers.next().await.ok_or_else(closed)?.map_err(|error| failed(&*error.into()))?);
             self.hear();
             while let Some(Frame { number, kind, body }) =
                 frames.next().map_err(|why| CallError::Unreachable(why.into()))?
@@ -223,7 +244,7 @@ impl Connection {
 }
 
 /// The answers to come, or why there will be none.
-async fn accepted(response: Response<Incoming>) -> Result<Incoming, CallError> {
+async fn accepted<B: Answers>(response: Response<B>) -> Result<B, CallError> {
     let (status, body) = (response.status(), response.into_body());
     if status.is_success() {
         return Ok(body);
@@ -245,7 +266,7 @@ fn write_calls(queued: mpsc::UnboundedReceiver<Queued>, unanswered: Unanswered) 
         if matches!(next, Some(Queued::Call { lane: Lane::Forward | Lane::Ask, .. })) {
             // Requests come in bursts: those that are here already go along. In a task of its own, because hyper polls a body
             // again at once, which ends a yield.
-            drop(tokio::spawn(tokio::task::yield_now()).await);
+            drop(task::spawn(tokio::task::yield_now()).await);
         }
         while let Some(one) = next {
             match one {

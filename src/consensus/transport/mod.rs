@@ -1,7 +1,7 @@
 //! Calls between directory nodes.
 //!
 //! [`Peers`] is all that the rest of consensus knows of the network, and [`Inbound`] is all that the network knows of
-//! it: a simulation puts itself between the two. The real one has a channel for many calls at once (`client`, `channel`;
+//! it. The transport between the two has a channel for many calls at once (`client`, `channel`;
 //! `server`, `answers`).
 //!
 //! Calls travel in lanes, each with a channel of its own: on one connection a large append would hold up the heartbeat behind it,

@@ -1,12 +1,9 @@
 //! The peer transport, answering side: who may open a channel. The port is the cluster's: file servers and other members
 //! call at it as well, and what is no call between directory nodes goes on to the floor above.
 
-#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a simulation replaces this module")]
-
 use std::convert::Infallible;
 use std::error::Error;
 use std::fmt;
-use std::net::TcpListener as StdListener;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +14,6 @@ use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::service::service_fn;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::channel::PATH;
@@ -25,7 +21,8 @@ use super::client::{CLUSTER, FROM, GENERATION, SPOKEN, TO};
 use super::responses::{Answers, Served};
 use super::{Arrived, Call, Inbound, check_protocol};
 use ringmaster_domain::{ClusterId, NodeId};
-use ringmaster_listener::{Arriving, Gate, Handshake, Port};
+use ringmaster_listener::{Arriving, Gate, Socket, Tls, serve_on};
+use ringmaster_platform::task;
 use ringmaster_trust::{Credentials, Identity, Proven};
 use ringmaster_types::Generation;
 
@@ -65,16 +62,16 @@ impl fmt::Debug for dyn MemberCalls {
 /// Answers peers until the runtime ends.
 ///
 /// # Errors
-/// When the listener cannot be used.
+/// When the socket cannot be used or TLS cannot be set up.
 pub(crate) fn start(
-    (listener, gate, handshake): (StdListener, Gate, Handshake),
+    (socket, gate): (Socket, Gate),
     credentials: Credentials,
     node: NodeId,
     inbound: Arc<dyn Inbound>,
     others: Option<Arc<dyn MemberCalls>>,
 ) -> anyhow::Result<()> {
-    listener.set_nonblocking(true).context("cannot use the peer listener")?;
-    let listener = TcpListener::from_std(listener).context("cannot use the peer listener")?;
+    let socket = socket.on_this_runtime().context("cannot use the peer listener")?;
+    let tls = Tls::members(&credentials, true)?;
     let server = Arc::new(Server { credentials, node, inbound, others });
     let service = service_fn(move |request| {
         let server = Arc::clone(&server);
@@ -82,12 +79,7 @@ pub(crate) fn start(
     });
     // It ends with the runtime, and nothing in hand is waited for.
     let never = CancellationToken::new();
-    tokio::spawn(ringmaster_listener::serve(
-        Port { listener, gate, handshake: Some(handshake) },
-        service,
-        never,
-        Duration::ZERO,
-    ));
+    task::spawn(serve_on(socket, gate, Some(tls), service, never, Duration::ZERO));
     Ok(())
 }
 

@@ -67,8 +67,8 @@ impl Pair {
         let (listener, answering) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), credentials(1));
         let (behind, link) = (listener.local_addr().unwrap(), Arc::<Link>::default());
         let echo = Arc::new(Echo { held: AtomicUsize::new(0), let_go: Arc::new(Semaphore::new(0)) });
-        let port =
-            (listener, Gate::new("peers", Limits::default(), Counts::default()), answering.meeting(true).unwrap());
+        let socket = ringmaster_listener::Socket::from_std(listener).unwrap();
+        let port = (socket, Gate::new("peers", Limits::default(), Counts::default()));
         server::start(port, answering.clone(), NodeId(1), echo.clone(), None).unwrap();
         let (front, shared) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::clone(&link));
         let target = Target { id: NodeId(1), address: format!("https://{}", front.local_addr().unwrap()) };

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::response::{Receiver, failure, meaning, parse_json};
 use super::{ANSWER_TIMEOUT, BlobError, HttpBlobs, OpenCopy, ServerAddress, StoredCopy, from_receipt};
+use ringmaster_platform::task;
 use ringmaster_protocol::api::REQUEST_ID;
 use ringmaster_protocol::batch::{
     self, BatchAnswer, BatchDeleted, BatchFailure, BatchRead, BatchedCopy, ENOUGH_BYTES, MAX_COPIES, Part, REQUEST_IDS,
@@ -25,6 +26,7 @@ use ringmaster_protocol::capability::Method;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::safe_mode::{LOG_POSITION, LogPosition, OWN_COPIES};
 use ringmaster_trust::{Identity, Post};
+use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId};
 
 /// Calls that one server has in hand at a time, of those that ask it for something.
@@ -97,7 +99,9 @@ impl<T, A> Place<T, A> {
         let mut queues = batches.queues();
         let queue = queues.get_mut(&self.to)?;
         let (mut taken, mut sum) = (Vec::new(), 0);
-        while taken.len() < MAX_COPIES && sum < ENOUGH_BYTES {
+        let max_copies = tuned("copies in a batch", MAX_COPIES as u64, 1..=8) as usize;
+        let enough_bytes = tuned("bytes in a batch", ENOUGH_BYTES, 1024..=65_536);
+        while taken.len() < max_copies && sum < enough_bytes {
             let Some(next) = queue.waiting.pop_front() else { break };
             if !next.answer.is_closed() {
                 sum += next.bytes;
@@ -197,7 +201,7 @@ impl<T, A> Batches<T, A> {
         let mut place = self.add(to, Waiting { what, bytes, request_id, answer });
         loop {
             if let Some(place) = place {
-                tokio::spawn(work(place));
+                task::spawn(work(place));
             }
             if let Ok(answer) = tokio::time::timeout(OVERTAKE_AFTER, &mut answered).await {
                 return answer.unwrap_or_else(|_| Err(cut_short(to)));

@@ -12,6 +12,7 @@ use super::{BlobError, ServerAddress};
 use ringmaster_protocol::blob::{Receipt, headers};
 use ringmaster_protocol::parse_sha256;
 use ringmaster_protocol::problem::{Code, Problem};
+use ringmaster_trust::SendError;
 use ringmaster_types::{ClusterId, CopyId, Epoch, ServerId, Sha256};
 
 /// The largest JSON answer is a full inventory page.
@@ -162,15 +163,15 @@ async fn read_whole(server_id: ServerId, response: Response, most: usize) -> Res
         match piece {
             Some(Ok(piece)) if body.len() + piece.len() <= most => body.extend_from_slice(&piece),
             Some(Ok(_)) => return Err(broken("its response is too large".to_owned())),
-            Some(Err(error)) => return Err(unreachable(server_id, &error)),
+            Some(Err(error)) => return Err(unreachable(server_id, &error.into())),
             None => return Ok(body.freeze()),
         }
     }
 }
 
 /// A failed call, with the whole chain of causes.
-pub(super) fn unreachable(server_id: ServerId, error: &reqwest::Error) -> BlobError {
-    BlobError::Unreachable { server_id, cause: ringmaster_trust::why(error) }
+pub(super) fn unreachable(server_id: ServerId, error: &SendError) -> BlobError {
+    BlobError::Unreachable { server_id, cause: error.to_string() }
 }
 
 fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {

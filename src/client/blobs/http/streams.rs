@@ -79,7 +79,7 @@ pub(super) fn complete(server_id: ServerId, length: u64, stall: Duration, respon
         let broken = |cause: String| Some((Err(BlobError::Unreachable { server_id, cause }), None));
         match tokio::time::timeout(stall, pieces.next()).await {
             Err(_) => broken(format!("no data was received for {} s", stall.as_secs())),
-            Ok(Some(Err(error))) => Some((Err(unreachable(server_id, &error)), None)),
+            Ok(Some(Err(error))) => Some((Err(unreachable(server_id, &error.into())), None)),
             Ok(None) if before == length => None,
             Ok(None) => broken(format!("it was interrupted after {before} of {length} bytes")),
             Ok(Some(Ok(piece))) => {

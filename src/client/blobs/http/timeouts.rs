@@ -6,10 +6,11 @@ use reqwest::Response;
 
 use super::response::unreachable;
 use super::{ANSWER_TIMEOUT, BlobError, ServerAddress};
+use ringmaster_trust::SendError;
 
 pub(super) async fn in_time(
     at: &ServerAddress,
-    answer: impl Future<Output = reqwest::Result<Response>>,
+    answer: impl Future<Output = Result<Response, SendError>>,
 ) -> Result<Response, BlobError> {
     within(ANSWER_TIMEOUT, at, answer).await
 }
@@ -17,7 +18,7 @@ pub(super) async fn in_time(
 pub(super) async fn within(
     patience: Duration,
     at: &ServerAddress,
-    answer: impl Future<Output = reqwest::Result<Response>>,
+    answer: impl Future<Output = Result<Response, SendError>>,
 ) -> Result<Response, BlobError> {
     match tokio::time::timeout(patience, answer).await {
         Ok(answer) => answer.map_err(|error| unreachable(at.server_id, &error)),

@@ -1,0 +1,197 @@
+//! The HTTP client of members and users: reqwest, or in a simulated process the simulated network.
+
+use std::error::Error;
+use std::sync::OnceLock;
+use std::time::Duration;
+use std::{fmt, io};
+
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use reqwest::{IntoUrl, RequestBuilder, Response};
+use serde::Serialize;
+
+use super::crypto::http;
+use super::reason::{causes, why};
+use super::simulated::{self, Caller};
+use super::users::distrust;
+use ringmaster_types::simulation::IS_POSSIBLE;
+
+/// Creates requests. A clone shares the connections.
+#[derive(Clone, Debug)]
+pub struct HttpClient {
+    client: reqwest::Client,
+    route: Route,
+}
+
+#[derive(Clone, Debug)]
+enum Route {
+    Sockets,
+    /// Users have no certificate.
+    Simulated(Option<Caller>),
+}
+
+impl From<reqwest::Client> for HttpClient {
+    fn from(client: reqwest::Client) -> Self {
+        Self { client, route: Route::Sockets }
+    }
+}
+
+impl HttpClient {
+    /// A user's client in a simulated process.
+    pub fn simulated() -> Self {
+        Self::simulated_as(None)
+    }
+
+    pub(super) fn simulated_as(caller: Option<Caller>) -> Self {
+        // reqwest cannot build a request without a client. This one never connects.
+        static BUILDER: OnceLock<reqwest::Client> = OnceLock::new();
+        let client = BUILDER.get_or_init(|| http().build().expect("a client without options is valid")).clone();
+        Self { client, route: Route::Simulated(caller) }
+    }
+
+    pub fn request(&self, method: Method, url: impl IntoUrl) -> HttpRequest {
+        HttpRequest { builder: self.client.request(method, url), route: self.route.clone() }
+    }
+
+    pub fn get(&self, url: impl IntoUrl) -> HttpRequest {
+        self.request(Method::GET, url)
+    }
+
+    pub fn post(&self, url: impl IntoUrl) -> HttpRequest {
+        self.request(Method::POST, url)
+    }
+}
+
+/// A request that is being built. The methods are those of [`RequestBuilder`].
+#[derive(Debug)]
+#[must_use]
+pub struct HttpRequest {
+    builder: RequestBuilder,
+    route: Route,
+}
+
+impl HttpRequest {
+    fn with(self, change: impl FnOnce(RequestBuilder) -> RequestBuilder) -> Self {
+        Self { builder: change(self.builder), route: self.route }
+    }
+
+    pub fn header<K, V>(self, name: K, value: V) -> Self
+    where
+        HeaderName: TryFrom<K, Error: Into<http::Error>>,
+        HeaderValue: TryFrom<V, Error: Into<http::Error>>,
+    {
+        self.with(|builder| builder.header(name, value))
+    }
+
+    pub fn headers(self, headers: HeaderMap) -> Self {
+        self.with(|builder| builder.headers(headers))
+    }
+
+    pub fn bearer_auth(self, token: impl fmt::Display) -> Self {
+        self.with(|builder| builder.bearer_auth(token))
+    }
+
+    pub fn query(self, query: &(impl Serialize + ?Sized)) -> Self {
+        self.with(|builder| builder.query(query))
+    }
+
+    pub fn json(self, json: &(impl Serialize + ?Sized)) -> Self {
+        self.with(|builder| builder.json(json))
+    }
+
+    pub fn body(self, body: impl Into<reqwest::Body>) -> Self {
+        self.with(|builder| builder.body(body))
+    }
+
+    /// Limits the time until the end of the response's body.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        self.with(|builder| builder.timeout(timeout))
+    }
+
+    /// # Errors
+    /// When no response arrives. A response with any status is not an error.
+    pub async fn send(self) -> Result<Response, SendError> {
+        match self.route {
+            Route::Simulated(caller) if IS_POSSIBLE => Box::pin(send_simulated(self.builder, caller)).await,
+            _ => Ok(self.builder.send().await?),
+        }
+    }
+}
+
+async fn send_simulated(builder: RequestBuilder, caller: Option<Caller>) -> Result<Response, SendError> {
+    use reqwest::ResponseBuilderExt as _;
+    let request = builder.build()?;
+    let (url, timeout) = (request.url().clone(), request.timeout().copied());
+    let response = simulated::exchange(request.try_into()?, caller, timeout).await;
+    let (head, body) = response.map_err(|error| SendError(Cause::Simulated(error)))?.into_parts();
+    let response = http::Response::builder().status(head.status).url(url).body(reqwest::Body::wrap(body));
+    let mut response = response.expect("the status is valid");
+    *response.headers_mut() = head.headers;
+    Ok(response.into())
+}
+
+/// Why a request has no response, or only a part of one. It is displayed as by [`why`].
+#[derive(Debug)]
+pub struct SendError(Cause);
+
+#[derive(Debug)]
+enum Cause {
+    Sockets(reqwest::Error),
+    Simulated(io::Error),
+}
+
+impl From<reqwest::Error> for SendError {
+    fn from(error: reqwest::Error) -> Self {
+        Self(Cause::Sockets(error))
+    }
+}
+
+impl SendError {
+    /// Whether no connection was made, so that the request was certainly not delivered.
+    pub fn is_connect(&self) -> bool {
+        match &self.0 {
+            Cause::Sockets(error) => error.is_connect(),
+            Cause::Simulated(error) => {
+                matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::HostUnreachable)
+            }
+        }
+    }
+
+    pub fn is_timeout(&self) -> bool {
+        match &self.0 {
+            Cause::Sockets(error) => error.is_timeout(),
+            Cause::Simulated(error) => error.kind() == io::ErrorKind::TimedOut,
+        }
+    }
+
+    /// As [`distrust`].
+    pub fn distrust(&self) -> Option<String> {
+        match &self.0 {
+            Cause::Sockets(error) => distrust(error),
+            Cause::Simulated(_) => None,
+        }
+    }
+
+    /// The innermost cause. It never contains the URL, which may hold a ticket.
+    pub fn root_cause(self) -> String {
+        let error: Box<dyn Error> = match self.0 {
+            Cause::Sockets(error) => Box::new(error.without_url()),
+            Cause::Simulated(error) => Box::new(error),
+        };
+        let mut innermost = &*error;
+        while let Some(source) = innermost.source() {
+            innermost = source;
+        }
+        innermost.to_string()
+    }
+}
+
+impl fmt::Display for SendError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&match &self.0 {
+            Cause::Sockets(error) => why(error),
+            Cause::Simulated(error) => causes(error),
+        })
+    }
+}
+
+impl Error for SendError {}

@@ -1,0 +1,185 @@
+//! Bodies on the simulated network, framed as HTTP/1.1 frames them.
+//!
+//! Polling a body runs its sender's code, which must pause and end with the sender's process. The network therefore gets
+//! only bytes, or a pipe that a task of the sender fills.
+
+use std::error::Error;
+use std::io;
+use std::pin::Pin;
+use std::sync::{Mutex, PoisonError};
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, header};
+use http_body::{Body, Frame, SizeHint};
+use http_body_util::{BodyExt, Full};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, Sleep, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
+
+use ringmaster_platform::network;
+use ringmaster_platform::task::BoxedTask;
+use ringmaster_types::simulation::tuned;
+
+type BoxError = Box<dyn Error + Send + Sync>;
+type Polled = Poll<Option<Result<Frame<Bytes>, BoxError>>>;
+
+/// Prepares a body for the network and adds the header that frames it. Unless the body is complete at once, the caller
+/// must run the returned task, which ends if the receiver is gone or has not read for `stall_timeout`.
+pub fn transmit<B>(headers: &mut HeaderMap, body: B, stall_timeout: Duration) -> (network::Body, Option<BoxedTask<()>>)
+where
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+{
+    let declared = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
+    let length = declared.or_else(|| body.size_hint().exact());
+    match length {
+        Some(length) => headers.insert(header::CONTENT_LENGTH, length.into()),
+        None => headers.insert(header::TRANSFER_ENCODING, HeaderValue::from_static("chunked")),
+    };
+    let mut source = Source { body: body.map_err(Into::into).boxed_unsync(), left: length };
+    let first = source.poll_piece(&mut Context::from_waker(Waker::noop()));
+    match first {
+        Poll::Ready(Some(Piece::End)) => (network::Body::default(), None),
+        Poll::Ready(Some(Piece::Data(bytes))) if source.left == Some(0) => {
+            (Full::new(bytes).map_err(|never| match never {}).boxed_unsync(), None)
+        }
+        first => {
+            let (sender, pieces) = mpsc::channel(tuned("pieces in a socket buffer", 16, 1..=16) as usize);
+            (Pipe { pieces, left: length }.boxed_unsync(), Some(Box::pin(source.pump(first, sender, stall_timeout))))
+        }
+    }
+}
+
+enum Piece {
+    Data(Bytes),
+    End,
+}
+
+struct Source {
+    body: network::Body,
+    /// Bytes that the declared length still requires.
+    left: Option<u64>,
+}
+
+impl Source {
+    /// `None` if the body fails or ends early. Like hyper, it does not poll the body beyond the declared length.
+    fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<Option<Piece>> {
+        while self.left != Some(0) {
+            let mut bytes = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
+                Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
+                None if self.left.is_none() => break,
+                None | Some(Err(_)) => return Poll::Ready(None),
+            };
+            if let Some(left) = &mut self.left {
+                bytes.truncate(usize::try_from(*left).unwrap_or(usize::MAX));
+                *left -= bytes.len() as u64;
+            }
+            if !bytes.is_empty() {
+                return Poll::Ready(Some(Piece::Data(bytes)));
+            }
+        }
+        Poll::Ready(Some(Piece::End))
+    }
+
+    async fn pump(mut self, mut next: Poll<Option<Piece>>, pipe: mpsc::Sender<Piece>, stall_timeout: Duration) {
+        let mut closed = std::pin::pin!(pipe.closed());
+        loop {
+            let piece = match std::mem::replace(&mut next, Poll::Pending) {
+                Poll::Ready(piece) => piece,
+                Poll::Pending => tokio::select! {
+                    biased;
+                    piece = std::future::poll_fn(|context| self.poll_piece(context)) => piece,
+                    () = &mut closed => None,
+                },
+            };
+            let Some(piece) = piece else { return };
+            let is_last = matches!(piece, Piece::End) || self.left == Some(0);
+            let is_sent = match pipe.try_send(piece) {
+                Ok(()) => true,
+                Err(full) => pipe.send_timeout(full.into_inner(), stall_timeout).await.is_ok(),
+            };
+            if is_last || !is_sent {
+                return;
+            }
+        }
+    }
+}
+
+struct Pipe {
+    pieces: mpsc::Receiver<Piece>,
+    left: Option<u64>,
+}
+
+impl Body for Pipe {
+    type Data = Bytes;
+    type Error = BoxError;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
+        if self.is_end_stream() {
+            return Poll::Ready(None);
+        }
+        Poll::Ready(match ready!(self.pieces.poll_recv(context)) {
+            Some(Piece::Data(bytes)) => {
+                self.left = self.left.map(|left| left - bytes.len() as u64);
+                Some(Ok(Frame::data(bytes)))
+            }
+            Some(Piece::End) => {
+                self.left = Some(0);
+                None
+            }
+            None => Some(Err(io::Error::from(io::ErrorKind::UnexpectedEof).into())),
+        })
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.left == Some(0)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.left.map_or_else(SizeHint::new, SizeHint::with_exact)
+    }
+}
+
+/// A body from the simulated network. Like hyper's, it is `Sync`.
+pub struct Received {
+    body: Mutex<network::Body>,
+    deadline: Option<Instant>,
+    timer: Option<Pin<Box<Sleep>>>,
+    /// The task that sends the request's body, which ends with the connection.
+    _sending: Option<AbortOnDropHandle<()>>,
+}
+
+impl Received {
+    pub fn new(body: network::Body) -> Self {
+        Self { body: Mutex::new(body), deadline: None, timer: None, _sending: None }
+    }
+
+    pub(super) fn until(self, deadline: Option<Instant>) -> Self {
+        Self { deadline, ..self }
+    }
+
+    pub(super) fn sending(self, task: Option<AbortOnDropHandle<()>>) -> Self {
+        Self { _sending: task, ..self }
+    }
+}
+
+impl Body for Received {
+    type Data = Bytes;
+    type Error = BoxError;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
+        let polled = Pin::new(self.body.get_mut().unwrap_or_else(PoisonError::into_inner)).poll_frame(context);
+        let Some(deadline) = self.deadline.filter(|_| polled.is_pending()) else { return polled };
+        ready!(self.timer.get_or_insert_with(|| Box::pin(sleep_until(deadline))).as_mut().poll(context));
+        Poll::Ready(Some(Err(io::Error::from(io::ErrorKind::TimedOut).into())))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.lock().unwrap_or_else(PoisonError::into_inner).is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.lock().unwrap_or_else(PoisonError::into_inner).size_hint()
+    }
+}
