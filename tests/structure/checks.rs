@@ -59,11 +59,6 @@ fn apis_call_only_the_service() {
 }
 
 #[test]
-fn consensus_selects_in_a_fixed_order() {
-    none(&rules::biased_selects(&sources()));
-}
-
-#[test]
 fn the_state_machine_is_synchronous_and_does_no_io() {
     none(&rules::pure_state_machine(&sources()));
 }

@@ -92,17 +92,6 @@ fn finds_an_api_that_bypasses_the_service() {
 }
 
 #[test]
-fn finds_an_unbiased_select_in_consensus() {
-    let (name, unbiased) = ("consensus/handle/read.rs", "\nasync fn f() { tokio::select! { () = g() => {} } }");
-    finds(&rules::biased_selects(&[file(name, unbiased)]), &format!("{name}:2: "));
-    passes(&rules::biased_selects(&[
-        file(name, "async fn f() { tokio::select! { biased; () = g() => {} } }"),
-        file("consensus/production.rs", unbiased),
-        file("client/retry.rs", unbiased),
-    ]));
-}
-
-#[test]
 fn finds_io_in_the_state_machine() {
     for text in
         ["async fn f() {}", "use std::{fmt, fs::File};", "use std::net::SocketAddr;", "fn f() { std::env::var(X); }"]

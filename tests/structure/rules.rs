@@ -6,8 +6,9 @@ use crate::source::{SourceFile, Used};
 
 /// The layers of `docs/develop/architecture.md`, lowest first. Cargo rejects cycles, but not a client that depends on a server.
 const LAYERS: &[&[&str]] = &[
-    &["types", "telemetry", "rocks"],
+    &["types", "telemetry"],
     &["platform", "domain"],
+    &["rocks"],
     &["legacy"],
     &["protocol", "config", "backup"],
     &["trust"],
@@ -19,7 +20,7 @@ const LAYERS: &[&[&str]] = &[
 ];
 
 /// Crates that only tests depend on.
-const TEST_SUPPORT: &[&str] = &["testkit", "harness"];
+const TEST_SUPPORT: &[&str] = &["testkit", "harness", "simulation"];
 
 /// A dependency, the crates that may have it, and why no other may.
 const CONFINED: &[(&str, &[&str], &str)] = &[
@@ -29,7 +30,7 @@ const CONFINED: &[(&str, &[&str], &str)] = &[
         &["rocks", "legacy", "consensus", "fileserver"],
         "storage stays behind the Store trait and the blob store",
     ),
-    ("ringmaster-consensus", &["directory", "cli"], "call the directory's service"),
+    ("ringmaster-consensus", &["directory", "cli", "simulation"], "call the directory's service"),
     ("getrandom", &["platform"], "use the clock, which a simulation can replace"),
     ("rand", &["platform"], "use the clock, which a simulation can replace"),
     ("uuid", &["platform"], "use the clock, which a simulation can replace"),
@@ -176,21 +177,6 @@ pub(crate) fn pure_state_machine(files: &[SourceFile]) -> Vec<String> {
         let modules = uses_of(file, "std", IMPURE_MODULES).into_iter().map(|used| used.line);
         for line in modules.chain(file.lines_with("async")) {
             problems.push(format!("{}:{line}: the state machine is synchronous and does no I/O", file.name));
-        }
-    }
-    problems
-}
-
-/// The parts of consensus that a simulation replaces.
-const NOT_SIMULATED: &[&str] =
-    &["consensus/production.rs", "consensus/transport/channel.rs", "consensus/transport/server.rs"];
-
-/// Without `biased`, `select!` polls its branches in random order, and a seed no longer replays a simulation.
-pub(crate) fn biased_selects(files: &[SourceFile]) -> Vec<String> {
-    let mut problems = Vec::new();
-    for file in product(files, &["consensus"]).filter(|file| !NOT_SIMULATED.contains(&file.name.as_str())) {
-        for line in file.lines_that_call_without("select", "biased") {
-            problems.push(format!("{}:{line}: start this `select!` with `biased;`", file.name));
         }
     }
     problems

@@ -75,14 +75,6 @@ impl SourceFile {
         found.map(|(_, line)| *line).collect()
     }
 
-    /// The lines that call a macro whose body begins with another word than `first`.
-    pub(crate) fn lines_that_call_without(&self, name: &str, first: &str) -> Vec<usize> {
-        let calls = self.tokens.windows(4).zip(&self.at_line);
-        let without =
-            calls.filter(|(words, _)| words[0].is(name) && words[1] == Token::Mark('!') && !words[3].is(first));
-        without.map(|(_, line)| *line).collect()
-    }
-
     /// The inline modules, by name and line.
     pub(crate) fn inline_modules(&self) -> Vec<(&str, usize)> {
         let pairs = self.tokens.windows(2).zip(&self.at_line);

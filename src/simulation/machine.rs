@@ -1,0 +1,288 @@
+//! A machine, with its disk and clock, and the one process that runs on it.
+
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use fastrand::Rng;
+use tokio::task::{AbortHandle, JoinHandle};
+use tokio_util::sync::CancellationToken;
+
+use crate::disk::{Disk, Mount};
+use crate::network::{Endpoint, Network};
+use crate::world;
+use ringmaster_platform::clock::Clock;
+use ringmaster_platform::host::{self, Host};
+use ringmaster_platform::{fs, network, task};
+
+/// The true wall-clock time at which every run begins: 2027-01-15.
+pub(crate) const START_MS: u64 = 1_800_000_000_000;
+
+/// Locks a mutex that a process may have held when it exited.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// How long blocking work takes on a machine.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Latency {
+    /// The fraction of the work that is delayed at all.
+    pub fraction: f64,
+    pub most_ms: u64,
+}
+
+pub(crate) struct Machine {
+    pub name: String,
+    pub address: IpAddr,
+    pub disk: Disk,
+    network: Network,
+    clock: Arc<MachineClock>,
+    latency: Mutex<Latency>,
+    boots: AtomicU64,
+    process: Mutex<Option<Arc<Process>>>,
+}
+
+impl Machine {
+    pub(crate) fn new(name: String, address: IpAddr, network: &Network, mut random: Rng) -> Arc<Self> {
+        Arc::new(Self {
+            disk: Disk::new(&name, random.fork()),
+            name,
+            address,
+            network: network.clone(),
+            clock: Arc::new(MachineClock { offset_ms: AtomicI64::new(0), random: Mutex::new(random) }),
+            latency: Mutex::default(),
+            boots: AtomicU64::new(0),
+            process: Mutex::default(),
+        })
+    }
+
+    /// Starts a process that has no tasks yet. The previous one is killed.
+    pub(crate) fn launch(self: &Arc<Self>) -> Arc<Process> {
+        self.kill();
+        let machine = Arc::downgrade(self);
+        let on_power_cut = move || machine.upgrade().iter().for_each(|machine| machine.power_failed());
+        let process = Arc::new(Process {
+            machine: Arc::downgrade(self),
+            id: lock(&self.clock.random).u64(..),
+            boot: self.boots.load(Relaxed),
+            clock: Arc::clone(&self.clock),
+            mount: self.disk.mount(Box::new(on_power_cut)),
+            endpoint: self.network.attach(&self.name, self.address),
+            state: Mutex::default(),
+            ended: CancellationToken::new(),
+        });
+        *lock(&self.process) = Some(Arc::clone(&process));
+        process
+    }
+
+    /// The process that is running or paused.
+    pub(crate) fn process(&self) -> Option<Arc<Process>> {
+        lock(&self.process).clone().filter(|process| !process.has_ended())
+    }
+
+    /// As `kill -9`: unsynced writes survive, and peers see their connections reset.
+    pub(crate) fn kill(&self) {
+        if let Some(process) = self.process() {
+            process.end(true);
+        }
+    }
+
+    /// Cuts the power now. [`Disk::cut_power_after`] does so in the middle of the process's work.
+    pub(crate) fn cut_power(&self) {
+        self.power_failed();
+        self.disk.cut_power();
+    }
+
+    fn power_failed(&self) {
+        note!(self.name, "loses power");
+        self.boots.fetch_add(1, Relaxed);
+        if let Some(process) = self.process() {
+            process.end(false);
+        }
+    }
+
+    /// Sets the wall clock this far ahead of the true time.
+    pub(crate) fn set_clock_offset(&self, offset_ms: i64) {
+        self.clock.offset_ms.store(offset_ms, Relaxed);
+    }
+
+    pub(crate) fn set_latency(&self, latency: Latency) {
+        *lock(&self.latency) = latency;
+    }
+}
+
+struct MachineClock {
+    offset_ms: AtomicI64,
+    random: Mutex<Rng>,
+}
+
+impl Clock for MachineClock {
+    fn monotonic(&self) -> Duration {
+        world::now()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        (START_MS + world::now().as_millis() as u64).saturating_add_signed(self.offset_ms.load(Relaxed))
+    }
+
+    fn fill_random(&self, bytes: &mut [u8]) {
+        lock(&self.random).fill(bytes);
+    }
+}
+
+/// One run of a program, from its start until it is killed, exits or loses power.
+pub(crate) struct Process {
+    machine: Weak<Machine>,
+    id: u64,
+    boot: u64,
+    clock: Arc<MachineClock>,
+    mount: Mount,
+    endpoint: Endpoint,
+    state: Mutex<Tasks>,
+    ended: CancellationToken,
+}
+
+#[derive(Default)]
+struct Tasks {
+    running: Vec<AbortHandle>,
+    /// While the process is paused: the tasks that would have run.
+    paused: Option<Vec<Waker>>,
+    has_ended: bool,
+    has_exited: bool,
+}
+
+thread_local! {
+    static LAST_POLLED: std::cell::RefCell<Weak<Machine>> = const { std::cell::RefCell::new(Weak::new()) };
+}
+
+/// The machine whose process is executing, if any.
+pub(crate) fn executing() -> Option<Arc<Machine>> {
+    host::current().and_then(|_| LAST_POLLED.with_borrow(Weak::upgrade))
+}
+
+impl Process {
+    pub(crate) fn spawn<T: Send + 'static>(
+        self: &Arc<Self>,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        task::spawn_in(Arc::clone(self) as Arc<dyn Host>, Box::pin(task))
+    }
+
+    /// Runs a task in this process and waits for it. `None` if the process ends first.
+    pub(crate) async fn run<T: Send + 'static>(
+        self: &Arc<Self>,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        self.spawn(task).await.ok().filter(|_| !self.has_ended())
+    }
+
+    /// Runs synchronous code in this process, for example to use its disk.
+    pub(crate) fn within<T>(self: &Arc<Self>, work: impl FnOnce() -> T) -> T {
+        let before = LAST_POLLED.replace(self.machine.clone());
+        let result = host::within(&(Arc::clone(self) as Arc<dyn Host>), work);
+        LAST_POLLED.set(before);
+        result
+    }
+
+    /// As `SIGSTOP`: no task runs, while time passes and requests queue up.
+    pub(crate) fn pause(&self) {
+        lock(&self.state).paused.get_or_insert_default();
+    }
+
+    pub(crate) fn resume(&self) {
+        let mut waiting = lock(&self.state).paused.take().unwrap_or_default();
+        lock(&self.clock.random).shuffle(&mut waiting);
+        waiting.into_iter().for_each(Waker::wake);
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        lock(&self.state).paused.is_some()
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        lock(&self.state).has_ended
+    }
+
+    /// Whether it ended by calling `host::exit`.
+    pub(crate) fn has_exited(&self) -> bool {
+        lock(&self.state).has_exited
+    }
+
+    pub(crate) async fn ended(&self) {
+        self.ended.cancelled().await;
+    }
+
+    /// The task that is executing runs on until it yields, but it can no longer reach the disk or the network.
+    fn end(&self, resets_connections: bool) {
+        let ended = Tasks { has_ended: true, ..Tasks::default() };
+        let tasks = std::mem::replace(&mut *lock(&self.state), ended);
+        self.mount.close();
+        self.endpoint.close(resets_connections);
+        tasks.running.iter().for_each(AbortHandle::abort);
+        self.ended.cancel();
+    }
+}
+
+impl Host for Process {
+    fn adopt(&self, task: AbortHandle) {
+        let mut state = lock(&self.state);
+        if state.has_ended {
+            return task.abort();
+        }
+        if state.running.len() == state.running.capacity() {
+            state.running.retain(|task| !task.is_finished());
+            let room = state.running.len() + 16;
+            state.running.reserve(room);
+        }
+        state.running.push(task);
+    }
+
+    fn poll_runnable(&self, context: &mut Context<'_>) -> Poll<()> {
+        let mut state = lock(&self.state);
+        if state.has_ended {
+            return Poll::Pending;
+        }
+        if let Some(waiting) = &mut state.paused {
+            waiting.push(context.waker().clone());
+            return Poll::Pending;
+        }
+        world::trace(self.id);
+        LAST_POLLED.set(self.machine.clone());
+        Poll::Ready(())
+    }
+
+    fn blocking_delays(&self) -> [Duration; 2] {
+        let latency = self.machine.upgrade().map(|machine| *lock(&machine.latency)).unwrap_or_default();
+        let mut random = lock(&self.clock.random);
+        [(); 2].map(|()| match random.f64() < latency.fraction {
+            true => world::millis(&mut random, 0..=latency.most_ms),
+            false => Duration::ZERO,
+        })
+    }
+
+    fn clock(&self) -> Arc<dyn Clock> {
+        Arc::clone(&self.clock) as Arc<dyn Clock>
+    }
+
+    fn disk(&self) -> &dyn fs::Disk {
+        &self.mount
+    }
+
+    fn network(&self) -> &dyn network::Network {
+        &self.endpoint
+    }
+
+    fn boot_id(&self) -> String {
+        format!("boot-{}", self.boot)
+    }
+
+    fn exit(&self) {
+        if let Some(machine) = self.machine.upgrade().filter(|_| !self.has_ended()) {
+            note!(machine.name, "exits");
+            self.end(true);
+            lock(&self.state).has_exited = true;
+        }
+    }
+}

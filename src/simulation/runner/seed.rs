@@ -1,0 +1,137 @@
+//! Runs one seed in this process.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use fastrand::Rng;
+use futures_util::FutureExt as _;
+use serde::{Deserialize, Serialize};
+
+use super::hooks;
+use crate::scenario::{Scenario, Size};
+use crate::world::{self, Detail, Failure, Group};
+use crate::{disk, run};
+
+/// In simulated time. Each phase has a much lower bound of its own.
+const LONGEST_RUN: Duration = Duration::from_secs(3600);
+/// How often a run reports progress, in simulated time.
+const PROGRESS: Duration = Duration::from_secs(1);
+/// The real time without progress after which a run counts as deadlocked or spinning.
+const HANG: Duration = Duration::from_secs(120);
+/// Unoptimised futures are large.
+const STACK_BYTES: usize = 64 << 20;
+
+/// Departures from what a seed selects. A replay needs the same ones.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(super) struct Variation {
+    /// Use this size for every seed
+    #[arg(long)]
+    pub size: Option<Size>,
+    /// Run the workload without faults and administration
+    #[arg(long)]
+    pub no_faults: bool,
+    /// Inject a bug; may be repeated
+    #[arg(long = "bug", value_name = "NAME")]
+    pub bugs: Vec<String>,
+    /// Make the syncs from one line of code do nothing
+    #[arg(long, value_name = "FILE:LINE")]
+    pub without_sync: Option<String>,
+}
+
+impl Variation {
+    /// The command-line arguments that replay `seed`.
+    pub(super) fn arguments(&self, seed: u64) -> Vec<String> {
+        let mut arguments = vec![format!("--seed={seed}")];
+        arguments.extend(self.size.map(|size| format!("--size={}", size.name())));
+        arguments.extend(self.no_faults.then(|| "--no-faults".to_owned()));
+        arguments.extend(self.bugs.iter().map(|bug| format!("--bug={bug}")));
+        arguments.extend(self.without_sync.iter().map(|site| format!("--without-sync={site}")));
+        arguments
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Outcome {
+    pub seed: u64,
+    pub simulated: Duration,
+    /// Of the trace.
+    pub digest: u64,
+    pub failure: Option<Failure>,
+    pub counters: Vec<(Group, String, u64)>,
+    /// The lines of code that synced.
+    pub sync_sites: Vec<String>,
+}
+
+impl Outcome {
+    /// Of a run that could not report for itself.
+    pub(super) fn failed(seed: u64, check: &str, message: String) -> Self {
+        Self { seed, failure: Some(Failure { check: check.to_owned(), message }), ..Self::default() }
+    }
+}
+
+/// May be called once in a process.
+pub(super) fn run(seed: u64, variation: &Variation, detail: Detail) -> anyhow::Result<Outcome> {
+    hooks::install(seed, &variation.bugs);
+    let (progress, reports) = mpsc::channel();
+    let variation = variation.clone();
+    // The hash maps of a new thread take their keys from the seed.
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
+    thread.spawn(move || simulate(seed, &variation, detail, &progress)).context("cannot start a thread")?;
+    loop {
+        match reports.recv_timeout(HANG) {
+            Ok(None) => {}
+            Ok(Some(outcome)) => return Ok(outcome),
+            Err(RecvTimeoutError::Timeout) => {
+                return Ok(Outcome::failed(seed, "hang", "simulated time stands still".to_owned()));
+            }
+            Err(RecvTimeoutError::Disconnected) => anyhow::bail!("the simulator's thread has panicked"),
+        }
+    }
+}
+
+/// Sends `None` for progress, and then the outcome.
+fn simulate(seed: u64, variation: &Variation, detail: Detail, reports: &Sender<Option<Outcome>>) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    let runtime = runtime.expect("a runtime without I/O needs nothing from the system");
+    variation.without_sync.iter().for_each(|site| disk::skip_sync(site));
+    let outcome = runtime.block_on(async {
+        world::begin(detail);
+        let mut random = Rng::with_seed(seed);
+        let size = Size::choose(&mut random);
+        let scenario = Scenario::choose(&mut random, variation.size.unwrap_or(size), !variation.no_faults);
+        world::count(Group::Scenario, scenario.size.name());
+        note!("run", "{scenario:?}");
+        let progress = async {
+            while world::now() < LONGEST_RUN && reports.send(None).is_ok() {
+                tokio::time::sleep(PROGRESS).await;
+            }
+        };
+        // The panic hook has recorded a panic as the failure.
+        let mut run = Box::pin(AssertUnwindSafe(run::run(scenario, random)).catch_unwind());
+        tokio::select! {
+            biased;
+            () = world::failed() => {}
+            _ = &mut run => {}
+            () = progress => world::fail("endless run", "the run did not end within an hour of simulated time"),
+        }
+        std::mem::forget(run);
+        world::trace(world::now().as_millis() as u64);
+        let record = world::take_record();
+        Outcome {
+            seed,
+            simulated: world::now(),
+            digest: record.digest,
+            failure: record.failure,
+            counters: record.counters.into_iter().map(|((group, name), count)| (group, name.into(), count)).collect(),
+            sync_sites: disk::sync_sites(),
+        }
+    });
+    // The process is about to exit. Dropping the cluster would only cost time.
+    std::mem::forget(runtime);
+    _ = reports.send(Some(outcome));
+    loop {
+        std::thread::park();
+    }
+}

@@ -1,0 +1,92 @@
+//! Shows that the simulator finds bugs: injects one at a time and counts the seeds until a check fails.
+
+use std::collections::BTreeSet;
+
+use super::batch::Batch;
+use super::seed::{Outcome, Variation};
+
+/// The name of each trial and its bugs. Those after the first switch off a further layer of protection.
+const TRIALS: &[(&str, &[&str])] = &[
+    (
+        "a node that lost rows erases live copies",
+        &["no_erasure_quorum", "no_continuity_check", "no_replica_comparison", "no_orphan_quarantine", "no_adoption"],
+    ),
+    (
+        "a rolled-back index erases newer copies",
+        &["no_rewind_check", "no_log_position_guard", "no_orphan_quarantine", "no_adoption"],
+    ),
+    ("a segment that was absent is unlinked", &["unlink_uncounted_segment", "no_segment_examination"]),
+    ("a follower serves a deleted file's bytes", &["early_read_by_content_id", "upload_ids_reused"]),
+    ("a retried upload takes effect twice", &["upload_retry_forgotten"]),
+    ("an upload commits after its session ended", &["session_not_in_commit"]),
+    ("lowering copies keeps the damaged copy", &["kept_copies_not_verified"]),
+    ("inventories miss a vanished segment", &["inventory_ignores_segments", "scrub_ignores_segments"]),
+    ("policy changes undo each other", &["policy_replaced_whole"]),
+    ("the log skips the sync of an append", &["no_append_sync"]),
+    ("the log skips the sync of a vote", &["no_vote_sync"]),
+    ("the log skips the sync of a truncation", &["no_truncation_sync"]),
+    ("the log skips the sync of a purge", &["no_purge_sync"]),
+    ("the log skips the sync at a restart", &["no_recovered_log_sync"]),
+    ("adding a node returns while the membership is joint", &["add_returns_while_joint"]),
+    ("a read skips ReadIndex", &["read_without_read_index"]),
+    ("an idempotency record is lost", &["lost_operation_record"]),
+    ("a snapshot is installed without its rows", &["torn_snapshot_install"]),
+];
+
+/// Enough seeds to reach every sync.
+const DISCOVERY_SEEDS: u64 = 500;
+/// The syncs in these folders are removed in turn.
+const SYNC_FOLDERS: &[&str] = &["src/consensus/", "src/fileserver/"];
+/// The name of a trial without a sync starts with this.
+const NO_SYNC: &str = "no sync at ";
+
+/// Runs the trials whose name contains `filter`, each on the seeds of `batch`. Returns whether all bugs were caught. A sync
+/// whose removal is not caught is only reported, because a later sync may cover it.
+pub(super) fn run(batch: &Batch, filter: &str) -> anyhow::Result<bool> {
+    let selected: Vec<_> = TRIALS.iter().filter(|(name, _)| name.contains(filter)).collect();
+    let mut all_caught = true;
+    for (name, bugs) in &selected {
+        let bugs = bugs.iter().map(|&bug| bug.to_owned()).collect();
+        all_caught &= trial(batch, name, Variation { bugs, ..batch.variation.clone() })?;
+    }
+    if filter.is_empty() || selected.is_empty() {
+        let sites = sync_sites(batch)?.into_iter().map(|site| (format!("{NO_SYNC}{site}"), site));
+        let sites: Vec<_> = sites.filter(|(name, _)| name.contains(filter)).collect();
+        anyhow::ensure!(!sites.is_empty(), "no trial has \"{filter}\" in its name");
+        for (name, site) in sites {
+            trial(batch, &name, Variation { without_sync: Some(site), ..batch.variation.clone() })?;
+        }
+    }
+    Ok(all_caught)
+}
+
+fn sync_sites(batch: &Batch) -> anyhow::Result<BTreeSet<String>> {
+    let mut sites = BTreeSet::new();
+    Batch { seeds: batch.seeds.min(DISCOVERY_SEEDS), ..batch.clone() }
+        .run(|outcome| sites.extend(outcome.sync_sites))?;
+    sites.retain(|site| SYNC_FOLDERS.iter().any(|folder| site.starts_with(folder)));
+    Ok(sites)
+}
+
+/// Returns whether a seed fails with the variation and passes without it.
+fn trial(batch: &Batch, name: &str, variation: Variation) -> anyhow::Result<bool> {
+    let (mut seeds, mut failed) = (0, Vec::<Outcome>::new());
+    Batch { variation: variation.clone(), stops_at_failure: true, ..batch.clone() }.run(|outcome| {
+        seeds += 1;
+        failed.extend(outcome.failure.is_some().then_some(outcome));
+    })?;
+    let failures =
+        failed.into_iter().filter_map(|outcome| Some((outcome.seed.wrapping_sub(batch.from), outcome.failure?)));
+    let Some((offset, failure)) = failures.min_by_key(|(offset, _)| *offset) else {
+        println!("{name}: NOT caught in {seeds} seeds");
+        return Ok(false);
+    };
+    let seed = batch.from.wrapping_add(offset);
+    if batch.run_seed(seed)?.failure.is_some() {
+        println!("{name}: inconclusive, because seed {seed} also fails without the bug");
+        return Ok(false);
+    }
+    let replay = variation.arguments(seed).join(" ");
+    println!("{name}: caught after {} seeds by \"{}\" ({replay})", offset + 1, failure.check);
+    Ok(true)
+}

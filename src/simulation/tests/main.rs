@@ -1,0 +1,73 @@
+//! Runs the `simulate` program as `scripts/simulate` does, but without optimisations.
+
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The exit code and everything printed.
+fn simulate(arguments: &[&str]) -> (i32, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_simulate")).args(arguments).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    (output.status.code().unwrap(), text.into_owned())
+}
+
+#[track_caller]
+fn passes(arguments: &[&str]) -> String {
+    let (code, text) = simulate(arguments);
+    assert_eq!(code, 0, "{text}");
+    text
+}
+
+#[test]
+fn fixed_seeds_pass() {
+    let text = passes(&["--from=1", "--seeds=60"]);
+    assert!(text.contains("60 seeds from 1,"), "{text}");
+}
+
+#[test]
+fn fresh_seeds_pass() {
+    passes(&["--duration=2m"]);
+}
+
+#[test]
+fn a_seed_gives_the_same_trace_in_another_process_and_under_load() {
+    let replay = || passes(&["--seed=7", "--size=medium", "--verbose"]);
+    let (idle, is_done) = (replay(), AtomicBool::new(false));
+    let loaded = std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().unwrap().get() {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    std::hint::spin_loop();
+                }
+            });
+        }
+        let loaded = scope.spawn(replay).join();
+        is_done.store(true, Ordering::Relaxed);
+        loaded.unwrap()
+    });
+    assert!(idle.lines().count() > 1000, "{idle}");
+    assert_eq!(idle.lines().zip(loaded.lines()).find(|(one, other)| one != other), None);
+
+    let trace = |text: &str| text.lines().last().unwrap().to_owned();
+    assert_eq!(trace(&passes(&["--seed=7", "--size=medium"])), trace(&idle), "printing changes the run");
+    assert_ne!(trace(&passes(&["--seed=8", "--size=small"])), trace(&passes(&["--seed=9", "--size=small"])));
+    passes(&["--from=100", "--seeds=8", "--size=small", "--twice"]);
+}
+
+#[test]
+fn a_failure_names_a_seed_that_replays_it() {
+    let (code, text) = simulate(&["--from=1", "--seeds=8", "--size=small", "--bug=no_blob_sync", "--bug=no_append_sync"]);
+    assert_eq!(code, 1, "{text}");
+    let line = text.lines().find(|line| line.contains("replay the shortest")).expect(&text);
+    let (check, command) = (line.split('"').nth(1).unwrap(), line.split_once("scripts/simulate ").unwrap().1);
+    let (code, timeline) = simulate(&command.split(' ').collect::<Vec<_>>());
+    assert_eq!(code, 1, "{timeline}");
+    assert!(timeline.contains(&format!("failed the check \"{check}\"")), "{timeline}");
+}
+
+#[test]
+fn rejects_unknown_bugs_and_trials() {
+    let (code, text) = simulate(&["--bug=no_such_bug"]);
+    assert!(code == 2 && text.contains("no_append_sync"), "{text}");
+    let (code, text) = simulate(&["--trials=no such trial", "--seeds=1"]);
+    assert!(code == 2 && text.contains("no trial has"), "{text}");
+}
