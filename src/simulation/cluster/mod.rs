@@ -24,7 +24,6 @@ use crate::machine::{Machine, Process, lock};
 use crate::network::Network;
 use crate::scenario::{Scenario, WEEK};
 use ringmaster_client::{ClientError, Directory as Client};
-use ringmaster_config::DirectoryConfig;
 use ringmaster_protocol::accounts::Signup;
 use ringmaster_protocol::admin::{JoinTokenAsked, PolicyChange};
 use ringmaster_protocol::join::SignedToken;
@@ -45,7 +44,6 @@ pub(crate) struct Cluster {
     /// The administrator's process, on a machine that never fails.
     pub admin: Arc<Process>,
     admin_token: Mutex<Option<String>>,
-    config: DirectoryConfig,
     machines: Mutex<Machines>,
 }
 
@@ -80,7 +78,6 @@ impl Cluster {
         let (all, nodes, servers) = Default::default();
         let mut machines = Machines { random, all, nodes, servers, last_node: 0, last_server: 0 };
         let cluster = Arc::new(Self {
-            config: node::shared_config(&scenario),
             secret: ClusterSecret::parse(&secret).expect("64 hex digits"),
             admin: machines.add_client(ADMIN.to_owned(), &network),
             excuses: Excuses::default(),
@@ -197,10 +194,8 @@ impl Cluster {
         machines.last_node += 1;
         let id = machines.last_node;
         let machine = machines.add(format!("node-{id}"), 1, id, &self.network);
-        let mut config = self.config.clone();
-        config.cluster.members = machines.nodes.iter().map(|node| node.member()).collect();
-        config.cluster.join = true;
-        let node = Arc::new(Node::new(id.into(), machine, config, self.secret.text()));
+        let others = machines.nodes.iter().map(|node| node.member()).collect();
+        let node = Arc::new(Node::new(id.into(), machine, &self.scenario, others, self.secret.text()));
         machines.nodes.push(Arc::clone(&node));
         node
     }

@@ -1,7 +1,7 @@
 //! A directory node: its configuration and its `main`.
 
 use std::io::Write as _;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::Deref;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -41,12 +41,15 @@ impl Deref for Node {
 }
 
 impl Node {
-    pub(super) fn new(id: u64, machine: Arc<Machine>, mut config: DirectoryConfig, secret: String) -> Self {
-        let at = |port: u16| SocketAddr::new(machine.address, port);
-        let node = serde_json::json!({
-            "id": id, "data_dir": DATA_DIR, "listen": at(USERS_PORT), "peer_listen": at(PEER_PORT),
-        });
-        config.node = serde_json::from_value(node).expect("these are the required keys of a node");
+    pub(super) fn new(
+        id: u64,
+        machine: Arc<Machine>,
+        scenario: &Scenario,
+        others: Vec<Member>,
+        secret: String,
+    ) -> Self {
+        let mut config = config(id, machine.address, scenario);
+        (config.cluster.members, config.cluster.join) = (others, true);
         Self { id, program: Program::new(machine), config: Mutex::new(config), secret }
     }
 
@@ -99,16 +102,17 @@ fn install(path: &Path, text: &str) -> std::io::Result<()> {
     fs::sync_folder(folder)
 }
 
-/// The configuration that all nodes share. `node` and the members are placeholders.
-pub(super) fn shared_config(scenario: &Scenario) -> DirectoryConfig {
+/// The configuration of a node that is its cluster's only member.
+fn config(id: u64, address: IpAddr, scenario: &Scenario) -> DirectoryConfig {
+    let (listen, peer) = (SocketAddr::new(address, USERS_PORT), SocketAddr::new(address, PEER_PORT));
     let required = [
         "insecure=true".to_owned(),
-        "node.id=1".to_owned(),
+        format!("node.id={id}"),
         format!("node.data_dir={DATA_DIR}"),
-        "node.listen=127.0.0.1:1".to_owned(),
-        "node.peer_listen=127.0.0.1:2".to_owned(),
+        format!("node.listen={listen}"),
+        format!("node.peer_listen={peer}"),
         format!("cluster.secret_file={SECRET_FILE}"),
-        r#"cluster.members=[{id=1,url="http://127.0.0.1:1",peer="https://127.0.0.1:2"}]"#.to_owned(),
+        format!(r#"cluster.members=[{{id={id},url="http://{listen}",peer="https://{peer}"}}]"#),
     ];
     let mut config = DirectoryConfig::load(Path::new("/dev/null"), [], &required).expect("a valid configuration");
     let Scenario { storage, timers, .. } = scenario;
