@@ -39,7 +39,10 @@ impl Request<'_> {
         match self.operation.call {
             Call::Write(Target { path, .. }, _, content) => return Some(self.store(tree, path, content)),
             Call::Read(path, _) | Call::Stat(path) => return Some(path),
-            Call::MakeFolder(path) => return Some(self.place(tree, path, vec![(path, Item::new(self.new_id(0)))])),
+            Call::MakeFolder(path) => {
+                tree.items.entry(path).or_insert_with(|| Item::new(self.new_id(0))).is_implicit = false;
+                return Some(path);
+            }
             Call::Move { from, to } => {
                 let items = tree.take(from.path);
                 return Some(self.place(tree, to, items));
@@ -100,7 +103,7 @@ impl Request<'_> {
 
     fn place(&self, tree: &mut Tree, path: Path, items: Subtree) -> Path {
         if let Some(parent) = path.parent() {
-            tree.items.entry(parent).or_insert_with(|| Item::new(self.new_id(1)));
+            tree.items.entry(parent).or_insert_with(|| Item { is_implicit: true, ..Item::new(self.new_id(1)) });
         }
         tree.put(path, items);
         path
@@ -164,6 +167,10 @@ impl<'a> Judge<'a> {
             }
             Call::Read(path, None) | Call::Stat(path) | Call::List(path) => _ = self.find(path, Permission::Read)?,
             Call::ListVersions(path) => _ = self.find(path, Permission::Write)?,
+            Call::MakeFolder(path) if self.tree.items.get(&path).is_some_and(|item| item.is_implicit) => {
+                self.find(path, Permission::Write)?;
+                self.may_refuse_if(true, Code::AlreadyExists);
+            }
             Call::MakeFolder(path) => self.create(path, None),
             Call::Move { from, to } => {
                 self.create(to, from.token);

@@ -35,6 +35,8 @@ pub(super) struct Item {
     pub versions: Vec<Version>,
     pub shares: BTreeMap<User, Permission>,
     pub lock: Option<Lock>,
+    /// A folder that was created as a parent. `/mkdir` may succeed for it once.
+    pub is_implicit: bool,
 }
 
 /// Everything that expires has a time `lasts_until`, before which it must exist. Afterwards the model keeps it until a
@@ -86,7 +88,7 @@ pub(super) struct Tree {
 
 impl Item {
     pub(super) const fn new(id: Id) -> Self {
-        Self { id, versions: Vec::new(), shares: BTreeMap::new(), lock: None }
+        Self { id, versions: Vec::new(), shares: BTreeMap::new(), lock: None, is_implicit: false }
     }
 
     pub(super) fn current(&self) -> Option<(u64, Content)> {
