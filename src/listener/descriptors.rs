@@ -2,6 +2,11 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use ringmaster_platform::host;
+
+/// A seed must behave the same on every machine.
+const SIMULATED_LIMIT: u64 = 65_536;
+
 /// Raises the limit as far as the machine allows, and says in the log what it is worth. To be called once, at the start,
 /// before anything is opened that goes by it.
 pub fn raise() -> u64 {
@@ -18,5 +23,8 @@ pub fn raise() -> u64 {
 
 /// What the limit is now.
 pub fn allowed() -> u64 {
+    if host::is_simulated() {
+        return SIMULATED_LIMIT;
+    }
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
