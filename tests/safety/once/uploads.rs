@@ -136,6 +136,31 @@ async fn one_key_may_begin_and_finish_an_upload() {
     assert_eq!(cluster.read(admin, 0, "/g").await, Ok(b"bytes".to_vec()));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_bytes_of_an_outdated_update_fail_its_precondition() {
+    let cluster = forgetful().await;
+    let admin = &cluster.admin;
+    let etag = header(&upload(&cluster, "path=/f", "key", "first").await, "etag");
+    let begin = tus(&cluster, admin, Method::POST, "/uploads?path=/f&update=true").header("If-Match", etag);
+    let location = header(&send(begin.header("Upload-Length", 5)).await, "location");
+    assert_eq!(cluster.insist_put(admin, 0, "/update?path=/f", b"other").await.0, 200);
+    let patch = tus(&cluster, admin, Method::PATCH, &location).header("Content-Type", OFFSET_OCTETS);
+    assert_eq!(send(patch.header("Upload-Offset", 0).body("bytes")).await.status(), 412);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_parent_that_a_multipart_upload_creates_outlives_its_file() {
+    let cluster = forgetful().await;
+    let admin = &cluster.admin;
+    let begun = cluster.post(admin, 0, "/uploads/parts", &json!({"path": "/parent/f"})).await.1;
+    let call = format!("/uploads/parts/{}", begun["upload_id"].as_str().expect("an id"));
+    let part = cluster.put(admin, 0, &format!("{call}?part=1"), "bytes", &[]).await.1;
+    let list = json!({"parts": [{"part": 1, "sha256": part["sha256"]}]});
+    assert_eq!(cluster.post(admin, 0, &format!("{call}/complete"), &list).await.0, 200);
+    delete(&cluster, "/parent/f").await;
+    assert_eq!(send(request(&cluster, admin, Method::GET, "/stat?path=/parent")).await.status(), 200);
+}
+
 fn signal(process: &Process, name: &str) {
     let status = std::process::Command::new("kill").args([name, &process.pid().to_string()]).status();
     assert!(status.expect("kill runs").success());

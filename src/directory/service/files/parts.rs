@@ -12,7 +12,7 @@ use super::target::Target;
 use super::uploads::{IDLE_MS, begun};
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::{Caller, KeySpace};
-use crate::transfer::store_file::{self, StoredPart, complete_parts, put_part};
+use crate::transfer::store_file::{self, Last, StoredPart, complete_parts, put_part};
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{self, PartPage, PartsStat, PieceStat};
 use ringmaster_domain::response::Stat;
@@ -140,6 +140,11 @@ impl Caller {
         let actor = self.actor().await?;
         let (attributes, purpose) =
             (attributes.and_then(Attributes::kept), target.map(|target| target.purpose(self.shown_locks())));
-        complete_parts(self.node(), actor, upload_id, list, attributes, purpose).await
+        let last = || {
+            // The commit takes effect once by itself. It needs an operation only to say that new parent folders stay.
+            let last = self.finishing(&self.fresh_name(), actor.user, upload_id, None);
+            Last { operation: last.operation.filter(|operation| operation.keeps_parents), ..last }
+        };
+        complete_parts(self.node(), actor, upload_id, list, attributes, purpose, &last).await
     }
 }

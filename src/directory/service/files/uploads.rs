@@ -150,7 +150,13 @@ impl Caller {
     }
 
     /// The operation under which an upload is finished. Its fingerprint leaves out what differs between two attempts.
-    fn finishing(&self, name: &OperationName, user: UserId, upload_id: ContentId, purpose: Option<Purpose>) -> Last {
+    pub(super) fn finishing(
+        &self,
+        name: &OperationName,
+        user: UserId,
+        upload_id: ContentId,
+        purpose: Option<Purpose>,
+    ) -> Last {
         let asked =
             command::FinishUpload { user, upload_id, size: 0, sha256: None, losses: 0, purpose, attributes: None };
         let operation = name.operation(self.node(), user, &Asked::change(Command::FinishUpload(asked)));
@@ -223,18 +229,8 @@ impl Caller {
             return Ok(Received { offset: found.size, finished: Some(self.finish_whole(found).await?) });
         }
         let last = || self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
-        match receive(node, actor, found, length, body, last).await {
-            Ok(received) => {
-                let finished = received.finished.map(entry).transpose()?;
-                Ok(Received { offset: received.offset, finished })
-            }
-            // Another request has added to it meanwhile.
-            Err(error) if error.code == Code::VersionConflict => match self.open_upload(found.upload_id).await {
-                Ok(now) if now.offset() != found.offset() => Err(conflict(resume_offset(&now))),
-                _ => Err(error),
-            },
-            Err(error) => Err(error),
-        }
+        let received = receive(node, actor, found, length, body, last).await?;
+        Ok(Received { offset: received.offset, finished: received.finished.map(entry).transpose()? })
     }
 
     /// Handles a request that resumes an upload at `offset` although it has become a file of `size` bytes: its commit was

@@ -116,7 +116,7 @@ fn digest_of(list: &[Listed]) -> Sha256 {
 
 /// Makes a file of the parts of a list. The same list goes on with what was begun, and hears what became of it for as long as
 /// outcomes are remembered. `purpose` says what it becomes, where that is not what it was begun for, and `attributes` what is
-/// known of the whole by its parts.
+/// known of the whole by its parts. `last` is called for each attempt at the commit.
 ///
 /// # Errors
 /// Whatever is refused keeps the parts: another list may do before the first was taken, and the same one afterwards.
@@ -127,8 +127,9 @@ pub(crate) async fn complete_parts(
     list: Vec<Listed>,
     attributes: Option<Box<Attributes>>,
     purpose: Option<Purpose>,
+    last: &(dyn Fn() -> Last + Sync),
 ) -> ApiResult<Stat> {
-    let completion = Completion { node, actor, upload_id, digest: digest_of(&list), list, attributes, purpose };
+    let completion = Completion { node, actor, upload_id, digest: digest_of(&list), list, attributes, purpose, last };
     for _ in 0..ROUNDS {
         if let Some(stat) = completion.round().await? {
             return Ok(stat);
@@ -145,6 +146,7 @@ struct Completion<'a> {
     list: Vec<Listed>,
     attributes: Option<Box<Attributes>>,
     purpose: Option<Purpose>,
+    last: &'a (dyn Fn() -> Last + Sync),
 }
 
 impl Completion<'_> {
@@ -162,7 +164,7 @@ impl Completion<'_> {
             self.upload_id,
             (judged.size, None),
             self.purpose.clone(),
-            Last::default(),
+            (self.last)(),
         )
         .await
         {

@@ -15,6 +15,7 @@ use crate::transfer::even::Even;
 use crate::transfer::stretch::Stretches;
 use ringmaster_domain::Outcome;
 use ringmaster_domain::query::{self, UploadStat};
+use ringmaster_protocol::problem::Code;
 
 /// What a request has brought an upload to.
 pub(crate) struct Received {
@@ -64,7 +65,7 @@ where
         if !some {
             let tail = even.left();
             if tail != found.upload.tail || done != found.size || !said {
-                sending.keep_tail(tail).await?;
+                sending.keep_tail(tail).await.map_err(overtaken)?;
             }
             break;
         }
@@ -78,7 +79,7 @@ where
         };
         let brought = BlobWriter { node }.bring(order, &mut even).await?;
         let tail = even.left();
-        sending.add(brought, tail.clone()).await?;
+        sending.add(brought, tail.clone()).await.map_err(overtaken)?;
         said = true;
         if !tail.is_empty() || length == Some(sending.size()) {
             break;
@@ -119,9 +120,18 @@ pub(crate) async fn finish_empty(node: &App, actor: Actor, found: &UploadStat, l
         };
         let mut nothing = futures_util::stream::empty::<Result<Bytes, std::convert::Infallible>>();
         let brought = BlobWriter { node }.bring(order, &mut nothing).await?;
-        sending.add(brought, Vec::new()).await?;
+        sending.add(brought, Vec::new()).await.map_err(overtaken)?;
     }
     sending.finish(None, last).await
+}
+
+/// A conflict while bytes are added means that another request has advanced the upload. Only the commit can fail a
+/// precondition.
+fn overtaken(mut error: ApiError) -> ApiError {
+    if error.code == Code::VersionConflict {
+        error.code = Code::OffsetConflict;
+    }
+    error
 }
 
 /// The body until its end, or until it broke off: then `broke` says why.
