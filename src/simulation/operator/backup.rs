@@ -91,7 +91,7 @@ impl Site {
             index.each(Table::Contents, |key, value| {
                 if let Some((content_id, blobs)) = restored::blobs(&index, key, value)? {
                     let parts = blobs.into_iter().map(|blob| fs::read(folder.blob_path(blob)));
-                    digests.insert(content_id, sha256(&parts.collect::<Result<Vec<_>, _>>()?.concat()));
+                    digests.insert(content_id, sha256(parts.collect::<Result<Vec<_>, _>>()?.concat()));
                 }
                 Ok(())
             })?;

@@ -10,7 +10,8 @@ use fastrand::Rng;
 use super::take::FOLDER;
 use crate::cluster::{Cluster, happens_within};
 use crate::disk::Disk;
-use crate::scenario::{Scenario, one_of};
+use crate::machine::START_MS;
+use crate::scenario::{Scenario, WEEK, one_of};
 use ringmaster_backup::{Folder, Index};
 use ringmaster_client::{Directory as Client, Limits, Source, restored_row};
 use ringmaster_domain::restored::{self, Piece};
@@ -52,9 +53,9 @@ pub(super) async fn restore(old: &Scenario, disk: &Disk, random: &mut Rng) -> an
     let scenario = Scenario { nodes: one_of(random, [1, 1, 3]), has_faults: false, ..old.clone() };
     let cluster = Cluster::form(scenario, random.fork());
     let ca = CertificateAuthority::new(&cluster.secret)?;
+    let ends_ms = START_MS + WEEK.as_millis() as u64;
     for _ in 0..old.storage.copies {
-        let token =
-            JoinToken { authority: ca.public(), id: TokenId(random.u128(..)), ends_ms: u64::MAX / 2, replaces: None };
+        let token = JoinToken { authority: ca.public(), id: TokenId(random.u128(..)), ends_ms, replaces: None };
         cluster.new_server(token.sign(&cluster.secret)).start();
     }
     let are_admitted = || cluster.servers().iter().all(|server| server.id().is_some());
