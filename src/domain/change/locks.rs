@@ -5,10 +5,13 @@ use crate::rows::{Entry, EntryKind, Lock};
 use crate::rules::{self, InTheWay, Reached, Tokens};
 use crate::stop::{Stop, reject, require};
 use crate::terms::{LockProof, NewLock};
-use crate::{Depth, Fault, Fence, FileId, RejectionKind, UserId, tables};
+use crate::{Depth, Fault, Fence, FileId, RejectionKind, Schema, UserId, tables};
 
 /// Shared locks on one entry. They are stored in one row, which every change of the entry reads.
 const MAX_SHARED_LOCKS: usize = 16;
+/// Locked entries that are examined after a loss of permission, and locks that end then: each has up to five rows. Any
+/// further lock keeps nobody out either, and ends when it expires or its entry changes.
+const MAX_REVOKED_LOCKS: usize = 200;
 
 impl Change<'_> {
     /// The tokens of a change that relies on this lock, where it does on any.
@@ -149,6 +152,35 @@ impl Change<'_> {
             return Ok(());
         }
         self.end_locks_except(entry, &standing)
+    }
+
+    /// Ends the locks in a tree whose holders have lost write permission. Otherwise a new grant would revive them, although
+    /// the files below may have changed in between.
+    pub(crate) fn revoke_locks_in(&mut self, tree: UserId) -> Result<(), Fault> {
+        let locked = tables::locked_in_tree(self.store, tree, MAX_REVOKED_LOCKS)?;
+        self.revoke_locks(locked)
+    }
+
+    /// The same for the entries that one user has locked, in any tree.
+    pub(crate) fn revoke_locks_of(&mut self, user: UserId) -> Result<(), Fault> {
+        let held = tables::locks_of(self.store, user, Fence(0), MAX_REVOKED_LOCKS)?;
+        self.revoke_locks(held.into_iter().map(|(_, id)| id).collect())
+    }
+
+    fn revoke_locks(&mut self, locked: Vec<FileId>) -> Result<(), Fault> {
+        if locked.is_empty() || tables::schema(self.store)? < Some(Schema::SECOND) {
+            return Ok(());
+        }
+        let mut left = MAX_REVOKED_LOCKS;
+        for id in locked {
+            let Some(entry) = tables::entry(self.store, id)? else { continue };
+            let standing = rules::standing_locks(self.store, &entry)?;
+            for lock in tables::locks(self.store, id)?.iter().filter(|lock| !standing.contains(lock)).take(left) {
+                tables::delete_lock(self.store, id, lock)?;
+                left -= 1;
+            }
+        }
+        Ok(())
     }
 
     /// Ends all locks on an entry.

@@ -1,7 +1,7 @@
 use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::record;
-use crate::stop::{Stop, require};
+use crate::stop::{Stop, reject};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
@@ -28,12 +28,12 @@ impl Act for DropGroupMember {
         if caller.username != self.username {
             rules::managed_group(change.store, self.user, &self.group)?;
         }
-        let dropped = match tables::user_id(change.store, &self.username)? {
-            Some(user) => change.drop_member(id, &mut group, user)?,
-            None => false,
-        };
-        let detail = "the group has no member of that name: check the list of members";
-        require(dropped, RejectionKind::NotFound, detail)?;
-        Ok(Outcome::Done)
+        if let Some(user) = tables::user_id(change.store, &self.username)?
+            && change.drop_member(id, &mut group, user)?
+        {
+            change.revoke_locks_of(user)?;
+            return Ok(Outcome::Done);
+        }
+        Err(reject(RejectionKind::NotFound, "the group has no member of that name: check the list of members"))
     }
 }

@@ -45,6 +45,8 @@ impl Act for Share {
         };
         change.keep(&mut reached.entry)?;
         tables::put_grant(change.store, &Grant { user: grantee.id, file_id, permission, waits })?;
+        // The grant may replace one that allowed writing.
+        change.revoke_locks_in(reached.entry.owner)?;
         Ok(Outcome::Granted { file_id, username: grantee.name, permission, group: grantee.is_group })
     }
 }

@@ -33,6 +33,7 @@ impl Act for Unshare {
             return Err(reject(RejectionKind::NotFound, detail));
         }
         tables::delete_grant(change.store, grantee.id, file_id)?;
+        change.revoke_locks_in(reached.entry.owner)?;
         Ok(Outcome::Done)
     }
 }

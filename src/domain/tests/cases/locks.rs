@@ -30,6 +30,10 @@ fn update(cluster: &mut Cluster, user: UserId, id: FileId, lock: Option<LockProo
     cluster.run(update.into()).map(drop).map_err(|no| no.kind)
 }
 
+fn id_of(cluster: &Cluster, path: &str) -> FileId {
+    query::stat(&cluster.store, ADA, &file(path)).expect("no fault").expect("it is there").file_id
+}
+
 fn shown(cluster: &Cluster, path: &str) -> Option<Fence> {
     let stat = query::stat(&cluster.store, ADA, &file(path)).expect("no fault").expect("it is there");
     stat.lock.map(|lock| lock.fence)
@@ -103,6 +107,33 @@ fn a_lock_goes_with_the_right_to_write_and_does_not_come_back() {
         assert_eq!(update(&mut cluster, BOB, id, Some(token)), Err(RejectionKind::Locked), "it does not come back");
         let mine = lock(&mut cluster, ADA, id);
         assert!(mine.fence > token.fence);
+        cluster.sound();
+    }
+}
+
+#[test]
+fn a_new_grant_does_not_revive_a_lock_on_a_directory() {
+    type Loss = fn(&mut Cluster);
+    let losses: [Loss; 3] = [
+        |cluster| drop(cluster.must(command::Unshare { user: ADA, file: file("/d"), with: "bob".to_owned() }.into())),
+        |cluster| share(cluster, "/d", Permission::Read),
+        |cluster| {
+            let file = FileRef::Id(id_of(cluster, "/d"));
+            cluster.must(command::LeaveShare { user: BOB, file, group: None }.into());
+        },
+    ];
+    for lose in losses {
+        let mut cluster = Cluster::new();
+        cluster.raise_to_second_schema();
+        let id = cluster.write("/d/e/a").file_id;
+        share(&mut cluster, "/d", Permission::Write);
+        let directory = id_of(&cluster, "/d/e");
+        let token = lock(&mut cluster, BOB, directory);
+        lose(&mut cluster);
+        update(&mut cluster, ADA, id, None).expect("it is locked no more");
+        share(&mut cluster, "/d", Permission::Write);
+        assert_eq!(shown(&cluster, "/d/e"), None);
+        assert_eq!(update(&mut cluster, BOB, id, Some(token)), Err(RejectionKind::Locked));
         cluster.sound();
     }
 }

@@ -89,6 +89,7 @@ impl Stage {
         let is_needed = self.model.keeps_parents || matches!(step.act, acts::Act::Folder(_));
         if is_needed && query::schema(&self.store).expect("no fault in memory") < Some(Schema::SECOND) {
             self.run(command::RaiseSchema { to: command::Raised(Schema::SECOND) }.into()).expect("it is the next one");
+            self.model.has_second_schema = true;
         }
     }
 

@@ -76,6 +76,20 @@ impl Model {
         }
     }
 
+    /// From schema 2, a loss of permission ends the locks that depended on it, among those that `is_examined` selects.
+    pub(crate) fn revoke_locks(&mut self, is_examined: impl Fn(&Place, &HeldLock) -> bool) {
+        if !self.has_second_schema {
+            return;
+        }
+        let examined = |place: &Place, node: &Node| node.lock.as_ref().is_some_and(|lock| is_examined(place, lock));
+        let places: Vec<Place> =
+            self.nodes.iter().filter(|(place, node)| examined(place, node)).map(|(place, _)| place.clone()).collect();
+        places.iter().for_each(|place| self.end_void_lock(place));
+        for (place, node) in self.trash.iter_mut().flat_map(|trashed| &mut trashed.nodes) {
+            node.lock = node.lock.take().filter(|lock| lock.user == place.0 || !is_examined(place, lock));
+        }
+    }
+
     /// Answers with the fence.
     pub(crate) fn lock(&mut self, user: usize, place: Option<&Place>, ttl_ms: u64, deep: bool) -> Result<u64, Refused> {
         if ttl_ms < 1000 {

@@ -82,6 +82,7 @@ pub(crate) struct Model {
     pub(crate) shown: Vec<u64>,
     /// Whether the parents that the current step creates stay when they are emptied.
     pub(crate) keeps_parents: bool,
+    pub(crate) has_second_schema: bool,
 }
 
 impl Model {
@@ -390,13 +391,16 @@ impl Model {
         let node = self.nodes.get_mut(&place).expect("it was reached");
         node.grants.insert(with, permission);
         node.implicit = false;
+        self.revoke_locks(|locked, _| locked.0 == place.0);
         Ok(())
     }
 
     pub(crate) fn unshare(&mut self, user: usize, place: Option<&Place>, with: usize) -> Result<(), Refused> {
         let place = self.owned(user, place)?;
         let grants = &mut self.nodes.get_mut(&place).expect("it was reached").grants;
-        grants.remove(&with).map(|_| ()).ok_or(Refused::NotFound)
+        grants.remove(&with).ok_or(Refused::NotFound)?;
+        self.revoke_locks(|locked, _| locked.0 == place.0);
+        Ok(())
     }
 
     /// Whether a user says who is in a group. The first one is the admin.
@@ -420,13 +424,18 @@ impl Model {
         if !self.manages(user, group)? && user != member {
             return Err(Refused::Forbidden);
         }
-        self.members.remove(&(group, member)).map(|_| ()).ok_or(Refused::NotFound)
+        self.members.remove(&(group, member)).ok_or(Refused::NotFound)?;
+        self.revoke_locks(|_, lock| lock.user == member);
+        Ok(())
     }
 
     pub(crate) fn leave(&mut self, user: usize, place: Option<&Place>) -> Result<(), Refused> {
         let (place, _) = self.reach(user, place)?;
         let grants = &mut self.nodes.get_mut(&place).expect("it was reached").grants;
-        grants.remove(&user).map(|_| ()).ok_or(Refused::NotFound)
+        grants.remove(&user).ok_or(Refused::NotFound)?;
+        self.end_void_lock(&place);
+        self.revoke_locks(|locked, _| locked.0 == place.0);
+        Ok(())
     }
 
     pub(crate) fn expire(&mut self) {
