@@ -137,6 +137,9 @@ impl Identity {
                         dir.display()
                     );
                 }
+                // Whoever created the folder, an operator or a process that was killed, may not have synced its name.
+                let parent = fs::folder_of(dir);
+                fs::sync_folder(parent).with_context(|| format!("cannot sync {}", parent.display()))?;
                 let uuid = ServerUuid(clock.random_u128());
                 let record = Record {
                     format: FORMAT,

@@ -137,7 +137,7 @@ pub(super) async fn head(
     // Without an epoch there is no receipt.
     granted.epoch()?;
     let store = Arc::clone(&context.store);
-    let record = blocking(move || store.head(blob_id)).await??;
+    let record = blocking(move || store.confirm(blob_id)).await??;
     let answer = described(&granted, &record).header(header::CONTENT_LENGTH, record.size);
     answer.body(Body::empty()).map_err(internal)
 }

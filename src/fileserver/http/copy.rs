@@ -72,7 +72,7 @@ enum Here {
 /// of one blob are meant for this server, which is somebody's mistake; if it is damaged, this one is its repair.
 async fn already_here(context: &Context, blob_id: BlobId, request: &CopyRequest) -> Result<Here, Failure> {
     let store = Arc::clone(&context.store);
-    match blocking(move || store.head(blob_id)).await? {
+    match blocking(move || store.confirm(blob_id)).await? {
         Ok(record)
             if (record.copy_id, record.size, record.sha256) == (request.copy_id, request.size, request.sha256) =>
         {

@@ -14,6 +14,7 @@ use super::blobs::{invalid_query, parse_blob_id, receipt};
 use super::error::Failure;
 use crate::check::check;
 use crate::pace::Pace;
+use crate::transfer::blocking;
 use ringmaster_protocol::blob::VerifyQuery;
 use ringmaster_protocol::capability::Method;
 use ringmaster_protocol::problem::Code;
@@ -32,6 +33,8 @@ pub(super) async fn verify(
     let _turn = context.checks.acquire().await.map_err(|error| Failure::new(Code::Internal, error.to_string()))?;
     let mut pace = bytes_per_second.map(Pace::new);
     let record = check(&context.store, blob_id, Some(copy_id), pace.as_mut()).await?;
+    let store = Arc::clone(&context.store);
+    blocking(move || store.confirm(blob_id)).await??;
     Ok(Json(receipt(&granted, &record)?).into_response())
 }
 

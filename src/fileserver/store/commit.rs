@@ -150,12 +150,23 @@ impl Store {
         }
     }
 
+    /// As [`Self::head`], for a receipt: the copy is durable afterwards.
+    ///
+    /// # Errors
+    /// `Missing`, `Damaged` or `Io`.
+    pub(crate) fn confirm(&self, blob_id: BlobId) -> Result<CopyRecord, StoreError> {
+        let record = self.head(blob_id)?;
+        self.sync_name(blob_id).map(|()| record)
+    }
+
     /// Makes the name of a copy durable that was found in its place: a process that was killed may have put it there, and not
     /// synced the directory. Packed ones are synced when the index takes them in.
     fn sync_name(&self, blob_id: BlobId) -> Result<(), StoreError> {
-        let (shard_number, leaf_number) = position(blob_id);
-        let leaf = self.layout.leaf(shard_number, leaf_number);
-        if disk::exists(&leaf)? { disk::Names::of(&leaf)?.sync() } else { Ok(()) }
+        if disk::exists(&self.layout.data(blob_id))? {
+            let (shard_number, leaf_number) = position(blob_id);
+            disk::Names::of(&self.layout.leaf(shard_number, leaf_number))?.sync_if_writable();
+        }
+        Ok(())
     }
 
     /// Deletes exactly the copy named, and answers whether it was there. A copy whose record is damaged goes as well, unless

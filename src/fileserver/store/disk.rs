@@ -82,8 +82,27 @@ impl<'a> Names<'a> {
     /// Makes the names durable.
     #[track_caller]
     pub(super) fn sync(&self) -> Result<(), StoreError> {
+        #[cfg(test)]
+        SYNCED.with_borrow_mut(|synced| synced.push(self.path.to_owned()));
         self.dir.sync_all().map_err(|error| die(self.path, &error))
     }
+
+    /// As [`Self::sync`], for a caller that has changed nothing. A disk that has become read-only still serves it.
+    #[track_caller]
+    pub(super) fn sync_if_writable(&self) {
+        #[cfg(test)]
+        SYNCED.with_borrow_mut(|synced| synced.push(self.path.to_owned()));
+        match self.dir.sync_all() {
+            Err(error) if error.kind() != ErrorKind::ReadOnlyFilesystem => die(self.path, &error),
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The directories that this thread has synced.
+    pub(super) static SYNCED: std::cell::RefCell<Vec<std::path::PathBuf>> = const { std::cell::RefCell::new(Vec::new()) };
 }
 
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), StoreError> {

@@ -194,6 +194,9 @@ impl Store {
         }
         disk::Names::of(root)?.sync()?;
         let packs = Packs::open(&layout.packs, clock.random())?;
+        // At every start, because a process that was killed may have created their subfolders without a sync.
+        disk::Names::of(&layout.packs)?.sync()?;
+        disk::Names::of(&layout.blobs)?.sync()?;
         layout.mark_used_folders()?;
         let used_before = match packs.take_file_bytes() {
             Some(bytes) => bytes,

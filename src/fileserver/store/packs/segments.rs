@@ -71,7 +71,6 @@ impl Segments {
         }
         let dir = packs.join(hex::encode(fresh));
         fs::create_dir_all(&dir).map_err(disk::failed("cannot create the directory", &dir))?;
-        disk::Names::of(packs)?.sync()?;
         Ok(Self { dir, salt: fresh })
     }
 

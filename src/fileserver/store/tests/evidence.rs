@@ -96,3 +96,23 @@ fn a_used_folder_that_is_missing_or_empty_stops_the_start() {
         assert_eq!(open_packing(dir.path(), 10).list(None, 10).expect("listed").0.len(), 1);
     }
 }
+
+#[test]
+fn a_start_syncs_the_folders_that_a_killed_process_may_have_created() {
+    let (dir, store) = packing(1);
+    drop((store, disk::SYNCED.take()));
+    let (store, synced) = (open_packing(dir.path(), 1), disk::SYNCED.take());
+    assert!(synced.contains(&store.layout.packs) && synced.contains(&store.layout.blobs), "{synced:?}");
+}
+
+#[test]
+fn a_copy_that_was_found_in_place_is_synced_before_its_receipt() {
+    let (dir, store) = fresh();
+    put(&store, BLOB, COPY, b"bytes").expect("stored");
+    drop(store);
+    let store = open(dir.path());
+    disk::SYNCED.take();
+    assert_eq!(store.confirm(BLOB).expect("it is there").copy_id, COPY);
+    let (shard, leaf) = position(BLOB);
+    assert_eq!(disk::SYNCED.take(), [store.layout.leaf(shard, leaf)]);
+}
