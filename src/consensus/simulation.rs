@@ -5,6 +5,7 @@
 
 use super::Handle;
 pub use super::hooks::{Bug, RarePath};
+pub use super::log::LogPromise;
 use super::machine::{Machine, Replicated};
 #[cfg(feature = "simulation")]
 pub use super::state::lose_writes;

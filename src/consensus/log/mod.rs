@@ -13,6 +13,7 @@ mod medium;
 mod model;
 mod on_disk;
 mod pace;
+mod promise;
 mod reader;
 mod recent;
 #[cfg(test)]
@@ -38,6 +39,8 @@ use self::length::Milestones;
 use self::medium::{Batch, Mark, Medium};
 use self::on_disk::OnDisk;
 pub(crate) use self::pace::SyncPace;
+use self::promise::Claim;
+pub use self::promise::LogPromise;
 use self::reader::Whole;
 use self::recent::Recent;
 use super::acknowledged::Acknowledged;
@@ -51,6 +54,7 @@ use ringmaster_domain::NodeId;
 use ringmaster_telemetry::Histogram;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::record::Message;
+use ringmaster_types::simulation::observe;
 
 /// What the log is opened with.
 pub(crate) struct LogOptions {
@@ -297,8 +301,13 @@ impl LogStore {
         change(&mut self.0.ends.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    async fn sync_unless(&self, bug: Bug) -> io::Result<()> {
-        if bug.is_injected() { Ok(()) } else { self.0.flusher.sync().await }
+    /// Syncs the change that `claim` describes. `bug` is the injected bug that skips this sync.
+    async fn sync(&self, bug: Bug, claim: impl FnOnce() -> Claim) -> io::Result<()> {
+        if !bug.is_injected() {
+            self.0.flusher.sync().await?;
+        }
+        observe(|| LogPromise { dir: self.0.damage.dir.clone(), claim: claim() });
+        Ok(())
     }
 
     fn write(&self, batch: Batch) -> io::Result<()> {
@@ -325,9 +334,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let mut batch = Batch::default();
-        batch.set_mark(Mark::Vote, seal_mark(Mark::Vote, &VoteRecord::from(vote)));
+        let record = || seal_mark(Mark::Vote, &VoteRecord::from(vote));
+        batch.set_mark(Mark::Vote, record());
         self.write(batch)?;
-        self.sync_unless(Bug::NoVoteSync).await?;
+        self.sync(Bug::NoVoteSync, || Claim::Mark(Mark::Vote, record())).await?;
         self.set_ends(|ends| ends.vote = Some(*vote));
         RarePath::VoteSaved.reached();
         Ok(())
@@ -396,7 +406,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut batch = Batch::default();
         batch.delete(cut..u64::MAX);
         self.write(batch)?;
-        self.sync_unless(Bug::NoTruncationSync).await?;
+        self.sync(Bug::NoTruncationSync, || Claim::NoEntryFrom(cut)).await?;
         self.0.flusher.cut(last.map(|id| id.index));
         RarePath::LogTruncated.reached();
         Ok(())
@@ -413,12 +423,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         });
         let end = upto.index + 1;
         let mut batch = Batch::default();
-        batch.set_mark(Mark::Purged, seal_mark(Mark::Purged, &LogIdRecord::from(&upto)));
+        let record = || seal_mark(Mark::Purged, &LogIdRecord::from(&upto));
+        batch.set_mark(Mark::Purged, record());
         batch.delete(0..end);
         self.write(batch)?;
         // Not before the mark is on the disk: the medium may delete whole files, durably and at once, and a log whose
         // entries are gone and whose mark is old is a damaged one.
-        self.sync_unless(Bug::NoPurgeSync).await?;
+        self.sync(Bug::NoPurgeSync, || Claim::Mark(Mark::Purged, record())).await?;
         // It may delete many files and sync what it has done, so not on Raft's thread. Waited for all the same: nothing
         // must hold the medium open that whoever closes the log does not know of. Room that a node which ends does not get
         // back comes with its next purge.

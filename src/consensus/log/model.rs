@@ -8,6 +8,7 @@ use anyhow::Context;
 
 use super::super::damage;
 use super::medium::{Batch, Look, Mark, Medium, Step};
+use super::promise::{Claim, LogPromise};
 use ringmaster_platform::fs;
 use ringmaster_rocks::model::{self, Database};
 
@@ -32,6 +33,19 @@ impl Model {
             read => decode(&read.with_context(|| format!("cannot read {RECLAIMED}"))?).unwrap_or(0),
         };
         Ok(Self { db, dir: dir.to_owned(), reclaimed })
+    }
+}
+
+impl LogPromise {
+    /// Whether the log on the caller's disk keeps the promise. A log that cannot be read does not.
+    pub fn is_kept(&self) -> bool {
+        let Ok(db) = Database::open_read_only(&self.dir) else { return false };
+        match &self.claim {
+            Claim::Mark(mark, record) => db.get(MARKS, mark.key()).is_some_and(|stored| stored[..] == record[..]),
+            Claim::NoEntryFrom(index) => {
+                db.snapshot().rows(ENTRIES).next_back().is_none_or(|(last, _)| last[..] < index.to_be_bytes()[..])
+            }
+        }
     }
 }
 
