@@ -1,4 +1,4 @@
-//! Which of the others have told this node what they remember of it. `recall.rs` asks them.
+//! Which of the others have told this node what they remember of it. `rollback.rs` asks them.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};

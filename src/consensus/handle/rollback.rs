@@ -73,13 +73,16 @@ impl Introduction for Node {
 }
 
 impl Node {
-    /// As [`Introduction::introduce`], where its address is known. A member that is not known here is one that joined while
-    /// this node was away, and tells it of itself.
+    /// As [`Introduction::introduce`], for a member that calls this node.
+    ///
+    /// One that joined while this node was away has no known address yet, and cannot be asked. It must not be asked later
+    /// either, because it then remembers acknowledgements from after this node's start. The status exchange compares those.
     pub(super) async fn introduce_to(self: &Arc<Self>, to: NodeId) -> Result<(), String> {
-        match self.target(to) {
-            Some(target) => Arc::clone(self).introduce(target).await,
-            None => Ok(()),
-        }
+        let Some(target) = self.target(to) else {
+            self.introductions.add(to);
+            return Ok(());
+        };
+        Arc::clone(self).introduce(target).await
     }
 
     /// What another member asks at its start.

@@ -151,6 +151,24 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_follows_a_leader_that_joined_while_it_was_away() {
+    let mut cluster = Cluster::with_waiting(3, 1, Tuning::default()).await;
+    let leader = cluster.leader_of_members().unwrap();
+    let away = leader % 3 + 1;
+    until_status(cluster.node(away), |status| status.ready).await;
+    cluster.kill(away);
+    carry_out(cluster.node(leader), &cluster.add(4)).await.unwrap();
+    carry_out(cluster.node(leader), &MembershipChange::Transfer { to: Some(4) }).await.unwrap();
+    cluster.start(away).await;
+    // The second write arrives after the node has learned the leader's address.
+    for value in ["1", "2"] {
+        set(cluster.node(4), "a", value).await.unwrap();
+        assert_eq!(get(cluster.node(away), "a").await.as_deref(), Some(value));
+    }
+    assert_eq!(*cluster.node(away).stopped().borrow(), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_added_or_removed_is_refused_with_the_reason() {
     let mut cluster = Cluster::with_waiting(3, 2, Tuning::default()).await;
     let leader = until(|| cluster.leader_of_members()).await;
