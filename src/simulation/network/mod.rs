@@ -58,10 +58,6 @@ impl Network {
         Endpoint { medium: Arc::clone(&self.0), station }
     }
 
-    pub(crate) fn conditions(&self) -> Conditions {
-        self.0.state().conditions
-    }
-
     /// Messages that are in flight keep their fate.
     pub(crate) fn set_conditions(&self, conditions: Conditions) {
         self.0.state().conditions = conditions;
@@ -75,16 +71,6 @@ impl Network {
     pub(crate) fn unblock(&self, from: IpAddr, to: IpAddr) {
         self.0.state().blocked.remove(&(from, to));
         self.0.healed.notify_waiters();
-    }
-
-    /// Ends all partitions.
-    pub(crate) fn heal(&self) {
-        self.0.state().blocked.clear();
-        self.0.healed.notify_waiters();
-    }
-
-    pub(crate) fn is_blocked(&self, from: IpAddr, to: IpAddr) -> bool {
-        self.0.state().blocked.contains(&(from, to))
     }
 }
 

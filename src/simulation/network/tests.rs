@@ -128,7 +128,7 @@ async fn a_blocked_request_arrives_after_the_healing_unless_it_was_reported_unde
         pair.network.block(CLIENT, SERVER);
         let outcome = timeout(Duration::from_secs(5), pair.send(full(b""))).await.map(kind);
         assert!(pair.port.is_empty());
-        pair.network.heal();
+        pair.network.unblock(CLIENT, SERVER);
         let has_arrived = pair.arrival().await.is_some();
         assert_eq!(has_arrived, outcome != Ok(ErrorKind::HostUnreachable));
         arrivals += u32::from(has_arrived);
@@ -145,7 +145,7 @@ async fn a_partition_hides_that_the_caller_has_given_up() {
     drop(response);
     sleep(Duration::from_secs(5)).await;
     assert!(!incoming.respond.is_closed());
-    pair.network.heal();
+    pair.network.unblock(CLIENT, SERVER);
     timeout(Duration::from_secs(1), incoming.respond.closed()).await.expect("the server learns of it");
 }
 
