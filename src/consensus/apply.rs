@@ -308,9 +308,6 @@ pub(crate) fn apply_to(db: &StateDb, machine: &dyn Machine, batch: &[Entry], pac
                     Some(ids) => ids,
                     None => used.insert(db.roster()?.used),
                 };
-                if change.get_joint_config().len() > 1 {
-                    RarePath::JointMembership.reached();
-                }
                 ids.extend(change.nodes().map(|(id, _)| *id));
                 membership = StoredMembership::new(Some(entry.log_id), change.clone());
                 Vec::new()

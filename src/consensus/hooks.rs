@@ -17,7 +17,7 @@ ringmaster_types::rare_paths! {
         DivergenceDetected = "divergence detected",
         StateOutvoted = "state outvoted",
         RollbackDetected = "rollback detected",
-        /// A node applies the first of the two entries that change the voters.
+        /// A node appends the first of the two entries that change the voters.
         JointMembership = "joint membership",
         JointMembershipInherited = "joint membership inherited",
         NodeRemoved = "removed node stopped",

@@ -8,7 +8,8 @@
 //!
 //! It does not wait for members that are down: a majority that restarts must not need the rest. So one kind of loss is not
 //! seen in time: the disk of one member goes back, and the only member that knew better is down as well. Two of three
-//! members have failed then, which Raft does not promise to survive.
+//! members have failed then, which Raft does not promise to survive. A member that joined after the state to which the disk went
+//! back is a weaker witness: it is compared only with what the node has once it has learned that member's address.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

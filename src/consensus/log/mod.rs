@@ -28,8 +28,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use openraft::OptionalSend;
 use openraft::storage::{LogState, RaftLogStorage};
+use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -363,6 +363,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let (mut recent, mut first, mut last) = (Vec::new(), None, None);
         for entry in entries {
             let index = entry.log_id.index;
+            if matches!(&entry.payload, EntryPayload::Membership(change) if change.get_joint_config().len() > 1) {
+                RarePath::JointMembership.reached();
+            }
             first.get_or_insert(index);
             last = Some(entry.log_id);
             let record = records::seal(&index.to_be_bytes(), &EntryRecord::from(&entry));
