@@ -46,6 +46,8 @@ simulated_bugs! {
         InventoryIgnoresSegments = "inventory_ignores_segments",
         /// The scrubber reads no segments. It would hide `inventory_ignores_segments`.
         ScrubIgnoresSegments = "scrub_ignores_segments",
+        /// A start adds pack records to the index without syncing them. It skips both syncs, because each hides the other.
+        NoReplaySync = "no_pack_replay_sync",
         /// The directory's log position is not remembered, so a directory that was rolled back is obeyed.
         NoLogPositionGuard = "no_log_position_guard",
     }
@@ -74,6 +76,20 @@ pub struct SegmentUnlinked {
     pub segment: u32,
     /// The readable copies in it that the store has nowhere else. Each should have been [`Erased`], or never [`Stored`].
     pub copies: Vec<(BlobId, CopyId)>,
+}
+
+/// Event: an inventory of all copies begins, or has been reported completely.
+#[derive(Clone, Copy, Debug)]
+pub enum InventoryRound {
+    Began,
+    Finished,
+}
+
+/// Event: the server tells the operator that the disk has lost a file. A crash or a power cut alone must never cause this.
+#[derive(Clone, Copy, Debug)]
+pub enum LossReported {
+    Segment,
+    LogPosition,
 }
 
 /// [`tuned`] for a number of items.

@@ -15,10 +15,11 @@ use super::metrics::Metrics;
 use super::report::Reporter;
 use super::store::{Listed, Store};
 use super::transfer::ask;
-use crate::hooks::{RarePath, tuned_count};
+use crate::hooks::{InventoryRound, RarePath, tuned_count};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::blob::{InventoryCopy, InventoryItem, MAX_INVENTORY_ITEMS};
 use ringmaster_protocol::inventory::{InventoryReport, InventorySum};
+use ringmaster_types::simulation::observe;
 use ringmaster_types::{BlobId, CopySum, Epoch, ServerId};
 
 /// What the log calls it where the disk does not give something.
@@ -74,6 +75,7 @@ impl Inventory {
 
     /// Goes through everything once; answers whether the epoch was the same until the end.
     async fn round(&mut self, server_id: ServerId, epoch: Epoch, is_regular: bool) -> bool {
+        observe(|| InventoryRound::Began);
         let begun = Instant::now();
         let (mut after, mut first, mut found) = (None, Some(0), Found::default());
         while let Some(from) = first {
@@ -101,6 +103,7 @@ impl Inventory {
             }
             (after, first) = (stretch.through, stretch.next);
         }
+        observe(|| InventoryRound::Finished);
         self.metrics.inventories.inc();
         let ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         let Found { copies, listed, orphans, owed } = found;

@@ -10,9 +10,10 @@ use std::sync::{Mutex, PoisonError};
 use prometheus_client::metrics::counter::Counter;
 use serde::{Deserialize, Serialize};
 
-use crate::hooks::Bug;
+use crate::hooks::{Bug, LossReported};
 use ringmaster_platform::fs;
 use ringmaster_protocol::safe_mode::LogPosition;
+use ringmaster_types::simulation::observe;
 
 const FILE: &str = "log-position.json";
 const FORMAT: u32 = 1;
@@ -97,6 +98,7 @@ impl PositionFile {
         fs::rename(&self.path, &aside).map_err(|error| {
             io::Error::new(error.kind(), format!("{} is damaged and cannot be moved: {error}", self.path.display()))
         })?;
+        observe(|| LossReported::LogPosition);
         self.damaged.inc();
         tracing::error!(
             %cause,

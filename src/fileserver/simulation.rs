@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub use super::hooks::{Bug, Erased, RarePath, SegmentUnlinked, Stored};
+pub use super::hooks::{Bug, Erased, InventoryRound, LossReported, RarePath, SegmentUnlinked, Stored};
 pub use super::settings::Settings;
 pub use super::store::{Contents, CopyOnDisk, SegmentOnDisk};
 use super::store::{Room, Store};
@@ -40,7 +40,8 @@ pub fn inspect(data_dir: &Path, only: Option<BlobId>) -> io::Result<Contents> {
 
 /// The copies that a file server would find if it started on a data directory.
 ///
-/// Opening it does the recovery of a start, which writes, so use a private copy of the disk. It reports no events.
+/// Opening it does the recovery of a start, which writes, so use a private copy of the disk. Its only event is
+/// [`LossReported`].
 #[derive(Debug)]
 pub struct Inspection(Arc<Store>);
 

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::database::{Access, Database};
 use super::rows::{Coverage, Levels, Live, forget_rows, put_segment, write};
 use super::{Failure, Head, Index, Place, Segments, StoreError, open_database, records_per_write, soon_read};
-use crate::hooks::RarePath;
+use crate::hooks::{Bug, LossReported, RarePath};
+use ringmaster_types::simulation::observe;
 
 impl Index {
     /// Fails with [`StoreError::Unready`] if more than `most` segments would have to be read.
@@ -18,6 +19,7 @@ impl Index {
         if !gone.is_empty() {
             let copies = forget_rows(&*db, &levels, &gone)?;
             RarePath::SegmentMissingAtStart.reached();
+            observe(|| LossReported::Segment);
             tracing::error!(
                 segments = gone.len(),
                 first = ?gone.first().map(|segment| segments.path(*segment)),
@@ -61,12 +63,16 @@ fn replay(
     let Some(file) = segments.open_sound(segment)? else { return Ok(()) };
     // A killed process may have written records without syncing them, and the index takes its records for durable. Pages
     // that a failed sync could not write stay in the page cache, so the cache is dropped as well.
-    segments.sync(&file, segment)?;
+    if !Bug::NoReplaySync.is_injected() {
+        segments.sync(&file, segment)?;
+    }
     file.forget_cached(0, 0);
     let take_in = |levels: &mut Levels, records: Vec<(Place, Head)>| -> Result<(), Failure> {
         RarePath::RecordsReplayed.reached();
         // This process may still be writing to the segment.
-        segments.sync(&file, segment)?;
+        if !Bug::NoReplaySync.is_injected() {
+            segments.sync(&file, segment)?;
+        }
         let changed = write(db, levels.through, |segment| levels.of(segment), &records)?;
         levels.change(changed);
         Ok(())
