@@ -12,6 +12,7 @@ use crate::world::millis;
 /// The order of magnitude of a run. Most bugs need few machines and operations, and small runs cost the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Size {
+    Tiny,
     Small,
     Medium,
     Large,
@@ -20,14 +21,16 @@ pub(crate) enum Size {
 impl Size {
     pub(crate) fn choose(random: &mut Rng) -> Self {
         match random.u32(0..100) {
-            0..85 => Self::Small,
-            85..98 => Self::Medium,
+            0..70 => Self::Tiny,
+            70..92 => Self::Small,
+            92..99 => Self::Medium,
             _ => Self::Large,
         }
     }
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
+            Self::Tiny => "tiny",
             Self::Small => "small",
             Self::Medium => "medium",
             Self::Large => "large",
@@ -51,13 +54,15 @@ pub(crate) enum Disaster {
 }
 
 impl Disaster {
-    fn choose(random: &mut Rng, nodes: u64) -> Option<Self> {
+    fn choose(random: &mut Rng, size: Size, nodes: u64) -> Option<Self> {
+        // The disasters of the directory take ten seconds or more.
+        let has_time = size != Size::Tiny;
         match random.u32(..100) {
-            0..4 if nodes > 1 => Some(Self::LostQuorum),
-            4..8 => Some(Self::DirectoryRollback),
-            8..12 if nodes > 2 => Some(Self::Divergence),
-            12..17 => Some(Self::AbsentCopies),
-            17..19 => Some(Self::RottenCopies),
+            0..7 if has_time && nodes > 1 => Some(Self::LostQuorum),
+            7..14 if has_time => Some(Self::DirectoryRollback),
+            14..21 if has_time && nodes > 2 => Some(Self::Divergence),
+            21..27 => Some(Self::AbsentCopies),
+            27..29 => Some(Self::RottenCopies),
             _ => None,
         }
     }
@@ -130,13 +135,15 @@ pub(crate) fn one_of<T: Copy, const N: usize>(random: &mut Rng, values: [T; N]) 
 
 impl Scenario {
     pub(crate) fn choose(random: &mut Rng, size: Size, has_faults: bool) -> Self {
-        let (nodes, servers, clients, operations, seconds) = match size {
-            Size::Small => (one_of(random, [1, 3, 3]), 1..=3, 2..=3, 10..=40, 2..=6),
-            Size::Medium => (one_of(random, [1, 2, 3, 3, 3, 3]), 2..=5, 2..=4, 40..=150, 6..=20),
-            Size::Large => (one_of(random, [3, 3, 4, 5]), 3..=7, 3..=6, 150..=600, 20..=60),
+        let (nodes, servers, clients, operations, milliseconds) = match size {
+            Size::Tiny => (one_of(random, [1, 1, 3]), 2..=random.u64(2..=3), 2..=2, 6..=12, 800..=2000),
+            Size::Small => (one_of(random, [1, 3, 3]), 1..=3, 2..=3, 10..=40, 2000..=6000),
+            Size::Medium => (one_of(random, [1, 2, 3, 3, 3, 3]), 2..=5, 2..=4, 40..=150, 6000..=20_000),
+            Size::Large => (one_of(random, [3, 3, 4, 5]), 3..=7, 3..=6, 150..=600, 20_000..=60_000),
         };
         let servers = random.u64(servers.clone()).max(random.u64(servers));
-        let disaster = Disaster::choose(random, nodes).filter(|_| has_faults);
+        let disaster = Disaster::choose(random, size, nodes).filter(|_| has_faults);
+        let duration = millis(random, milliseconds);
         Self {
             size,
             has_faults,
@@ -145,10 +152,10 @@ impl Scenario {
             servers,
             clients: random.u64(clients),
             operations: random.u64(operations),
-            duration: Duration::from_secs(random.u64(seconds) + disaster.map_or(0, |_| 3)),
+            duration: if disaster.is_some() { duration + duration.min(Duration::from_secs(3)) } else { duration },
             storage: Storage::choose(random, servers),
-            timers: Timers::choose(random),
-            snapshot_after: one_of(random, [10, 30, 100, 50_000]),
+            timers: Timers::choose(random, size),
+            snapshot_after: one_of(random, [5, 10, 15, 50, 50_000]),
             snapshot_piece_bytes: one_of(random, [2 << 10, 8 << 10, 1 << 20]),
             purges_log: random.u32(..4) > 0,
         }
@@ -177,10 +184,11 @@ impl Storage {
 }
 
 impl Timers {
-    fn choose(random: &mut Rng) -> Self {
+    fn choose(random: &mut Rng, size: Size) -> Self {
+        let speed = if size == Size::Tiny { 4 } else { 1 };
         let raft_heartbeat = Duration::from_millis(one_of(random, [100, 200, 200]));
-        let heartbeat = Duration::from_millis(one_of(random, [500, 1000]));
-        let lone_after = millis(random, 0..=3000);
+        let heartbeat = Duration::from_millis(if speed > 1 { 300 } else { one_of(random, [500, 1000]) });
+        let lone_after = millis(random, 0..=3000) / speed;
         Self {
             raft_heartbeat,
             election_min: raft_heartbeat * 4,
@@ -188,14 +196,14 @@ impl Timers {
             heartbeat,
             dead_after: heartbeat * random.u32(2..=4),
             lone_after,
-            out_after: lone_after + millis(random, 0..=3000),
-            repair_interval: millis(random, 300..=1500),
-            inventory: millis(random, 1000..=3000),
+            out_after: lone_after + millis(random, 0..=3000) / speed,
+            repair_interval: millis(random, 300..=1500 / u64::from(speed)),
+            inventory: millis(random, 1000..=3000) / speed.min(2),
             scrub: if random.bool() { WEEK } else { millis(random, 2000..=10_000) },
-            linger: millis(random, 200..=2000),
-            grace: millis(random, 500..=3000),
-            quarantine: millis(random, 0..=2000),
-            receipt_ttl: millis(random, 1000..=4000),
+            linger: millis(random, 200..=2000) / speed,
+            grace: millis(random, 500..=3000) / speed,
+            quarantine: millis(random, 0..=2000) / speed,
+            receipt_ttl: millis(random, 1000..=4000 / u64::from(speed)),
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The faults write here before they act, and the history and the checks read. Everything that is not listed still holds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ struct Declared {
     has_disk_faults: bool,
     rewinds: Vec<Rewind>,
     is_rewind_accepted: bool,
-    /// By the name of the machine: when rows were removed from its node, and when it was seen to be rebuilt.
-    divergences: BTreeMap<String, (Duration, Option<Duration>)>,
+    /// The machine from whose node rows were removed, and when.
+    divergence: Option<(String, Duration)>,
     unreadable: BTreeSet<BlobId>,
     lost: BTreeSet<BlobId>,
 }
@@ -56,17 +56,12 @@ impl Excuses {
 
     /// When rows were removed from the node on this machine. It may give wrong responses until it is rebuilt.
     pub(crate) fn diverged(&self, machine: &str) -> Option<Duration> {
-        lock(&self.0).divergences.get(machine).map(|(since, _)| *since)
+        lock(&self.0).divergence.as_ref().filter(|(name, _)| name == machine).map(|(_, since)| *since)
     }
 
     /// When rows were removed from any node. A run does so at most once.
     pub(crate) fn divergence(&self) -> Option<Duration> {
-        lock(&self.0).divergences.values().next().map(|(since, _)| *since)
-    }
-
-    /// From when that node's responses are right again.
-    pub(crate) fn divergence_ended(&self) -> Option<Duration> {
-        lock(&self.0).divergences.values().next().and_then(|(_, until)| *until)
+        lock(&self.0).divergence.as_ref().map(|(_, since)| *since)
     }
 
     /// Whether all copies of the blob are hidden or damaged now. A read may fail, but not return wrong bytes.
@@ -106,11 +101,7 @@ impl Excuses {
     }
 
     pub(crate) fn begin_divergence(&self, machine: &str) {
-        lock(&self.0).divergences.insert(machine.to_owned(), (world::now(), None));
-    }
-
-    pub(crate) fn end_divergence(&self) {
-        lock(&self.0).divergences.values_mut().for_each(|(_, until)| *until = until.or(Some(world::now())));
+        lock(&self.0).divergence = Some((machine.to_owned(), world::now()));
     }
 
     pub(crate) fn make_unreadable(&self, blobs: &[BlobId]) {

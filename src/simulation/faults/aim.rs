@@ -8,6 +8,16 @@ use fastrand::Rng;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::machine::{self, Machine};
+use ringmaster_consensus::simulation::RarePath;
+
+/// Paths that few seeds reach, and after which a crash tests the most.
+const CRITICAL: [RarePath; 5] = [
+    RarePath::JointMembership,
+    RarePath::SnapshotSent,
+    RarePath::SnapshotInstalled,
+    RarePath::LogTruncated,
+    RarePath::VoteSaved,
+];
 
 /// A machine whose process has just reached a rare path.
 pub(super) type Sighting = (&'static str, Arc<Machine>);
@@ -34,7 +44,10 @@ pub(super) fn watch(random: Rng) -> UnboundedReceiver<Sighting> {
 pub(crate) fn reached(path: &'static str) {
     AIM.with_borrow_mut(|aim| {
         let Some(Aim { random, budgets, sightings }) = aim else { return };
-        let budget = budgets.entry(path).or_insert_with(|| if random.u32(..3) == 0 { random.u32(1..=2) } else { 0 });
+        let budget = budgets.entry(path).or_insert_with(|| {
+            let fraction = if CRITICAL.iter().any(|critical| critical.name() == path) { 0.8 } else { 0.15 };
+            if random.f64() < fraction { random.u32(1..=2) } else { 0 }
+        });
         if *budget > 0
             && random.u32(..3) > 0
             && let Some(machine) = machine::executing()

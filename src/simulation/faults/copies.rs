@@ -37,7 +37,15 @@ impl Faults {
         copies.retain(|copy| checks::may_destroy(&server.machine, Some(&[copy.blob_id])));
         self.begin_damage(Kind::Rot.name(), &server, &[copies.first()?.path.clone()]);
         for copy in &copies {
-            flip(&server, copy, random.u64(copy.range.clone()), random);
+            // A blob file ends with its checksums and its record, which can rot as well.
+            let length = server.machine.disk.inspect(|| fs::metadata(&copy.path)).map_or(0, |file| file.len());
+            let in_trailer = !copy.is_packed && length > copy.range.end && random.u32(..4) == 0;
+            flip(
+                &server,
+                copy,
+                random.u64(if in_trailer { copy.range.end..length } else { copy.range.clone() }),
+                random,
+            );
         }
         checks::disk_corrupted(&server.machine);
         Some(())
@@ -53,18 +61,23 @@ impl Faults {
         // A running server would go on acknowledging writes to its newest segment, and no copy may exist elsewhere.
         let newest = segments(&server).pop().filter(|_| off.is_none());
         let wants_segment =
-            random.bool() && copies.iter().any(|copy| copy.is_packed && Some(&copy.path) != newest.as_ref());
+            random.u32(..4) > 0 && copies.iter().any(|copy| copy.is_packed && Some(&copy.path) != newest.as_ref());
         let fits = |copy: &&CopyOnDisk| copy.is_packed == wants_segment && Some(&copy.path) != newest.as_ref();
         let chosen = random.choice(copies.iter().filter(fits).collect::<Vec<_>>())?;
         let paths = [chosen.path.clone()];
         checks::may_destroy(&server.machine, Some(&blobs_in(&copies, &paths))).then_some(())?;
         self.begin_damage(Kind::VanishedFile.name(), &server, &paths);
-        let removed = server.machine.disk.inspect(|| match random.u32(..3) {
-            0 => fs::File::options().write(true).open(&chosen.path)?.set_len(random.u64(0..=chosen.range.end)),
-            _ => fs::remove_file(&chosen.path),
+        let is_cut = random.u32(..3) == 0;
+        let removed = server.machine.disk.inspect(|| match is_cut {
+            true => fs::File::options().write(true).open(&chosen.path)?.set_len(random.u64(0..=chosen.range.end)),
+            false => fs::remove_file(&chosen.path),
         });
         removed.expect("the file was just read");
-        checks::disk_changed(&server.machine);
+        // An inventory compares the length of a segment, but only the name and inode of a blob file.
+        match is_cut && !chosen.is_packed {
+            true => checks::disk_corrupted(&server.machine),
+            false => checks::disk_changed(&server.machine),
+        }
         Some(())
     }
 
@@ -111,7 +124,7 @@ impl Faults {
         checks::disk_changed(&server.machine);
         self.restart(&member, off);
 
-        self.wait(millis(random, 200..=4000)).await;
+        self.wait(millis(random, 200..=4000).min(self.cluster.scenario.duration / 3)).await;
         let _off = if random.bool() { self.switch_off(&member, random).await } else { None };
         note!(server.machine.name, "gets its files back");
         // A file that has taken the name meanwhile is a repaired copy, or a new segment.

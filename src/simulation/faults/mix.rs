@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::scenario::{Scenario, one_of};
+use crate::scenario::{Scenario, Size, one_of};
 
 macro_rules! kinds {
     (random { $($kind:ident = $name:literal,)+ } other { $($other:ident = $other_name:literal,)+ }) => {
@@ -53,6 +53,7 @@ kinds! {
         Kill = "kill",
         KillInWork = "kill during disk work",
         Restart = "graceful restart",
+        Repacking = "restart with another pack_below",
         CrashLoop = "crash loop",
         ClockJump = "clock jump",
         PowerCut = "power cut",
@@ -99,6 +100,9 @@ pub(super) struct Mix {
 
 impl Mix {
     pub(super) fn choose(random: &mut Rng, scenario: &Scenario) -> Self {
+        if scenario.size == Size::Tiny && scenario.has_faults {
+            return Self::choose_few(random, scenario);
+        }
         let fraction =
             if scenario.has_faults { one_of(random, [0.0, 0.1, 0.1, 0.2, 0.2, 0.2, 0.4, 0.4, 1.0]) } else { 0.0 };
         let mut kinds = Vec::new();
@@ -108,6 +112,22 @@ impl Mix {
             }
         }
         Self { kinds, mean_interval_ms: one_of(random, [300, 600, 1000, 2000]) }
+    }
+
+    /// Up to three kinds that can affect this cluster.
+    fn choose_few(random: &mut Rng, scenario: &Scenario) -> Self {
+        let needs_three_nodes = |kind: &Kind| matches!(kind, Kind::NodeDiskLost | Kind::NodeRollback);
+        let mut kinds = [Kind::ALL, &[Kind::KillInWork, Kind::PowerCutInWork, Kind::DiskErrors]].concat();
+        kinds.retain(|kind| scenario.nodes >= 3 || !needs_three_nodes(kind));
+        random.shuffle(&mut kinds);
+        kinds.truncate(one_of(random, [0, 1, 1, 1, 2, 2, 2, 3]));
+        Self { kinds, mean_interval_ms: one_of(random, [200, 400, 600]) }
+    }
+
+    /// A fault for the last moment, when the most data exists and no later restart helps the cluster to notice it.
+    pub(super) fn last(&self, random: &mut Rng, scenario: &Scenario) -> Option<Kind> {
+        let kind = one_of(random, [Kind::PowerCutOfAll, Kind::VanishedFile]);
+        (!self.is_empty() && random.u32(..3) == 0 && scenario.disaster.is_none()).then_some(kind)
     }
 
     pub(super) const fn is_empty(&self) -> bool {

@@ -87,7 +87,7 @@ impl Faults {
         self.cluster.network.set_conditions(self.usual.0);
         self.cluster.members().iter().for_each(|member| member.machine().set_latency(self.usual.1));
         let mut sightings = aim::watch(random.fork());
-        if mix.is_empty() || random.bool() {
+        if !self.cluster.scenario.has_faults || random.u32(..4) < if mix.is_empty() { 3 } else { 1 } {
             sightings.close();
         }
         let mut active = FuturesUnordered::new();
@@ -117,6 +117,8 @@ impl Faults {
             }
         }
         drop(sightings);
+        active
+            .extend(mix.last(&mut random, &self.cluster.scenario).map(|kind| self.inject(kind, random).boxed_local()));
         while active.next().await.is_some() {}
         lock(&self.incidents).take();
     }
@@ -133,6 +135,7 @@ impl Faults {
             Kind::CutLink => self.cut_link(&target, random).await,
             Kind::Pause => self.pause(&target, random).await,
             Kind::Kill | Kind::Restart | Kind::PowerCut => self.interrupt(kind, &target, random).await,
+            Kind::Repacking => self.change_packing(random).await,
             Kind::CrashLoop => self.crash_repeatedly(&target, random).await,
             Kind::ClockJump => self.shift_clock(&target, random).await,
             Kind::PowerCutInWork | Kind::KillInWork => self.interrupt_work(kind, &target, random).await,
@@ -219,7 +222,7 @@ impl Faults {
         let time = match random.u32(..10) {
             0..2 => millis(random, 0..=50),
             2..5 => millis(random, 50..=800),
-            5..8 => millis(random, 800..=2500),
+            5..8 => millis(random, 800..=2500).min(self.cluster.scenario.duration / 2),
             _ => timers.dead_after + timers.out_after + millis(random, 0..=3000),
         };
         self.wait(time).await;

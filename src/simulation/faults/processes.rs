@@ -9,6 +9,7 @@ use super::Faults;
 use super::mix::Kind;
 use super::supervisor::Hold;
 use crate::cluster::Member;
+use crate::machine::lock;
 use crate::scenario::one_of;
 use crate::world::millis;
 
@@ -64,6 +65,20 @@ impl Faults {
         self.focus_on(member);
     }
 
+    /// Restarts a file server with another `store.pack_below`, so that it migrates its small copies.
+    pub(super) async fn change_packing(&self, random: &mut Rng) -> Option<()> {
+        let server = random.choice(self.cluster.servers())?;
+        let (member, pack_below) = (Member::from(&server), one_of(random, [0, 1 << 10, 64 << 10]));
+        let off = self.switch_off(&member, random).await?;
+        self.begin(Kind::Repacking.name(), format_args!("{} {pack_below}", server.machine.name));
+        lock(&server.config).pack_below = pack_below;
+        self.restart(&member, off);
+        if random.bool() {
+            self.interrupt_work(Kind::PowerCutInWork, &member, random).await;
+        }
+        Some(())
+    }
+
     /// Interrupts several starts in a row, so that recovery itself is interrupted.
     pub(super) async fn crash_repeatedly(&self, member: &Member, random: &mut Rng) -> Option<()> {
         self.begin(Kind::CrashLoop.name(), &member.machine().name);
@@ -102,7 +117,11 @@ impl Faults {
         has_ended?.ok()?;
         self.begin(kind.name(), &member.machine().name);
         let hold = self.supervisor.hold(member);
-        self.endure(random).await;
+        match random.bool() {
+            true => self.endure(random).await,
+            // Callers are still waiting, and repeat their requests to the new process.
+            false => self.wait(millis(random, 0..=50)).await,
+        }
         self.restart(member, hold);
         if kind == Kind::KillInWork && random.bool() {
             // The new process may rely on what the old one wrote and never synced.

@@ -26,7 +26,7 @@ pub(crate) use self::backup::Backups;
 use crate::cluster::Cluster;
 use crate::faults::{Faults, Incident};
 use crate::machine::lock;
-use crate::scenario::{Disaster, one_of};
+use crate::scenario::{Disaster, Size, one_of};
 use crate::world::{self, Group, millis};
 use ringmaster_client::{ClientError, Directory as Client};
 
@@ -113,7 +113,8 @@ impl<'a> Operator<'a> {
     pub(crate) async fn run(&self, mut incidents: UnboundedReceiver<Incident>) {
         let mut random = self.fork();
         let routine = self.choose_routine(&mut random);
-        let mean_interval_ms = one_of(&mut random, [700, 1500, 3000]);
+        let mean_interval_ms =
+            one_of(&mut random, [700, 1500, 3000]).min(self.cluster.scenario.duration.as_millis() as u64 * 2 / 3);
         let mut next = Box::pin(sleep(millis(&mut random, 0..=mean_interval_ms)));
         let mut tasks = FuturesUnordered::new();
         loop {
@@ -155,6 +156,7 @@ impl<'a> Operator<'a> {
             tasks.extend([AddServer, RemoveServer, AddNode, RemoveNode]);
         }
         let fraction = if scenario.has_faults { one_of(random, [0.0, 0.1, 0.2, 0.2, 0.5]) } else { 0.0 };
+        let fraction = if scenario.size == Size::Tiny { fraction / 3.0 } else { fraction };
         tasks.retain(|_| random.f64() < fraction);
         if scenario.disaster == Some(Disaster::DirectoryRollback) {
             // Copies that move are the ones that the older index would take for orphans.

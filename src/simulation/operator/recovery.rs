@@ -126,7 +126,6 @@ impl Operator<'_> {
             () = reviving => {}
         }
         self.faults.supervisor.expect_failure(&member, None);
-        self.cluster.excuses.end_divergence();
         Some(())
     }
 
