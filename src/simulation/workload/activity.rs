@@ -27,6 +27,10 @@ impl Actor {
         let call = match activity {
             Activity::Resumable | Activity::Multipart => return self.upload(activity).await,
             Activity::EndSession => return self.upload_while_logging_out().await,
+            Activity::Reuse => {
+                let (target, mode) = self.destination();
+                return self.reuse(target.path, mode).await;
+            }
             Activity::Write => self.write(),
             _ if is_empty => self.write(),
             Activity::Read => return self.read().await,
@@ -111,7 +115,7 @@ impl Actor {
         }
     }
 
-    pub(super) fn content(&mut self) -> Content {
+    fn content(&mut self) -> Content {
         let size = self.stage.mix.size(&mut self.random);
         self.ledger().contents.generate(size)
     }
@@ -127,9 +131,17 @@ impl Actor {
             return self.upload_in_parts(target, mode).await;
         }
         let content = self.content();
-        match activity {
-            Activity::Resumable => self.upload_resumably(target, mode, content).await,
-            _ => drop(self.perform(Call::Write(target, mode, content)).await),
+        if activity == Activity::Write {
+            self.perform(Call::Write(Target { if_match: None, ..target }, Mode::CreateOrUpdate, content)).await;
+        } else if let Some(committed) = self.upload_resumably(target, mode, content).await
+            && self.session.is_none()
+            && self.tends_to(|mix| mix.repeats * 2.0)
+        {
+            let mut later = self.fork();
+            self.in_background(async move {
+                later.wait_a_while().await;
+                later.create_again(committed).await;
+            });
         }
     }
 
@@ -148,7 +160,7 @@ impl Actor {
         let activity = if self.random.u32(..8) == 0 { Activity::Multipart } else { activity };
         let mut leaving = self.fork();
         let log_out = async {
-            tokio::time::sleep(millis(&mut leaving.random, 0..=80)).await;
+            tokio::time::sleep(millis(&mut leaving.random, 0..=50)).await;
             leaving.perform(Call::LogOut).await;
         };
         tokio::join!(self.upload(activity), log_out);

@@ -13,7 +13,7 @@ use super::exchange::{Manner, Response, exchange};
 use super::ledger::{Ledger, TreeLedger};
 use super::mix::Mix;
 use super::request::Request;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Node};
 use crate::history::operation::{Call, Moment, Operation, Outcome, Session, User};
 use crate::machine::{Process, lock};
 use crate::world::{self, millis};
@@ -42,6 +42,8 @@ pub(super) struct Actor {
     pub owner: User,
     /// A session other than the lasting one, and its login token.
     pub session: Option<(Session, Arc<str>)>,
+    /// The nodes that it calls. Empty for all that the cluster has.
+    pub nodes: Vec<Arc<Node>>,
     /// When it stops retrying.
     pub deadline: Duration,
     /// It retries until the deadline and has none of the habits of the mix.
@@ -63,7 +65,7 @@ pub(super) enum Attempt {
 impl Actor {
     pub(super) fn fork(&mut self) -> Self {
         let (stage, random, session) = (Arc::clone(&self.stage), self.random.fork(), self.session.clone());
-        Self { stage, random, session, body_sent: Arc::default(), ..*self }
+        Self { stage, random, session, nodes: self.nodes.clone(), body_sent: Arc::default(), ..*self }
     }
 
     pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -137,14 +139,15 @@ impl Actor {
         let timeout = timeout.min(FULL_TIMEOUT);
         let mut manner = Manner { is_chunked: false, pieces: 1, pause: Duration::ZERO, cut: None, timeout };
         if request.is_upload {
-            (manner.is_chunked, manner.pieces) = (self.random.u32(..4) == 0, self.random.usize(1..=3));
+            (manner.is_chunked, manner.pieces) = (self.random.u32(..3) == 0, self.random.usize(1..=3));
             if !request.body.is_empty() && self.tends_to(|mix| mix.abandons) {
                 manner.cut = Some(self.random.usize(..request.body.len()));
             }
         }
         let has_file = request.is_upload || request.uri.starts_with("/read");
         if has_file && (self.tends_to(|mix| mix.trickles) || self.session.is_some()) {
-            let most_ms = 20 << self.random.u32(1..=5);
+            let most_ms =
+                (self.stage.cluster.scenario.duration.as_millis() as u64 / 8).min(20 << self.random.u32(1..=5));
             (manner.pieces, manner.pause) = (self.random.usize(2..=4), millis(&mut self.random, 10..=most_ms));
         }
         manner
@@ -157,7 +160,8 @@ impl Actor {
 
     /// Sends a request to a random node. Fails the run if no fault explains an error.
     pub(super) async fn attempt_in(&mut self, manner: Manner, request: &Request) -> Attempt {
-        let Some(node) = self.random.choice(self.stage.cluster.nodes()) else { return Attempt::Unavailable };
+        let nodes = if self.nodes.is_empty() { self.stage.cluster.nodes() } else { self.nodes.clone() };
+        let Some(node) = self.random.choice(nodes) else { return Attempt::Unavailable };
         let lasting = lock(&self.stage.logins).get(self.user.0 as usize).cloned();
         let login = self.session.as_ref().map(|(_, login)| Arc::clone(login)).or(lasting);
         let (stage, body_sent) = (Arc::clone(&self.stage), Arc::clone(&self.body_sent));

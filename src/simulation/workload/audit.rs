@@ -29,7 +29,7 @@ impl Actor {
                 self.audit_trashed(id, if path.is_file() { SPARE_FILE } else { SPARE_FOLDER }).await;
             }
         }
-        let content = self.content();
+        let content = self.ledger().contents.generate(100);
         self.require(Call::Write(SPARE_FILE.into(), Mode::CreateOrUpdate, content)).await;
     }
 
@@ -89,7 +89,7 @@ impl Actor {
         while let Some(Reply::Item(Seen { locked_by: Some(_), .. })) = self.require(Call::Stat(path)).await {
             if world::now() > begun + BOUND {
                 return world::fail("liveness", format_args!("the lock on {path} of {:?} does not end", self.user));
-            } else if ttl < BOUND {
+            } else if ttl < self.stage.cluster.scenario.duration / 2 {
                 tokio::time::sleep(ttl / 2).await;
             } else {
                 self.require(Call::BreakLock(path)).await;

@@ -20,6 +20,8 @@ pub(super) enum Activity {
     Multipart,
     /// An upload whose session ends meanwhile.
     EndSession,
+    /// An upload that is deleted, and then repeated or replaced.
+    Reuse,
     Read,
     Stat,
     List,
@@ -34,11 +36,12 @@ pub(super) enum Activity {
 }
 
 /// Each activity, the fraction of the seeds that have it, and its greatest weight.
-const ACTIVITIES: [(Activity, f64, u32); 15] = [
+const ACTIVITIES: [(Activity, f64, u32); 16] = [
     (Activity::Write, 1.0, 16),
     (Activity::Resumable, 0.5, 8),
     (Activity::Multipart, 0.35, 5),
-    (Activity::EndSession, 0.3, 3),
+    (Activity::EndSession, 0.3, 6),
+    (Activity::Reuse, 0.3, 6),
     (Activity::Read, 1.0, 12),
     (Activity::Stat, 0.5, 3),
     (Activity::List, 0.5, 3),
@@ -84,22 +87,27 @@ pub(super) struct Mix {
 impl Mix {
     pub(super) fn choose(random: &mut Rng, scenario: &Scenario) -> Self {
         let mut weights = Vec::new();
+        let is_tiny = scenario.size == Size::Tiny;
         for (activity, fraction, most) in ACTIVITIES {
-            if random.f64() < fraction {
+            // A few operations interact only if they are of few kinds.
+            if random.f64() < if is_tiny { fraction.powf(1.5) } else { fraction } {
                 weights.push((activity, random.u32(most.div_ceil(4)..=most)));
             }
         }
-        let is_small = scenario.size == Size::Small;
-        let trees = if is_small { one_of(random, [1, 1, 1, 2]) } else { random.u32(1..=3) };
+        let trees = match scenario.size {
+            Size::Tiny => 1,
+            Size::Small => one_of(random, [1, 1, 1, 2]),
+            Size::Medium | Size::Large => random.u32(1..=3),
+        };
         let shares = weights.iter().any(|(activity, _)| *activity == Activity::Share);
         let folders = (0..2).map(|folder| Path { folder: Some(folder), file: None }).collect();
         let in_folder = |folder| (0..3).map(move |file| Path { folder, file: Some(file) });
         let mut files: Vec<Path> = [None, Some(0), Some(1)].into_iter().flat_map(in_folder).collect();
         random.shuffle(&mut files);
-        files.truncate(one_of(random, [2, 3, 4, 6, 9]));
+        files.truncate(if is_tiny { random.usize(2..=3) } else { one_of(random, [2, 3, 4, 6, 9]) });
         Self {
             weights,
-            users: trees.max(if shares { random.u32(2..=3) } else { 1 }),
+            users: trees.max(if shares { one_of(random, [2, 2, 3]) } else { 1 }),
             trees,
             files,
             folders,

@@ -1,12 +1,13 @@
 //! The simulated users: concurrent clients that call the REST API at random nodes and record what they see.
 //!
-//! Clients know only what responses tell them, and which guarantees the faults have waived. They verify the bytes and
+//! Clients judge only by responses, and by the guarantees that the faults have waived. They verify the bytes and
 //! statuses of each response at once; [`crate::history`] judges the order of the operations at the end.
 //!
 //! | module | responsibility |
 //! |---|---|
 //! | `mix`, `activity` | the operations of a seed, and the choice of the next one |
 //! | `perform`, `resumable`, `multipart` | operations, with their retries |
+//! | `reuse` | sequences that reuse the key or the path of an upload |
 //! | `actor`, `exchange` | single attempts |
 //! | `request`, `reply` | the translation between calls and HTTP |
 //! | `content`, `ledger` | the bytes and the records that clients share |
@@ -24,6 +25,7 @@ mod perform;
 mod reply;
 mod request;
 mod resumable;
+mod reuse;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -172,6 +174,7 @@ impl Workload {
             user,
             owner: user,
             session: None,
+            nodes: Vec::new(),
             deadline: world::now() + OVERTIME,
             is_thorough: true,
             body_sent: Arc::default(),

@@ -11,7 +11,7 @@ use super::exchange::Response;
 use super::perform::MOST_FAILURES;
 use super::reply::tagged;
 use super::request::Request;
-use crate::history::operation::{Call, Content, Mode, Moment, Outcome, Reply, Target};
+use crate::history::operation::{Call, Content, Mode, Moment, Outcome, Path, Reply, Target};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::{DEFER_LENGTH, LENGTH, OFFSET, OFFSET_OCTETS, RESUMABLE, VERSION};
 
@@ -33,6 +33,18 @@ struct Upload {
     /// Since when a request without a response may have committed it.
     in_doubt: Option<Moment>,
     failures: u32,
+    /// Of the file that it has become.
+    etag: Option<String>,
+}
+
+/// An upload that was created with an idempotency key and has become a file.
+pub(super) struct Committed {
+    pub call: Call,
+    pub creation: Request,
+    /// The creation carried all the bytes.
+    pub is_whole: bool,
+    pub location: String,
+    pub etag: String,
 }
 
 enum Step {
@@ -57,9 +69,30 @@ impl Upload {
 
 impl Actor {
     /// `mode` is `Create` or `Update`.
-    pub(super) async fn upload_resumably(&mut self, target: Target, mode: Mode, content: Content) {
+    pub(super) async fn upload_resumably(&mut self, target: Target, mode: Mode, content: Content) -> Option<Committed> {
+        let (mut request, bytes) = (self.creation(target, mode), self.ledger().contents.bytes(content));
+        if self.wants_key() {
+            request = request.keyed(&mut self.ledger());
+        }
+        let request = match self.random.u32(..6) {
+            0 if !bytes.is_empty() => request.header(DEFER_LENGTH, 1),
+            0 | 1 => request.header(LENGTH, bytes.len()),
+            2 => bringing(request, &bytes, self.random.usize(..=bytes.len())),
+            _ => bringing(request, &bytes, bytes.len()),
+        };
+        self.drive(target, mode, content, request).await
+    }
+
+    /// Uploads new bytes with the request that creates the upload.
+    pub(super) async fn upload_at_once(&mut self, path: Path, mode: Mode, size: u64) -> Option<Committed> {
+        let content = self.ledger().contents.generate(size);
         let bytes = self.ledger().contents.bytes(content);
-        let creation = self.creation(target, mode, &bytes);
+        let request = self.creation(path.into(), mode).keyed(&mut self.ledger());
+        self.drive(path.into(), mode, content, bringing(request, &bytes, bytes.len())).await
+    }
+
+    async fn drive(&mut self, target: Target, mode: Mode, content: Content, creation: Request) -> Option<Committed> {
+        let bytes = self.ledger().contents.bytes(content);
         let mut upload = Upload {
             target,
             mode,
@@ -72,6 +105,7 @@ impl Actor {
             has_strays: false,
             in_doubt: None,
             failures: 0,
+            etag: None,
         };
         let (begun, mut step) = (self.now(), Step::Create);
         loop {
@@ -87,21 +121,14 @@ impl Actor {
         if let Some(since) = upload.in_doubt {
             self.record(KIND, upload.call(), since, Outcome::Unknown);
         }
+        let (call, Upload { creation, bytes, location, etag, .. }) = (upload.call(), upload);
+        let (is_whole, etag) = (creation.body.len() == bytes.len(), etag.filter(|_| creation.has_key())?);
+        Some(Committed { call, creation, is_whole, location, etag })
     }
 
-    fn creation(&mut self, target: Target, mode: Mode, bytes: &Bytes) -> Request {
+    fn creation(&self, target: Target, mode: Mode) -> Request {
         let uri = format!("/uploads?path={}&owner={:?}&update={}", target.path, self.owner, mode == Mode::Update);
-        let mut request = Request::new(Method::POST, uri).header(RESUMABLE, VERSION).conditions(target, &self.ledger());
-        if self.wants_key() {
-            request = request.keyed(&mut self.ledger());
-        }
-        let brought = match self.random.u32(..6) {
-            0 if !bytes.is_empty() => return request.header(DEFER_LENGTH, 1),
-            0 | 1 => return request.header(LENGTH, bytes.len()),
-            2 => self.random.usize(..=bytes.len()),
-            _ => bytes.len(),
-        };
-        request.header(LENGTH, bytes.len()).header("content-type", OFFSET_OCTETS).uploading(bytes.slice(..brought))
+        Request::new(Method::POST, uri).header(RESUMABLE, VERSION).conditions(target, &self.ledger())
     }
 
     async fn create(&mut self, upload: &mut Upload, begun: Moment) -> Step {
@@ -191,11 +218,7 @@ impl Actor {
                 self.record(KIND, upload.call(), since, Outcome::Unknown);
             }
             self.record(KIND, upload.call(), since, outcome);
-            if upload.creation.has_key() && self.session.is_none() && self.tends_to(|mix| mix.repeats * 2.0) {
-                let (later, etag) = (self.fork(), response.header("etag").map(str::to_owned));
-                let first = (upload.location.clone(), etag);
-                self.in_background(later.create_again(upload.call(), upload.creation.clone(), first));
-            }
+            upload.etag = response.header("etag").map(str::to_owned);
             return Step::Stop;
         }
         // An upload that has all its bytes but is not committed reports one byte less.
@@ -257,35 +280,9 @@ impl Actor {
         }
         Step::Stop
     }
+}
 
-    /// Repeats the creation of a committed upload, sometimes with other bytes. It must not have a second effect.
-    async fn create_again(mut self, call: Call, mut request: Request, (location, etag): (String, Option<String>)) {
-        let Call::Write(target, _, content) = call else { return };
-        if self.random.u32(..3) == 0 {
-            self.perform(Call::Delete { target: target.path.into(), recursive: false, permanently: true }).await;
-        } else {
-            self.wait_a_while().await;
-        }
-        let is_whole = request.body.len() == self.ledger().contents.bytes(content).len();
-        let has_other_bytes = is_whole && request.body.len() > 1 && self.random.u32(..3) == 0;
-        if has_other_bytes {
-            request.body = self.other_bytes(&request.body);
-        }
-        let problem = match self.attempt_again(call, &request).await {
-            Some(Ok(_)) if has_other_bytes => "the key was accepted for other bytes".to_owned(),
-            Some(Ok(response)) => {
-                let (new_location, new_etag) = (response.header("location"), response.header("etag"));
-                if new_location == Some(&location) && (new_etag == etag.as_deref() || new_etag.is_none() && !is_whole) {
-                    return;
-                }
-                format!("it was {location} with {etag:?}, and is now {new_location:?} with {new_etag:?}")
-            }
-            Some(Err(Code::IdempotencyKeyReused)) if has_other_bytes => return,
-            // A finished upload accepts no more data, and the response must not suggest that a part was stored.
-            Some(Err(Code::AlreadyExists)) if !is_whole => return,
-            Some(Err(code)) => format!("the repetition of a success is refused with {code:?}"),
-            None => return,
-        };
-        self.fail("idempotency", &request, problem);
-    }
+/// Adds the first `brought` of an upload's bytes to the request that creates it.
+fn bringing(creation: Request, bytes: &Bytes, brought: usize) -> Request {
+    creation.header(LENGTH, bytes.len()).header("content-type", OFFSET_OCTETS).uploading(bytes.slice(..brought))
 }
