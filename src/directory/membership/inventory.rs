@@ -184,10 +184,11 @@ fn read_report(report: &InventoryReport) -> ApiResult<(BlobRange, Vec<Held>)> {
     }
     let held = report.items.iter().map(|item| Held {
         blob_id: item.blob_id,
-        // What was stored later than now, by a clock that was set back, is as young as can be.
+        // A copy dated far in the future was stored while the clock was wrong, and must not stay until that date. The age
+        // only spares uploads in flight a retry: the log orders their commits and the quarantine.
         copy: item.copy.as_ref().map(|copy| HeldCopy {
             copy_id: copy.copy_id,
-            age_ms: report.now_wall_ms.saturating_sub(copy.stored_at_wall_ms),
+            age_ms: report.now_wall_ms.abs_diff(copy.stored_at_wall_ms),
         }),
     });
     Ok((range, held.collect()))
@@ -228,9 +229,9 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_back_makes_nothing_old() {
+    fn a_copy_from_the_future_is_as_old_as_its_date_is_wrong() {
         let early = InventoryReport { now_wall_ms: 60, ..report(None, None, &[2]) };
         let (_, held) = read_report(&early).expect("a sound report");
-        assert_eq!(held[0].copy.expect("a copy").age_ms, 0);
+        assert_eq!(held[0].copy.expect("a copy").age_ms, 10);
     }
 }
