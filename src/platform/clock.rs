@@ -31,6 +31,8 @@ pub struct SharedClock {
 struct Agreed {
     /// By how many milliseconds their time is ahead of this machine's clock.
     ahead_ms: AtomicI64,
+    /// [`SharedClock::origin_ms`] when `ahead_ms` was measured.
+    origin_ms: AtomicI64,
     /// Somebody has told.
     told: AtomicBool,
     said: AtomicBool,
@@ -70,12 +72,27 @@ impl SharedClock {
 
     /// By how many milliseconds the agreed time is ahead of this machine's clock.
     pub fn ahead_ms(&self) -> i64 {
-        self.agreed.ahead_ms.load(Ordering::Relaxed)
+        let ahead_ms = self.agreed.ahead_ms.load(Ordering::Relaxed);
+        if ahead_ms.unsigned_abs() <= WRONG_MS {
+            return ahead_ms;
+        }
+        // A clock that has been set right since the measurement must not be corrected twice. No certificate would be valid
+        // at the resulting time, so no connection could bring a new measurement.
+        let stepped_ms = self.origin_ms().saturating_sub(self.agreed.origin_ms.load(Ordering::Relaxed));
+        let was_corrected = stepped_ms.abs_diff(ahead_ms) < stepped_ms.unsigned_abs();
+        if was_corrected { 0 } else { ahead_ms }
+    }
+
+    /// The wall-clock time at which the monotonic clock was zero. It changes when the wall clock is set.
+    fn origin_ms(&self) -> i64 {
+        let signed = |ms: u128| i64::try_from(ms).unwrap_or(i64::MAX);
+        signed(self.wall_ms().into()).saturating_sub(signed(self.monotonic().as_millis()))
     }
 
     /// Takes what was found out about the agreed time, and from whom. Says so once when this machine's clock is wrong, and
     /// when it is right again.
     pub fn agree(&self, ahead_ms: i64, with: &str) {
+        self.agreed.origin_ms.store(self.origin_ms(), Ordering::Relaxed);
         self.agreed.ahead_ms.store(ahead_ms, Ordering::Relaxed);
         self.agreed.told.store(true, Ordering::Release);
         let wrong = ahead_ms.unsigned_abs() > WRONG_MS;
@@ -135,5 +152,42 @@ impl Clock for SystemClock {
 
     fn fill_random(&self, bytes: &mut [u8]) {
         getrandom::fill(bytes).expect("the kernel gives random bytes on every system that this runs on");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicU64;
+
+    use super::*;
+
+    struct Settable(Arc<AtomicU64>);
+
+    impl Clock for Settable {
+        fn monotonic(&self) -> Duration {
+            Duration::ZERO
+        }
+
+        fn wall_ms(&self) -> u64 {
+            self.0.load(Ordering::Relaxed)
+        }
+
+        fn fill_random(&self, _: &mut [u8]) {}
+    }
+
+    #[test]
+    fn a_wrong_clock_that_is_set_right_is_not_corrected_twice() {
+        const NOW_MS: u64 = 1_800_000_000_000;
+        const MONTH_MS: u64 = 30 * 24 * 3600 * 1000;
+        for wrong_ms in [NOW_MS + MONTH_MS, NOW_MS - MONTH_MS] {
+            let wall_ms = Arc::new(AtomicU64::new(wrong_ms));
+            let clock = SharedClock::new(Settable(Arc::clone(&wall_ms)));
+            clock.agreed_is(NOW_MS, "the cluster");
+            assert_eq!(clock.agreed_ms(), NOW_MS);
+            wall_ms.store(wrong_ms + 500, Ordering::Relaxed);
+            assert_eq!(clock.agreed_ms(), NOW_MS + 500, "a small adjustment keeps the offset");
+            wall_ms.store(NOW_MS, Ordering::Relaxed);
+            assert_eq!(clock.agreed_ms(), NOW_MS);
+        }
     }
 }
