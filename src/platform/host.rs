@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, Id};
 
 use crate::clock::Clock;
 use crate::fs::Disk;
@@ -41,12 +41,26 @@ pub trait Host: Send + Sync + 'static {
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<dyn Host>>> = const { RefCell::new(None) };
+    /// The task that finished last. If nobody awaits it, tokio drops its result after the last poll.
+    static FINISHED: RefCell<Option<(Id, Arc<dyn Host>)>> = const { RefCell::new(None) };
 }
 
 /// The simulated process that is running on this thread.
 #[inline]
 pub fn current() -> Option<Arc<dyn Host>> {
-    if IS_POSSIBLE { CURRENT.try_with(|current| current.borrow().clone()).ok().flatten() } else { None }
+    if IS_POSSIBLE { look_up() } else { None }
+}
+
+fn look_up() -> Option<Arc<dyn Host>> {
+    CURRENT.try_with(|current| current.borrow().clone()).ok()?.or_else(|| {
+        let (task, host) = FINISHED.try_with(|finished| finished.borrow().clone()).ok()??;
+        (Some(task) == tokio::task::try_id()).then_some(host)
+    })
+}
+
+/// Keeps the calling task in its process while its result is dropped.
+pub(crate) fn finish_task(host: &Arc<dyn Host>) {
+    FINISHED.set(Some((tokio::task::id(), Arc::clone(host))));
 }
 
 /// Whether the calling code runs in a simulated process.

@@ -67,7 +67,10 @@ impl<T> Future for Hosted<T> {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
         let Self { host, task } = &mut *self;
         ready!(host.poll_runnable(context));
-        host::within(host, || task.as_mut().map_or(Poll::Pending, |task| task.as_mut().poll(context)))
+        let result =
+            ready!(host::within(host, || task.as_mut().map_or(Poll::Pending, |task| task.as_mut().poll(context))));
+        host::finish_task(host);
+        Poll::Ready(result)
     }
 }
 

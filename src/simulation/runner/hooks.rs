@@ -50,8 +50,10 @@ impl Hooks for SeedHooks {
     }
 
     fn reached(&self, path: &'static str) {
-        world::count(Group::RarePath, path);
-        faults::reached(path);
+        if !checks::is_checking() {
+            world::count(Group::RarePath, path);
+            faults::reached(path);
+        }
     }
 
     /// Small values are more likely, because they reach a boundary sooner.

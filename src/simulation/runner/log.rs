@@ -8,7 +8,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use crate::{machine, world};
+use crate::{checks, machine, world};
 
 /// How the servers mark an error that no fault can explain.
 const BUG: &str = "this is a bug";
@@ -40,7 +40,8 @@ struct Timeline;
 
 impl<S: Subscriber> Layer<S> for Timeline {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        let Some(who) = running() else { return };
+        // The checks run production code, too.
+        let Some(who) = running().filter(|_| !checks::is_checking()) else { return };
         let (level, mut line) = (*event.metadata().level(), Line::default());
         event.record(&mut line);
         note!(who, "{level} {}{}", line.message, line.fields);

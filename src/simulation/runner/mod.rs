@@ -2,6 +2,7 @@
 //! affects only one of them.
 
 mod batch;
+mod child;
 mod hooks;
 mod log;
 mod report;
@@ -48,21 +49,18 @@ struct Arguments {
     /// Seeds to run at once [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// Run each seed twice and fail if the traces differ
+    /// Also replay each seed, and fail if the traces differ
     #[arg(long)]
     twice: bool,
     /// Inject each known bug and remove each sync in turn, and report how many seeds it takes to catch them. With a
     /// value, only the trials whose name contains it
-    #[arg(long, value_name = "TEXT", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["bugs", "without_sync"])]
+    #[arg(long, value_name = "TEXT", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["bugs", "without_sync", "duration"])]
     trials: Option<String>,
     /// Print all counters, also after a short run
     #[arg(long)]
     counters: bool,
     #[command(flatten)]
     variation: Variation,
-    /// Print the outcome of --seed as JSON, and no timeline
-    #[arg(long, hide = true, requires = "seed")]
-    json: bool,
 }
 
 const DEFAULT_SEEDS: u64 = 1000;
@@ -107,12 +105,6 @@ fn execute(arguments: Arguments) -> anyhow::Result<bool> {
 }
 
 fn replay(seed: u64, arguments: &Arguments) -> anyhow::Result<bool> {
-    if arguments.json {
-        log::install("error".parse()?);
-        let outcome = seed::run(seed, &arguments.variation, Detail::Nothing)?;
-        println!("{}", serde_json::to_string(&outcome)?);
-        return Ok(true);
-    }
     log::install(arguments.log.clone());
     let outcome =
         seed::run(seed, &arguments.variation, if arguments.verbose { Detail::Everything } else { Detail::Events })?;
@@ -120,7 +112,7 @@ fn replay(seed: u64, arguments: &Arguments) -> anyhow::Result<bool> {
         Some(failure) => println!("seed {seed} failed the check \"{}\": {}", failure.check, failure.message),
         None => println!("seed {seed} passed"),
     }
-    println!("trace {:016x}", outcome.digest);
+    println!("{}", outcome.trace());
     Ok(outcome.failure.is_none())
 }
 

@@ -65,6 +65,11 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
+    /// The last line of a replay.
+    pub(super) fn trace(&self) -> String {
+        format!("trace {:016x}", self.digest)
+    }
+
     /// Of a run that could not report for itself.
     pub(super) fn failed(seed: u64, check: &str, message: String) -> Self {
         Self { seed, failure: Some(Failure { check: check.to_owned(), message }), ..Self::default() }

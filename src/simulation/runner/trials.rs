@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::batch::Batch;
-use super::seed::{Outcome, Variation};
+use super::seed::Variation;
+use crate::world::Failure;
 
 /// The name of each trial and its bugs. Those after the first switch off a further layer of protection.
 const TRIALS: &[(&str, &[&str])] = &[
@@ -27,6 +28,7 @@ const TRIALS: &[(&str, &[&str])] = &[
     ("the log skips the sync of a truncation", &["no_truncation_sync"]),
     ("the log skips the sync of a purge", &["no_purge_sync"]),
     ("the log skips the sync at a restart", &["no_recovered_log_sync"]),
+    ("a start trusts unsynced pack records", &["no_pack_replay_sync"]),
     ("adding a node returns while the membership is joint", &["add_returns_while_joint"]),
     ("a read skips ReadIndex", &["read_without_read_index"]),
     ("an idempotency record is lost", &["lost_operation_record"]),
@@ -70,23 +72,29 @@ fn sync_sites(batch: &Batch) -> anyhow::Result<BTreeSet<String>> {
 
 /// Returns whether a seed fails with the variation and passes without it.
 fn trial(batch: &Batch, name: &str, variation: Variation) -> anyhow::Result<bool> {
-    let (mut seeds, mut failed) = (0, Vec::<Outcome>::new());
-    Batch { variation: variation.clone(), stops_at_failure: true, ..batch.clone() }.run(|outcome| {
-        seeds += 1;
-        failed.extend(outcome.failure.is_some().then_some(outcome));
-    })?;
-    let failures =
-        failed.into_iter().filter_map(|outcome| Some((outcome.seed.wrapping_sub(batch.from), outcome.failure?)));
-    let Some((offset, failure)) = failures.min_by_key(|(offset, _)| *offset) else {
-        println!("{name}: NOT caught in {seeds} seeds");
-        return Ok(false);
-    };
-    let seed = batch.from.wrapping_add(offset);
-    if batch.run_seed(seed)?.failure.is_some() {
-        println!("{name}: inconclusive, because seed {seed} also fails without the bug");
-        return Ok(false);
+    let mut tried = 0;
+    while tried < batch.seeds {
+        let (from, seeds) = (batch.from.wrapping_add(tried), batch.seeds - tried);
+        let Some((seed, failure)) =
+            first_failure(Batch { from, seeds, variation: variation.clone(), ..batch.clone() })?
+        else {
+            break;
+        };
+        tried = seed.wrapping_sub(batch.from) + 1;
+        if first_failure(Batch { from: seed, seeds: 1, ..batch.clone() })?.is_none() {
+            let replay = variation.arguments(seed).join(" ");
+            println!("{name}: caught after {tried} seeds by \"{}\" ({replay})", failure.check);
+            return Ok(true);
+        }
+        println!("{name}: seed {seed} also fails without the bug, and does not count");
     }
-    let replay = variation.arguments(seed).join(" ");
-    println!("{name}: caught after {} seeds by \"{}\" ({replay})", offset + 1, failure.check);
-    Ok(true)
+    println!("{name}: NOT caught in {} seeds", batch.seeds);
+    Ok(false)
+}
+
+fn first_failure(batch: Batch) -> anyhow::Result<Option<(u64, Failure)>> {
+    let (from, mut failures) = (batch.from, Vec::new());
+    Batch { stops_at_failure: true, ..batch }
+        .run(|outcome| failures.extend(outcome.failure.map(|failure| (outcome.seed, failure))))?;
+    Ok(failures.into_iter().min_by_key(|(seed, _)| seed.wrapping_sub(from)))
 }
