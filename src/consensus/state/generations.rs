@@ -83,6 +83,8 @@ impl Generations {
             if has_data || present.iter().any(|other| *other != generation) {
                 return Err(Damaged::at(&dir, "its file CURRENT is missing"));
             }
+            // RocksDB would create the folder without syncing its name.
+            files::make_dir(&dir)?;
         }
         self.generation.store(generation, Ordering::Relaxed);
         Generation::open(&self.shared, dir, Access::Write)
