@@ -8,10 +8,10 @@ use std::net::IpAddr;
 use url::{Host, Url};
 
 use ringmaster_consensus::simulation::{self as consensus, AppliedEntry};
-use ringmaster_domain::rows::{ContentState, Extent, Placement, Server};
+use ringmaster_domain::rows::{Content, ContentState, Extent, Placement, Server};
 use ringmaster_domain::{
-    BlobId, CopyAt, Fault, MemoryStore, Overlay, ReadStore, ServerId, Store, Table, query, recovery, safe_mode,
-    simulation,
+    BlobId, ContentId, CopyAt, Fault, MemoryStore, Overlay, ReadStore, ServerId, Store, Table, query, recovery,
+    safe_mode, simulation,
 };
 use ringmaster_types::record::Record as _;
 
@@ -193,8 +193,15 @@ impl Committed {
 
     /// The extents of files, versions, the trash and unfinished uploads.
     pub(super) fn live_extents(&self) -> BTreeMap<BlobId, Extent> {
+        let content = |id: ContentId| {
+            let row = readable(self.rows.get(Table::Contents, &id.0.to_be_bytes()));
+            row.map(|row| readable(Content::from_bytes(&row)))
+        };
+        // The parts of a deleted multipart file stay sealed until the file is reaped.
+        let is_dead_part =
+            |id| content(id).and_then(|part| content(part.part_of?)).is_some_and(|whole| whole.is_dead());
         let extents = readable(simulation::extents(&self.rows)).into_iter();
-        let live = extents.filter(|(.., state)| *state != ContentState::Dead);
+        let live = extents.filter(|(at, _, state)| *state != ContentState::Dead && !is_dead_part(at.content_id));
         live.map(|(_, extent, _)| (extent.blob_id, extent)).collect()
     }
 }

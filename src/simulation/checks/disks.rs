@@ -23,22 +23,26 @@ fn contents(disk: &Disk, only: Option<BlobId>) -> Contents {
     disk.inspect(|| fileserver::inspect(Path::new(DATA_DIR), only)).expect("an inspection meets no disk errors")
 }
 
-/// What a file server finds when it starts.
-pub(super) struct Recovered {
-    pub listed: Vec<BlobId>,
-    /// The copies that were asked for and could be read.
-    pub intact: BTreeMap<BlobId, CopyId>,
-}
-
-/// Runs the store's own recovery on a copy of the disk that has lost all unsynced changes, and reads some blobs.
+/// Runs the store's own recovery on a copy of the disk that has lost all unsynced changes. Returns those of `blobs` that it
+/// can read then.
 ///
 /// # Errors
 /// When the file server could not start.
-pub(super) fn restart(server: &Machine, read: impl IntoIterator<Item = BlobId>) -> anyhow::Result<Recovered> {
+pub(super) fn after_power_cut(
+    server: &Machine,
+    blobs: impl IntoIterator<Item = BlobId>,
+) -> anyhow::Result<BTreeMap<BlobId, CopyId>> {
     server.disk.durable_copy().inspect(|| {
         let store = Inspection::open(Path::new(DATA_DIR))?;
-        let listed = store.copies()?.into_iter().map(|(blob, _)| blob).collect();
-        let intact = read.into_iter().filter_map(|blob| Some((blob, store.read(blob).ok()?.0))).collect();
-        Ok(Recovered { listed, intact })
+        Ok(blobs.into_iter().filter_map(|blob| Some((blob, store.read(blob).ok()?.0))).collect())
     })
+}
+
+/// The blobs that a file server holds according to its files and its pack index.
+///
+/// # Errors
+/// When the file server could not start.
+pub(super) fn listed(server: &Machine) -> anyhow::Result<Vec<BlobId>> {
+    let copies = server.disk.current_view().inspect(|| Inspection::open(Path::new(DATA_DIR))?.copies())?;
+    Ok(copies.into_iter().map(|(blob, _)| blob).collect())
 }

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use super::committed::Transition;
 use super::disks;
 use super::ledger::{Condition, CopyOn};
-use super::truth::Truth;
+use super::truth::{Truth, Vanished};
 use crate::machine::Machine;
 use crate::world::{self, Group};
 use ringmaster_domain::BlobId;
-use ringmaster_fileserver::simulation::{Contents, CopyOnDisk, SegmentUnlinked, Stored};
+use ringmaster_fileserver::simulation::{Contents, CopyOnDisk, LossReported, SegmentUnlinked, Stored};
 
 /// One in this many receipts is compared with the disk.
 const CHECKED_RECEIPTS: u32 = 3;
@@ -50,8 +50,8 @@ pub(super) fn named(truth: &mut Truth, copy: CopyOn) {
         // The server crashed before its receipt, or a fault has brought the copy back, and the directory has verified it.
         world::count(Group::Check, "copy without a receipt named");
         let machine = truth.machine(copy.host);
-        let restarted = machine.as_ref().map(|machine| disks::restart(machine, [copy.blob]));
-        if restarted.is_some_and(|found| found.is_ok_and(|found| found.intact.get(&copy.blob) == Some(&copy.copy))) {
+        let restarted = machine.as_ref().map(|machine| disks::after_power_cut(machine, [copy.blob]));
+        if restarted.is_some_and(|found| found.is_ok_and(|found| found.get(&copy.blob) == Some(&copy.copy))) {
             truth.ledger.set(copy, Condition::Intact);
         } else if condition == Some(Condition::Erased) && !truth.was_released_before_rewind(copy) {
             world::fail("erased copy recorded", format_args!("entry {:?} names {copy}", truth.committed.index()));
@@ -101,6 +101,13 @@ pub(super) fn segment_unlinked(truth: &Truth, server: &Machine, unlinked: &Segme
     }
 }
 
+/// A power cut alone must not make a file server report that its files are missing or damaged.
+pub(super) fn loss_reported(truth: &Truth, server: &Machine, loss: &LossReported) {
+    if !truth.cluster.excuses.has_disk_faults() {
+        world::fail("loss reported without a fault", format_args!("{} reports the loss of a {loss:?}", server.name));
+    }
+}
+
 /// Checks that all copies of a file server would survive a power cut now.
 pub(super) fn verify_disk(truth: &Truth, server: &Machine) {
     let promised = truth.ledger.promised_on(server.address);
@@ -114,6 +121,21 @@ pub(super) fn verify_disk(truth: &Truth, server: &Machine) {
     }
 }
 
+/// As [`verify_disk`], through the store's own recovery. That costs more, but includes the pack index.
+pub(super) fn verify_recovery(truth: &Truth, server: &Machine) {
+    const CHECK: &str = "copy lost in a restart";
+    let promised = truth.ledger.promised_on(server.address);
+    world::count(Group::Check, "copies survive a restart");
+    match disks::after_power_cut(server, promised.iter().map(|copy| copy.blob)) {
+        Err(error) => world::fail(CHECK, format_args!("{} would not start: {error:#}", server.name)),
+        Ok(found) => {
+            if let Some(copy) = promised.iter().find(|copy| !found.contains_key(&copy.blob)) {
+                world::fail(CHECK, format_args!("{} would not find {copy} after a power cut", server.name));
+            }
+        }
+    }
+}
+
 /// Updates the ledger after a fault has changed a disk. `loss` is the condition of the copies that it has destroyed.
 pub(super) fn book_fault(truth: &mut Truth, server: &Machine, loss: Condition) {
     let host = server.address;
@@ -124,6 +146,9 @@ pub(super) fn book_fault(truth: &mut Truth, server: &Machine, loss: Condition) {
         if !(has(&current, copy) || is_replaced && intact(&current, copy.blob).is_some()) {
             detail!(server.name, "has lost {copy}");
             truth.ledger.set(copy, loss);
+            if loss == Condition::Missing {
+                truth.vanished.insert(copy, Vanished { index: truth.committed.index(), is_due: false });
+            }
         }
     }
     // A copy that is put back need only be kept if a record still names it.
@@ -131,6 +156,7 @@ pub(super) fn book_fault(truth: &mut Truth, server: &Machine, loss: Condition) {
         let Some(copy) = truth.recorded(extent).find(|copy| copy.host == host) else { continue };
         if truth.ledger.promised(copy.blob, host).is_none() && has(&current, copy) {
             truth.ledger.set(copy, Condition::Intact);
+            truth.vanished.remove(&copy);
         }
     }
 }

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::committed::readable;
 use super::disks;
 use super::ledger::{Condition, CopyOn};
 use super::truth::Truth;
 use crate::machine::Machine;
 use crate::world::{self, Group};
-use ringmaster_domain::query::{self, CopyState};
 use ringmaster_domain::{CopyAt, CopyId};
 use ringmaster_fileserver::simulation::Erased;
 
@@ -44,7 +42,7 @@ fn violation(truth: &Truth, server: &Machine, copy: CopyOn, was_named: bool) -> 
         let was_listed = |earlier: &BTreeSet<CopyAt>| truth.references(copy).any(|copy| earlier.contains(&copy));
         was_named && earlier.as_ref().is_some_and(|earlier| !was_listed(earlier))
     };
-    if truth.references(copy).any(|copy| readable(query::copy_state(committed.rows(), copy)) == CopyState::Named) {
+    if truth.is_recorded(copy) {
         Some("erasure of a recorded copy")
     } else if is_last_good_copy(truth, server, copy) {
         Some("erasure of the last good copy")

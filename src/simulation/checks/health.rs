@@ -1,25 +1,23 @@
 //! Checks that the cluster reports no health that it does not have.
 //!
-//! A report must agree with the records at once. It must reflect a missing copy after the server's next inventory, which is
-//! enforced only after the faults have stopped. A corrupt copy is noticed only when it is read.
+//! A report must agree with the records, and the records must reflect a missing copy after its server's next inventory. A
+//! corrupt copy is noticed only when it is read.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::disks;
-use super::ledger::Condition;
+use super::ledger::{Condition, CopyOn};
 use super::truth::{Truth, read_truth};
 use crate::cluster::Node;
 use crate::machine::Machine;
 use crate::world::{self, Group};
 use ringmaster_consensus::simulation as consensus;
 use ringmaster_directory::simulation as directory;
+use ringmaster_fileserver::simulation::InventoryRound;
 use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
 
 /// A node that is paused or stalled does not respond.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// For a file server to resume its inventories after the faults: two of its longest backoffs, and one request timeout.
-const RECONNECTION: Duration = Duration::from_secs(40);
 
 /// A node's report, if it is based on the committed state and that has not changed meanwhile.
 pub(super) async fn current_report(node: &Node) -> Option<ClusterHealth> {
@@ -48,32 +46,50 @@ fn contradiction(truth: &Truth, report: &ClusterHealth) -> Option<String> {
     world::count(Group::Check, if is_healthy { "healthy report" } else { "degraded report" });
     let promised = if is_healthy { truth.committed.copies() } else { 0 };
     let promised = promised.max(report.tolerated_machine_failures as usize + 1);
-    let notice = RECONNECTION + 2 * truth.cluster.scenario.timers.inventory;
-    let has_had_time = truth.calm_since.is_some_and(|since| world::now() > since + notice);
     let servers = truth.committed.servers();
-    for (blob, extent) in truth.committed.live_extents() {
+    truth.committed.live_extents().into_iter().find_map(|(blob, extent)| {
         let counted = extent.replicas.iter().filter(|replica| servers[&replica.server_id].counts(replica));
-        let (missing, present): (Vec<_>, Vec<_>) =
-            counted.map(|replica| truth.locate_replica(&extent, replica)).partition(|copy| {
-                has_had_time
-                    && truth.ledger.condition(*copy) == Some(Condition::Missing)
-                    && truth
-                        .machine(copy.host)
-                        .is_none_or(|machine| disks::current(&machine, Some(blob)).copies.is_empty())
-            });
-        let machines = present.iter().map(|copy| copy.host).collect::<BTreeSet<_>>().len();
-        if machines < promised {
-            let unnoticed =
-                missing.first().map(|copy| format!(": the inventories have not noticed that {copy} is gone"));
-            return Some(format!("blob {blob} has copies on {machines} machines{}", unnoticed.unwrap_or_default()));
+        let machines = counted.map(|replica| truth.committed.host(replica.server_id)).collect::<BTreeSet<_>>().len();
+        (machines < promised).then(|| format!("blob {blob} has copies on {machines} machines"))
+    })
+}
+
+/// Checks that the copies which vanished before an inventory no longer count after it.
+pub(super) fn inventory(truth: &mut Truth, server: &Machine, round: InventoryRound) {
+    if truth.vanished.is_empty() {
+        return;
+    }
+    if matches!(round, InventoryRound::Began) {
+        // Any node may compare the sums, with its local state.
+        let nodes = truth.cluster.nodes();
+        let slowest = nodes.iter().map(|node| truth.applied.get(&node.machine.address).copied()).min().flatten();
+        let is_recorded = |copy: &CopyOn| truth.is_recorded(*copy);
+        let recorded: BTreeSet<CopyOn> = truth.vanished.keys().copied().filter(is_recorded).collect();
+        for (copy, vanished) in truth.vanished.iter_mut().filter(|(copy, _)| copy.host == server.address) {
+            vanished.is_due = slowest >= vanished.index && recorded.contains(copy);
+        }
+        return;
+    }
+    let due = truth.vanished.extract_if(.., |copy, vanished| copy.host == server.address && vanished.is_due);
+    let due: Vec<CopyOn> = due.map(|(copy, _)| copy).collect();
+    if due.is_empty() || truth.is_index_in_doubt() {
+        return;
+    }
+    world::count(Group::Check, "inventory notices a missing copy");
+    let servers = truth.committed.servers();
+    for extent in truth.committed.live_extents().values() {
+        let counted = extent.replicas.iter().filter(|replica| servers[&replica.server_id].counts(replica));
+        let is_missing =
+            |copy: &CopyOn| due.contains(copy) && truth.ledger.condition(*copy) == Some(Condition::Missing);
+        if let Some(copy) = counted.map(|replica| truth.locate_replica(extent, replica)).find(is_missing) {
+            world::fail("inventory overlooks a missing copy", format_args!("{copy} still counts on {}", server.name));
         }
     }
-    None
 }
 
 /// Checks that no file depends on a server that is reported as drained.
 pub(super) fn check_drained(truth: &Truth, server: &Machine) {
-    if truth.cluster.excuses.divergence().is_some() || !truth.cluster.excuses.rewinds().is_empty() {
+    if truth.is_index_in_doubt() {
         return;
     }
     world::count(Group::Check, "drained report");

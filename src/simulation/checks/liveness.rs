@@ -10,9 +10,9 @@ use anyhow::{Context as _, bail, ensure};
 use super::committed::readable;
 use super::ledger::{Condition, CopyOn};
 use super::truth::{Truth, read_truth, with_truth};
-use super::{disks, health, replicas};
+use super::{disks, durability, health, replicas};
 use crate::cluster::{Cluster, Server};
-use crate::scenario::Timers;
+use crate::scenario::{Timers, one_of};
 use crate::world::{self, Group};
 use ringmaster_consensus::simulation as consensus;
 use ringmaster_domain::rows::{Extent, ServerState};
@@ -33,14 +33,35 @@ fn bound(timers: &Timers) -> Duration {
     LONGEST_BACKOFF + 3 * (repair + erasure)
 }
 
+/// How much of the garbage collection a run waits for. Its timers make up much of a short run, so not every run waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Awaited {
+    Repairs,
+    Erasures,
+    /// A garbage row outlives its copy.
+    GarbageRows,
+}
+
+impl Awaited {
+    fn choose(truth: &mut Truth) -> Self {
+        use Awaited::{Erasures, GarbageRows, Repairs};
+        // After a disaster, the danger lies in what is erased once safe mode is off.
+        let least = if truth.cluster.scenario.disaster.is_some() { Erasures } else { Repairs };
+        one_of(&mut truth.random, [least, least, Erasures, GarbageRows])
+    }
+}
+
 pub(super) async fn wait(cluster: &Cluster) {
+    let awaited = with_truth(Awaited::choose);
     let began = world::now();
-    with_truth(|truth| truth.calm_since = Some(began));
     let (mut next_scrub, mut shown) = (began, String::new());
     loop {
-        let Err(remaining) = settled(cluster).await else {
+        let Err(remaining) = settled(cluster, awaited).await else {
             world::count(Group::Check, "settled");
-            return read_truth(replicas::check_invariants);
+            return read_truth(|truth| {
+                replicas::check_invariants(truth);
+                cluster.servers().iter().for_each(|server| durability::verify_recovery(truth, &server.machine));
+            });
         };
         let waited = world::now() - began;
         if waited > bound(&cluster.scenario.timers) {
@@ -56,27 +77,27 @@ pub(super) async fn wait(cluster: &Cluster) {
             _ = cluster.as_admin(|client| async move { client.scrub(None).await }).await;
             next_scrub = world::now() + SCRUB_PAUSE;
         }
-        tokio::time::sleep(POLL.max(waited / 20)).await;
+        tokio::time::sleep(POLL.max(waited / 8)).await;
     }
 }
 
 /// The outermost context of the error names the kind of work that remains.
-async fn settled(cluster: &Cluster) -> anyhow::Result<()> {
+async fn settled(cluster: &Cluster, awaited: Awaited) -> anyhow::Result<()> {
     let expects_health = read_truth(|truth| {
         let outlook = Outlook::of(truth);
         directory_is_current(truth).context("the directory")?;
         repairs_are_done(truth, &outlook).context("repairs")?;
-        if !outlook.is_held {
-            garbage_rows_are_gone(truth).context("garbage rows")?;
+        let awaits_garbage = awaited != Awaited::Repairs && !outlook.is_held;
+        if awaits_garbage {
+            garbage_rows_are_gone(truth, awaited).context("garbage rows")?;
+        }
+        // An orphan that was stamped by a clock that ran ahead stays young for longer than a run.
+        if awaits_garbage && !cluster.excuses.has_clock_jumps() {
             unrecorded_copies_are_erased(truth).context("unrecorded copies")?;
-        }
-        for server in cluster.servers() {
-            disk_matches(truth, &outlook, &server).context("disks")?;
-        }
-        replicas_are_equal(truth).context("replicas")?;
-        if !outlook.is_held {
+            cluster.servers().iter().try_for_each(|server| disk_matches(truth, &outlook, server)).context("disks")?;
             world::count(Group::Check, "settled without garbage");
         }
+        replicas_are_equal(truth).context("replicas")?;
         anyhow::Ok(outlook.can_be_healthy)
     })?;
     if expects_health {
@@ -170,11 +191,12 @@ fn repairs_are_done(truth: &Truth, outlook: &Outlook) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn garbage_rows_are_gone(truth: &Truth) -> anyhow::Result<()> {
+fn garbage_rows_are_gone(truth: &Truth, awaited: Awaited) -> anyhow::Result<()> {
     let servers = truth.committed.servers();
     // The garbage of a server that is down waits for its return or its removal.
     let is_waiting = |id| servers.get(&id).is_some_and(|server| !server.is_serving());
-    let rows = readable(simulation::garbage(truth.committed.rows()));
+    let mut rows = readable(simulation::garbage(truth.committed.rows()));
+    rows.retain(|(_, row)| awaited == Awaited::GarbageRows || row.deleted_at.is_none());
     if let Some((copy, row)) = rows.iter().find(|(copy, _)| !is_waiting(copy.server_id)) {
         bail!("{} are left, such as {}: {row:?}", rows.len(), truth.locate(*copy));
     }
@@ -204,20 +226,12 @@ fn unrecorded_copies_are_erased(truth: &Truth) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Compares what a file server would find after a power cut with the records, and with its own totals.
+/// Compares a file server's disk with the records, and with its own totals.
 fn disk_matches(truth: &Truth, outlook: &Outlook, server: &Server) -> anyhow::Result<()> {
     let (machine, name) = (&server.machine, &server.machine.name);
-    let promised = truth.ledger.promised_on(machine.address);
-    let found = disks::restart(machine, promised.iter().map(|copy| copy.blob)).with_context(|| name.clone())?;
-    world::count(Group::Check, "copies survive a restart");
-    if let Some(copy) = promised.iter().find(|copy| !found.intact.contains_key(&copy.blob)) {
-        bail!("{name} would not find {copy} after a restart");
-    }
-    if outlook.is_held {
-        return Ok(());
-    }
+    let listed = disks::listed(machine).with_context(|| name.clone())?;
     let allowed = allowed_blobs(truth, server);
-    if let Some(blob) = found.listed.iter().find(|blob| !allowed.contains(blob)) {
+    if let Some(blob) = listed.iter().find(|blob| !allowed.contains(blob)) {
         bail!("{name} holds an unrecorded copy of blob {blob}");
     }
     let contents = disks::current(machine, None);
@@ -230,7 +244,7 @@ fn disk_matches(truth: &Truth, outlook: &Outlook, server: &Server) -> anyhow::Re
         bail!("{name} keeps the empty segment {}", segment.path.display());
     }
     if outlook.can_finish {
-        totals_match(truth, server, found.listed.len())?;
+        totals_match(truth, server, listed.len())?;
     }
     Ok(())
 }

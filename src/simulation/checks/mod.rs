@@ -31,19 +31,21 @@ use fastrand::Rng;
 use tokio::task::JoinHandle;
 
 use self::ledger::Condition;
+pub(crate) use self::truth::is_checking;
 use self::truth::{Truth, with_truth};
 use crate::cluster::Cluster;
 use crate::machine::{self, Machine};
 use crate::world;
-use ringmaster_consensus::simulation::Applied;
+use ringmaster_consensus::simulation::{Applied, LogPromise};
 use ringmaster_domain::{BlobId, ReadStore};
-use ringmaster_fileserver::simulation::{CopyOnDisk, Erased, SegmentUnlinked, Stored};
+use ringmaster_fileserver::simulation::{CopyOnDisk, Erased, InventoryRound, LossReported, SegmentUnlinked, Stored};
 
 /// The counters of the checks that a long run must reach.
 pub(crate) const EXPECTED: &[&str] = &[
     "entry applied again",
     "replica compared",
     "invariants",
+    "Raft log is durable",
     "erasure of a released copy",
     "erasure of an unrecorded copy",
     "segment unlinked",
@@ -52,6 +54,7 @@ pub(crate) const EXPECTED: &[&str] = &[
     "copies survive a restart",
     "min_copies",
     "healthy report",
+    "inventory notices a missing copy",
     "settled",
     "settled without garbage",
     "settled and healthy",
@@ -106,12 +109,18 @@ pub(crate) fn observe(event: &dyn Any) {
     truth::while_observing(|truth| {
         if let Some(applied) = event.downcast_ref::<Applied>() {
             replicas::state_changed(truth, &machine, applied);
+        } else if let Some(promise) = event.downcast_ref::<LogPromise>() {
+            replicas::check_promise(truth, &machine, promise);
         } else if let Some(stored) = event.downcast_ref::<Stored>() {
             durability::stored(truth, &machine, stored);
         } else if let Some(erased) = event.downcast_ref::<Erased>() {
             erasures::erased(truth, &machine, erased);
         } else if let Some(unlinked) = event.downcast_ref::<SegmentUnlinked>() {
             durability::segment_unlinked(truth, &machine, unlinked);
+        } else if let Some(loss) = event.downcast_ref::<LossReported>() {
+            durability::loss_reported(truth, &machine, loss);
+        } else if let Some(round) = event.downcast_ref::<InventoryRound>() {
+            health::inventory(truth, &machine, *round);
         }
     });
 }

@@ -7,7 +7,7 @@ use super::durability;
 use super::truth::Truth;
 use crate::machine::Machine;
 use crate::world::{self, Group};
-use ringmaster_consensus::simulation::{Applied, AppliedEntry, State};
+use ringmaster_consensus::simulation::{Applied, AppliedEntry, LogPromise, State};
 use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::{check, recovery};
 
@@ -15,6 +15,8 @@ use ringmaster_domain::{check, recovery};
 const COMPARED_WRITES: u32 = 32;
 /// The invariants are checked after one in this many entries.
 const CHECKED_ENTRIES: u32 = 64;
+/// One in this many votes, truncations and purges is compared with the disk.
+const CHECKED_PROMISES: u32 = 4;
 /// The most rows that a failure lists.
 const SHOWN_ROWS: usize = 4;
 
@@ -28,6 +30,7 @@ pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries
         }
     }
     let index = entries.last().map(|entry| entry.index).or_else(|| state.applied_index());
+    truth.applied.insert(node.address, index.unwrap_or(0));
     let Some(index) = index else { return };
     if truth.abandoned.is_some() {
         let generation = state.read(recovery::generation_counter).unwrap_or_default();
@@ -97,6 +100,16 @@ fn check_safe_mode(truth: &Truth, transition: &Transition) {
         };
         if !is_justified {
             world::fail("safe mode without a cause", &cause.detail);
+        }
+    }
+}
+
+/// A power cut seldom falls into the short time for which a missing sync of a vote or a truncation matters.
+pub(super) fn check_promise(truth: &mut Truth, node: &Machine, promise: &LogPromise) {
+    if truth.random.u32(..CHECKED_PROMISES) == 0 {
+        world::count(Group::Check, "Raft log is durable");
+        if !node.disk.durable_copy().inspect(|| promise.is_kept()) {
+            world::fail("Raft log is not durable", format_args!("{}: {promise:?}", node.name));
         }
     }
 }

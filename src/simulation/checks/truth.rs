@@ -1,17 +1,17 @@
 //! The ground truth of the run on this thread, and the questions about it that several checks ask.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::committed::Committed;
+use super::committed::{Committed, readable};
 use super::ledger::{Condition, CopyOn, Ledger};
 use crate::cluster::Cluster;
 use crate::machine::Machine;
+use ringmaster_domain::query::{self, CopyState};
 use ringmaster_domain::rows::Extent;
 use ringmaster_domain::{BlobId, CopyAt, Replica};
 
@@ -29,8 +29,17 @@ pub(super) struct Truth {
     pub uncompared: BTreeSet<IpAddr>,
     /// Nodes that may have received a snapshot from a corrupted one.
     pub tainted: BTreeSet<IpAddr>,
-    /// Since when all servers have been running without faults.
-    pub calm_since: Option<Duration>,
+    /// The entry that each node has applied last.
+    pub applied: BTreeMap<IpAddr, u64>,
+    /// The copies that a fault has removed, until an inventory has finished without them.
+    pub vanished: BTreeMap<CopyOn, Vanished>,
+}
+
+pub(super) struct Vanished {
+    /// The last committed entry at that time.
+    pub index: Option<u64>,
+    /// Whether the inventory that is under way must notice.
+    pub is_due: bool,
 }
 
 /// The last committed state before the index was rolled back or recovered.
@@ -57,6 +66,12 @@ pub(super) fn with_truth<T>(change: impl FnOnce(&mut Truth) -> T) -> T {
     TRUTH.with_borrow_mut(|truth| change(truth.as_mut().expect("the checks have started")))
 }
 
+/// Whether the calling code runs within a check. The reference replica and disk inspections run production code, whose log
+/// lines and rare paths are not the cluster's.
+pub(crate) fn is_checking() -> bool {
+    TRUTH.try_with(|truth| truth.try_borrow_mut().is_err()).unwrap_or(false)
+}
+
 /// As [`with_truth`], but does nothing before the checks have started, after they have ended, and for events that a check
 /// causes itself.
 pub(super) fn while_observing(change: impl FnOnce(&mut Truth)) {
@@ -81,7 +96,8 @@ impl Truth {
             changed_disks: BTreeSet::new(),
             uncompared: BTreeSet::new(),
             tainted: BTreeSet::new(),
-            calm_since: None,
+            applied: BTreeMap::new(),
+            vanished: BTreeMap::new(),
         }
     }
 
@@ -102,6 +118,11 @@ impl Truth {
     pub(super) fn references(&self, copy: CopyOn) -> impl Iterator<Item = CopyAt> {
         let servers = self.committed.servers_on(copy.host);
         servers.map(move |server_id| CopyAt { server_id, blob_id: copy.blob, copy_id: copy.copy })
+    }
+
+    /// Whether a committed record names a copy.
+    pub(super) fn is_recorded(&self, copy: CopyOn) -> bool {
+        self.references(copy).any(|copy| readable(query::copy_state(self.committed.rows(), copy)) == CopyState::Named)
     }
 
     /// The machine of a file server, unless it is retired.
@@ -133,6 +154,11 @@ impl Truth {
     /// Whether a node's state may differ from the committed one because of a fault.
     pub(super) fn may_diverge(&self, node: &Machine) -> bool {
         self.tainted.contains(&node.address) || self.cluster.excuses.diverged(&node.name).is_some()
+    }
+
+    /// Whether a fault has corrupted or rewound the index, so that nodes may have acted on another state.
+    pub(super) fn is_index_in_doubt(&self) -> bool {
+        self.cluster.excuses.divergence().is_some() || !self.cluster.excuses.rewinds().is_empty()
     }
 
     /// Starts a new timeline if the faults have ended the old one.
