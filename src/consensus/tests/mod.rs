@@ -7,6 +7,7 @@ mod forming;
 mod free_space;
 mod membership;
 mod messages;
+mod pipelining;
 mod reads;
 mod replicas;
 mod rollback;
