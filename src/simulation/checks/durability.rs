@@ -2,12 +2,13 @@
 //! destroys it, and records name only such copies.
 
 use std::collections::BTreeSet;
+use std::sync::Weak;
 
 use super::committed::Transition;
 use super::disks;
 use super::ledger::{Condition, CopyOn};
 use super::truth::{Truth, Vanished};
-use crate::machine::Machine;
+use crate::machine::{Machine, Process};
 use crate::world::{self, Group};
 use ringmaster_domain::BlobId;
 use ringmaster_fileserver::simulation::{Contents, CopyOnDisk, LossReported, SegmentUnlinked, Stored};
@@ -24,6 +25,10 @@ fn has(contents: &Contents, wanted: CopyOn) -> bool {
         .copies
         .iter()
         .any(|copy| (copy.blob_id, copy.copy_id, copy.is_intact) == (wanted.blob, Some(wanted.copy), true))
+}
+
+fn locate(server: &Machine, copy: &CopyOnDisk) -> Option<CopyOn> {
+    Some(CopyOn { blob: copy.blob_id, host: server.address, copy: copy.copy_id? })
 }
 
 pub(super) fn stored(truth: &mut Truth, server: &Machine, stored: &Stored) {
@@ -91,9 +96,7 @@ pub(super) fn segment_unlinked(truth: &Truth, server: &Machine, unlinked: &Segme
         let durable = disks::durable(server, None);
         let segment = durable.segments.iter().find(|segment| segment.number == unlinked.segment)?;
         let inside = durable.copies.iter().filter(|copy| copy.path == segment.path);
-        inside
-            .filter_map(|copy| Some(CopyOn { blob: copy.blob_id, host: server.address, copy: copy.copy_id? }))
-            .find(is_intact)
+        inside.filter_map(|copy| locate(server, copy)).find(is_intact)
     });
     if let Some(copy) = lost {
         let message = format!("{} unlinks segment {}, which holds {copy}", server.name, unlinked.segment);
@@ -108,16 +111,23 @@ pub(super) fn loss_reported(truth: &Truth, server: &Machine, loss: &LossReported
     }
 }
 
-/// Checks that all copies of a file server would survive a power cut now.
+/// Checks that all copies and erasures of a file server would survive a power cut now.
 pub(super) fn verify_disk(truth: &Truth, server: &Machine) {
     let promised = truth.ledger.promised_on(server.address);
-    if promised.is_empty() {
-        return;
-    }
     world::count(Group::Check, "disk keeps its copies");
     let durable = disks::durable(server, None);
     if let Some(copy) = promised.into_iter().find(|copy| intact(&durable, copy.blob).is_none()) {
         world::fail("copy lost without a fault", format_args!("{copy} is not durable on {}", server.name));
+    }
+    if truth.cluster.excuses.has_disk_faults() {
+        return;
+    }
+    let is_running = |process: &Weak<Process>| process.upgrade().is_some_and(|process| !process.has_ended());
+    let returns = |copy: &CopyOn| {
+        truth.erasers.get(copy).is_some_and(is_running) && !has(&disks::current(server, Some(copy.blob)), *copy)
+    };
+    if let Some(copy) = durable.copies.iter().filter_map(|copy| locate(server, copy)).find(returns) {
+        world::fail("erasure is not durable", format_args!("{copy} would return after a power cut of {}", server.name));
     }
 }
 

@@ -1,6 +1,7 @@
 //! Checks that no erasure hits a needed copy, and that nothing is erased while `docs/develop/deletion.md` forbids it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::disks;
 use super::ledger::{Condition, CopyOn};
@@ -32,6 +33,7 @@ pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
         }
     }
     truth.ledger.set(copy, Condition::Erased);
+    truth.erasers.extend(server.process().map(|process| (copy, Arc::downgrade(&process))));
 }
 
 /// The name of the first check that an erasure violates.

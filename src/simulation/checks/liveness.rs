@@ -87,12 +87,8 @@ async fn settled(cluster: &Cluster, awaited: Awaited) -> anyhow::Result<()> {
         let outlook = Outlook::of(truth);
         directory_is_current(truth).context("the directory")?;
         repairs_are_done(truth, &outlook).context("repairs")?;
-        let awaits_garbage = awaited != Awaited::Repairs && !outlook.is_held;
-        if awaits_garbage {
+        if awaited != Awaited::Repairs && !outlook.is_held {
             garbage_rows_are_gone(truth, awaited).context("garbage rows")?;
-        }
-        // An orphan that was stamped by a clock that ran ahead stays young for longer than a run.
-        if awaits_garbage && !cluster.excuses.has_clock_jumps() {
             unrecorded_copies_are_erased(truth).context("unrecorded copies")?;
             cluster.servers().iter().try_for_each(|server| disk_matches(truth, &outlook, server)).context("disks")?;
             world::count(Group::Check, "settled without garbage");
@@ -240,7 +236,9 @@ fn disk_matches(truth: &Truth, outlook: &Outlook, server: &Server) -> anyhow::Re
         // Segments with damaged parts are retained, and files that changed behind the server's back distort its totals.
         return Ok(());
     }
-    if let Some(segment) = contents.segments.iter().find(|segment| segment.live_copies == 0 && !segment.is_newest) {
+    if let Some(segment) =
+        contents.segments.iter().find(|segment| segment.live_copies == 0 && !segment.is_newest && !segment.is_doubtful)
+    {
         bail!("{name} keeps the empty segment {}", segment.path.display());
     }
     if outlook.can_finish {

@@ -22,13 +22,18 @@ pub(super) fn may_destroy(truth: &Truth, server: &Machine, blobs: Option<&[BlobI
     let garbage: BTreeSet<CopyOn> = truth.committed.garbage().into_iter().map(|copy| truth.locate(copy)).collect();
     let intact = disks::current(server, None).copies.into_iter().filter(|copy| copy.is_intact);
     let hit = intact.filter(|copy| blobs.is_none_or(|blobs| blobs.contains(&copy.blob_id)));
-    hit.filter_map(|copy| Some(CopyOn { blob: copy.blob_id, host: server.address, copy: copy.copy_id? })).all(|copy| {
-        match live.get(&copy.blob) {
+    let hit: Vec<_> = hit.collect();
+    if blobs.is_some() && hit.iter().any(|copy| copy.has_older_record) {
+        // Until compaction has unlinked the old segment, the ledger could not tell that the copy in use is destroyed.
+        return false;
+    }
+    hit.iter().filter_map(|copy| Some(CopyOn { blob: copy.blob_id, host: server.address, copy: copy.copy_id? })).all(
+        |copy| match live.get(&copy.blob) {
             _ if truth.ledger.condition(copy) == Some(Condition::Erased) => true,
             Some(extent) => is_redundant(truth, extent, copy, &garbage),
             None => is_unneeded(truth, copy, &garbage),
-        }
-    })
+        },
+    )
 }
 
 /// For a copy of a live blob.

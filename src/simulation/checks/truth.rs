@@ -3,14 +3,14 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use fastrand::Rng;
 
 use super::committed::{Committed, readable};
 use super::ledger::{Condition, CopyOn, Ledger};
 use crate::cluster::Cluster;
-use crate::machine::Machine;
+use crate::machine::{Machine, Process};
 use ringmaster_domain::query::{self, CopyState};
 use ringmaster_domain::rows::Extent;
 use ringmaster_domain::{BlobId, CopyAt, Replica};
@@ -29,6 +29,8 @@ pub(super) struct Truth {
     pub uncompared: BTreeSet<IpAddr>,
     /// Nodes that may have received a snapshot from a corrupted one.
     pub tainted: BTreeSet<IpAddr>,
+    /// The process that has erased each copy. Unless it has ended, the erasure is durable.
+    pub erasers: BTreeMap<CopyOn, Weak<Process>>,
     /// The entry that each node has applied last.
     pub applied: BTreeMap<IpAddr, u64>,
     /// The copies that a fault has removed, until an inventory has finished without them.
@@ -96,6 +98,7 @@ impl Truth {
             changed_disks: BTreeSet::new(),
             uncompared: BTreeSet::new(),
             tainted: BTreeSet::new(),
+            erasers: BTreeMap::new(),
             applied: BTreeMap::new(),
             vanished: BTreeMap::new(),
         }
