@@ -391,7 +391,9 @@ impl Planner<'_> {
                 // Where some server could take a copy, what hinders it will pass; and no server's coming would tell of it.
                 let passing = lacks && self.scene.has_place(extent);
                 window.short |= lacks;
-                if passing || extent.owed.is_some() || self.scene.could_spread(extent) {
+                // A surplus copy cannot be dropped while a holder is suspect.
+                let has_surplus = extent.replicas.len() > self.scene.copies;
+                if passing || has_surplus || extent.owed.is_some() || self.scene.could_spread(extent) {
                     window.owed.push(at);
                 }
             }

@@ -112,6 +112,10 @@ fn assess(facts: &Facts) -> ClusterHealth {
         let action = "wait for the repairs; `ringmaster replication status` shows their progress and what blocks them";
         report(HealthLevel::Degraded, format!("under-replicated files: {}", maintenance.pending()), action);
     }
+    if is_raise_blocked(facts) {
+        let action = "add a file server, free some space, or lower `copies`: see `ringmaster replication status`";
+        report(HealthLevel::Degraded, format!("some files have fewer than {} copies", ring.copies), action);
+    }
     for id in &directory.failed {
         let action = format!("start or replace directory node {id}: see `ringmaster cluster status`");
         report(HealthLevel::Degraded, format!("directory node {id} is not participating"), &action);
@@ -134,6 +138,15 @@ fn assess(facts: &Facts) -> ClusterHealth {
     health
 }
 
+/// Whether `copies` was raised and no file server could take some of the new copies. These files are not pending: their sweep
+/// rests until the servers change.
+fn is_raise_blocked(facts: &Facts) -> bool {
+    let Facts { ring, maintenance, .. } = facts;
+    let is_resting = maintenance.sweeps.iter().any(|(kind, sweep)| *kind == SweepKind::Copies && sweep.resting);
+    let sum = |count: fn(&Server) -> u64| ring.servers.iter().map(count).fold(0, u64::saturating_add);
+    is_resting && sum(Server::named) < sum(|server| server.primaries).saturating_mul(ring.copies.into())
+}
+
 /// A lower bound for the number of working machines that hold any one file.
 fn fewest_machines(facts: &Facts) -> usize {
     let Facts { ring, maintenance, .. } = facts;
@@ -141,7 +154,7 @@ fn fewest_machines(facts: &Facts) -> usize {
     let has_shared = ring.machines(|_| true) < ring.servers.len();
     let is_sweeping = maintenance.sweeps.iter().any(|(kind, sweep)| *kind == SweepKind::Copies && !sweep.resting);
     // The counters do not say how many copies these files have, or on which machines.
-    if maintenance.pending() > maintenance.to_replace || (has_shared && is_sweeping) {
+    if maintenance.pending() > maintenance.to_replace || (has_shared && is_sweeping) || is_raise_blocked(facts) {
         return 1;
     }
     let down = ring.servers.iter().filter(|server| server.state == ServerState::Down && server.named() > 0).count();
@@ -173,6 +186,7 @@ fn improvements(facts: &Facts) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ringmaster_domain::rows::Sweep;
     use ringmaster_domain::{ClusterTime, ServerId, ServerUuid};
 
     /// Three directory nodes, and one file server on each of `machines`.
@@ -216,6 +230,16 @@ mod tests {
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 1));
         (facts.maintenance.to_raise, facts.directory.working, facts.directory.failed) = (1, 2, vec![3]);
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 0, 0));
+    }
+
+    #[test]
+    fn copies_that_no_server_can_take_are_not_reported_as_present() {
+        let mut facts = cluster(2, &["a", "b"]);
+        let sweep = Sweep { since: ClusterTime(0), through: None, short: true, resting: true, again: false };
+        facts.maintenance.sweeps.push((SweepKind::Copies, sweep));
+        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
+        facts.ring.servers.iter_mut().for_each(|server| server.backups = 1);
+        assert_eq!(tolerated(&facts), (HealthLevel::Healthy, 1, 1));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ringmaster_domain::plan::{ClusterView, Observed, Task, mend, plan};
+use ringmaster_domain::plan::{ClusterView, Observed, Task, Window, mend, plan};
 use ringmaster_domain::terms::{NewContent, NewHome, Receipt, Slot};
 use ringmaster_domain::{CopyId, Epoch, ExtentAt, PolicyAsked, RejectionKind, ServerId, ServerUuid, command, query};
 
@@ -101,6 +101,22 @@ fn a_write_in_flight_does_not_refill_a_drained_server() {
         cluster.must(command::Drain { server_id: ServerId(3) }.into());
         assert_eq!(write(&mut cluster, &[1, 3]).is_ok(), is_stored);
     }
+}
+
+#[test]
+fn a_surplus_copy_is_dropped_although_a_holder_was_suspect_during_the_sweep() {
+    let mut cluster = on(&["a", "b"]);
+    let at = write(&mut cluster, &[1, 2]).expect("it is stored");
+    let values = PolicyAsked { copies: Some(1), ..PolicyAsked::default() };
+    cluster.must(command::ChangePolicy { admin: ADA, values }.into());
+    let observed = Observed { now: cluster.time(), room: 100, suspect: [ServerId(2)].into(), ..Observed::default() };
+    for task in plan(&cluster.store, &observed).expect("no fault").tasks {
+        if let Task::Walk(Window { kind, since, through, done, short, owed, .. }) = task {
+            cluster.must(command::AdvanceSweep { kind, since, through, done, short, owed }.into());
+        }
+    }
+    repair(&mut cluster);
+    assert_eq!(holders(&cluster, at), [1]);
 }
 
 #[test]
