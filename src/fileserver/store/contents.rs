@@ -41,5 +41,5 @@ fn large_copy(blob_id: BlobId, path: PathBuf) -> CopyOnDisk {
     let copy_id = file.as_ref().map(|file| file.trailer.record.copy_id);
     let size = fs::metadata(&path).map_or(0, |file| trailer::size_in(file.len()));
     let is_intact = file.is_some_and(|mut file| file.is_intact());
-    CopyOnDisk { blob_id, copy_id, size, path, range: 0..size, is_packed: false, is_intact }
+    CopyOnDisk { blob_id, copy_id, size, path, range: 0..size, is_packed: false, is_intact, has_older_record: false }
 }

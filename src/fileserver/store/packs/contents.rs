@@ -22,6 +22,8 @@ pub struct CopyOnDisk {
     pub is_packed: bool,
     /// Whether all checksums match.
     pub is_intact: bool,
+    /// Whether an earlier intact record of the same copy exists too, as after a compaction.
+    pub has_older_record: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -30,6 +32,8 @@ pub struct SegmentOnDisk {
     pub path: PathBuf,
     pub live_copies: u64,
     pub is_newest: bool,
+    /// It has no sound record, or has bytes that belong to none. A server may keep such a segment although nothing in it is live.
+    pub is_doubtful: bool,
 }
 
 /// Replays the segments in `packs`; with `only`, the records of one blob.
@@ -42,33 +46,49 @@ pub(in super::super) fn packed_copies(
         let numbers = segments.numbers()?;
         for &segment in &numbers {
             let path = segments.path(segment);
+            let (mut has_sound_record, mut has_bad_record) = (false, false);
             // A segment that cannot be read holds no copies.
-            _ = segments.each::<StoreError>(segment, 0, false, |place, head, bytes| {
+            let scan = segments.each::<StoreError>(segment, 0, false, |place, head, bytes| {
                 let CopyRecord { blob_id, copy_id, size, .. } = head.copy;
                 if only.is_some_and(|only| only != blob_id) {
                     return Ok(());
                 }
                 let (copy_id, is_intact) = (Some(copy_id), crc32c::crc32c(bytes) == head.crc);
+                *(if is_intact { &mut has_sound_record } else { &mut has_bad_record }) = true;
                 let earlier = copies.get(&blob_id);
                 if head.kind == Kind::Deleted {
                     if earlier.is_some_and(|earlier| earlier.copy_id == copy_id) {
                         copies.remove(&blob_id);
                     }
                 } else if is_intact || earlier.is_none_or(|earlier| !earlier.is_intact) {
+                    let has_older_record =
+                        earlier.is_some_and(|earlier| earlier.is_intact && earlier.copy_id == copy_id);
                     let start = u64::from(place.offset) + HEAD as u64;
                     let (path, range) = (path.clone(), start..start + size);
                     copies.insert(
                         blob_id,
-                        CopyOnDisk { blob_id, copy_id, size, path, range, is_packed: true, is_intact },
+                        CopyOnDisk {
+                            blob_id,
+                            copy_id,
+                            size,
+                            path,
+                            range,
+                            is_packed: true,
+                            is_intact,
+                            has_older_record,
+                        },
                     );
                 }
                 Ok(())
             });
+            let is_explained = scan.is_ok_and(|scan| !scan.has_stray_bytes && !scan.has_read_errors);
+            let is_doubtful = !is_explained || has_bad_record || !has_sound_record;
             files.push(SegmentOnDisk {
                 number: segment,
                 path,
                 live_copies: 0,
                 is_newest: numbers.last() == Some(&segment),
+                is_doubtful,
             });
         }
     }

@@ -207,8 +207,11 @@ impl Segments {
         }
     }
 
-    pub(super) fn remove(&self, segment: u32) -> Result<bool, StoreError> {
-        disk::remove(&self.path(segment))
+    /// Unlinks one durably. If it came back after the index has forgotten it, its deleted copies would be recovered.
+    pub(super) fn remove(&self, segment: u32) -> Result<(), StoreError> {
+        let names = disk::Names::of(&self.dir)?;
+        disk::remove(&self.path(segment))?;
+        names.sync()
     }
 
     /// Whether no copy was stored behind this place. What was moved there is where it was as well, if that `is_known`; and what was

@@ -216,3 +216,13 @@ fn the_counts_stay_right_when_the_index_is_reopened_during_writes() {
     });
     holds(&packs, &copies);
 }
+
+#[test]
+fn an_empty_segment_is_unlinked_durably() {
+    let (root, segment, first, _) = two_segments();
+    let packs = open(&packs_in(&root));
+    first.keys().for_each(|number| assert!(delete(&packs, *number)));
+    disk::SYNCED.take();
+    assert!(packs.remove_empty(&[1]).expect("unlinked") && !segment.exists());
+    assert_eq!(disk::SYNCED.take(), [segment.parent().expect("its folder")]);
+}
