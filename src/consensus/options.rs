@@ -154,7 +154,7 @@ impl Default for Tuning {
             propose_deadline: Duration::from_secs(6),
             read_deadline: Duration::from_secs(3),
             // Eyeballed: a sound disk takes milliseconds, a busy one tens of them.
-            slow_sync: Duration::from_millis(200),
+            slow_sync: Duration::from_millis(tuned("slow sync", 200, 10..=60)),
             disk_reserve: None,
             cache_bytes: ringmaster_rocks::DEFAULT_CACHE_BYTES as u64,
             gate: Gate::new("peers", Limits::default(), Counts::default()),

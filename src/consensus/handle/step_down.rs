@@ -20,6 +20,7 @@ use super::RaftNode;
 use super::node::Node;
 use super::transfer;
 use ringmaster_domain::NodeId;
+use ringmaster_types::simulation::tuned;
 
 /// For how many looks in a row, a second apart, it must crawl. Eyeballed: a burst of write-back is over by then.
 const LOOKS: u32 = 3;
@@ -52,7 +53,10 @@ impl StepDown {
         };
         self.crawling += 1;
         let paused = self.tried.is_some_and(|at| at.elapsed() < PAUSE);
-        if self.crawling < LOOKS || paused || node.changes.is_running() {
+        if u64::from(self.crawling) < tuned("looks at a slow disk", LOOKS.into(), 1..=2)
+            || paused
+            || node.changes.is_running()
+        {
             return;
         }
         let Some((to, theirs)) = successor(node, raft, median) else {
