@@ -13,7 +13,7 @@ use super::operation::{Call, FILES, Operation, Outcome, Path};
 use super::rules::Request;
 use super::tree::Rules;
 
-/// The most configurations to visit. They take about a second.
+/// The most configurations that one search visits. They take about a second.
 const MOST_CONFIGURATIONS: usize = 200_000;
 
 pub(super) enum Found {
@@ -35,15 +35,22 @@ pub(super) struct DeadEnd {
 pub(super) fn linearize(rules: &Rules, operations: &[&Operation]) -> Found {
     let mut by_return: Vec<usize> = (0..operations.len()).filter(|it| is_known(operations[*it])).collect();
     by_return.sort_by_key(|it| operations[*it].returned);
-    let placed = vec![false; operations.len()];
-    Search { rules, operations, by_return, placed, order: Vec::new(), visited: BTreeSet::new(), furthest: None }.run()
+    let search = |most_in_a_row| {
+        let (by_return, placed) = (&by_return, vec![false; operations.len()]);
+        let (order, visited, furthest) = Default::default();
+        Search { rules, operations, by_return, most_in_a_row, placed, order, visited, furthest }.run()
+    };
+    // The permutations of unknown outcomes are most of the search space, and few histories need them.
+    [1, 2].into_iter().map(search).find(|found| matches!(found, Found::Order)).unwrap_or_else(|| search(usize::MAX))
 }
 
 struct Search<'a> {
     rules: &'a Rules,
     operations: &'a [&'a Operation],
     /// The operations with a known outcome.
-    by_return: Vec<usize>,
+    by_return: &'a [usize],
+    /// How many operations with an unknown outcome may directly follow each other.
+    most_in_a_row: usize,
     placed: Vec<bool>,
     order: Vec<usize>,
     /// Hashes of `placed` and the state.
@@ -108,6 +115,9 @@ impl Search<'_> {
         let invoked = self.operations.partition_point(|it| it.invoked < self.operations[due].returned);
         let concurrent: Vec<usize> = (0..invoked).filter(|it| !self.placed[*it] && *it != due).collect();
         let mut untried = self.related(due, &concurrent);
+        if self.order.iter().rev().take_while(|it| !is_known(self.operations[**it])).count() >= self.most_in_a_row {
+            untried.retain(|it| is_known(self.operations[*it]));
+        }
         untried.push(due);
         untried.sort_by_key(|it| {
             let operation = self.operations[*it];
