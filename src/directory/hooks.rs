@@ -38,16 +38,14 @@ simulated_bugs! {
     pub enum Bug {
         /// The leader erases copies by its own state, without asking a quorum.
         NoErasureQuorum = "no_erasure_quorum",
-        /// File servers are not told the log position, so a rolled-back directory goes unnoticed.
+        /// The log positions that file servers report are ignored, so a rolled-back directory goes unnoticed.
         NoRewindCheck = "no_rewind_check",
         /// Orphans become ordinary garbage at once, however many they are.
         NoOrphanQuarantine = "no_orphan_quarantine",
         /// A copy on an unexpected server is condemned without verifying the recorded ones.
         NoAdoption = "no_adoption",
-        /// Bytes that were opened at a lagging node are served if the content id is unchanged.
+        /// Bytes that were opened at a lagging node are served if the content id is unchanged, and such ids come back.
         EarlyReadByContentId = "early_read_by_content_id",
-        /// The id of a resumable upload follows from its target, and is used again once its content is gone.
-        UploadIdsReused = "upload_ids_reused",
         /// A repeated `POST /uploads` is recognised only while its content exists.
         UploadRetryForgotten = "upload_retry_forgotten",
         /// The session is checked when an upload begins, but not in its commit.

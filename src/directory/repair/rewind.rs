@@ -66,7 +66,7 @@ pub(super) async fn check(node: &App, at: &ServerAddress) -> anyhow::Result<()> 
     let is_rewound = node.handle().read_local(is_rewound).await?;
     let exchange = node.repair_blobs.exchange_position(at, if is_rewound { LogPosition::default() } else { own });
     let seen = tokio::time::timeout(TIMEOUT, exchange).await.context("the file server does not respond")??;
-    let Some(seen) = seen.filter(|seen| *seen > own) else { return Ok(()) };
+    let Some(seen) = seen.filter(|seen| *seen > own && !Bug::NoRewindCheck.is_injected()) else { return Ok(()) };
 
     // This node may only lag behind a newer leader, which a linearizable read rules out.
     node.handle().read(|_| Ok(())).await?;
@@ -95,9 +95,6 @@ fn is_rewound(store: &dyn ReadStore) -> Result<bool, Fault> {
 
 /// The position that this node has applied.
 pub(super) async fn position(node: &App) -> anyhow::Result<LogPosition> {
-    if Bug::NoRewindCheck.is_injected() {
-        return Ok(LogPosition::default());
-    }
     let era = node.handle().read_local(|store| safe_mode::era(store)).await?;
     Ok(LogPosition::new(era, node.handle().status().applied_index.unwrap_or(0)))
 }

@@ -24,7 +24,7 @@ use ringmaster_consensus::Seen;
 use ringmaster_domain::query;
 use ringmaster_domain::response::{ContentStat, Stat};
 use ringmaster_domain::terms::FileRef;
-use ringmaster_domain::{ClusterTime, ReadStore, UserId, Version};
+use ringmaster_domain::{ClusterTime, ContentId, ReadStore, UserId, Version};
 use ringmaster_protocol::problem::Code;
 
 /// How often a file is looked up whose bytes cannot be opened.
@@ -148,7 +148,7 @@ impl Caller {
         if early.range.is_empty() {
             return Ok((found, None));
         }
-        if !has_same_bytes(&found.content, &opened.content) {
+        if !has_same_bytes(&found.content, &opened.content) && !is_mistaken_for(&found, &opened) {
             RarePath::EarlyReadDiscarded.reached();
             return Ok((found, None));
         }
@@ -159,7 +159,17 @@ impl Caller {
 /// The bytes of a blob never change, and its id is never reused. The content id alone is not enough: a cluster at schema 1
 /// derives it from the idempotency key, so it can come back with other bytes.
 fn has_same_bytes(one: &ContentStat, other: &ContentStat) -> bool {
-    one.content_id == other.content_id && (one.blob_id == other.blob_id || Bug::EarlyReadByContentId.is_injected())
+    (one.content_id, one.blob_id) == (other.content_id, other.blob_id)
+}
+
+/// With [`Bug::EarlyReadByContentId`]: whether these are resumable uploads of a file and of its successor at that path, which
+/// would have the same content id if a client derived its idempotency key from the path.
+fn is_mistaken_for(one: &Found, other: &Found) -> bool {
+    let is_upload = |found: &Found| found.content.content_id != ContentId::of(found.content.blob_id);
+    Bug::EarlyReadByContentId.is_injected()
+        && [one, other].into_iter().all(is_upload)
+        && one.stat.path == other.stat.path
+        && one.stat.file_id != other.stat.file_id
 }
 
 fn file_of(found: Option<Found>) -> ApiResult<Arc<Found>> {
@@ -200,7 +210,7 @@ fn unavailable(error: DownloadError) -> ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ringmaster_domain::{BlobId, ContentId};
+    use ringmaster_domain::BlobId;
 
     #[test]
     fn bytes_opened_early_are_dropped_when_the_content_id_came_back_with_another_blob() {

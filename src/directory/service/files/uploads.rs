@@ -78,10 +78,7 @@ impl Caller {
             attributes = attributes.and_then(|said| Attributes { headers: Vec::new(), ..*said }.kept());
         }
         let begin = Begin {
-            upload_id: match self.reused_upload_id(&target).await? {
-                Some(reused) => reused,
-                None => self.new_upload_id("upload").await?,
-            },
+            upload_id: self.new_upload_id("upload").await?,
             attributes,
             content_type: described.media_type,
             length,
@@ -317,23 +314,6 @@ impl Caller {
                 || query::missing_contents(store, &[derived])?.is_empty())
         });
         Ok(if needs_derived.await? { derived } else { random })
-    }
-
-    /// The id that a new upload gets with [`Bug::UploadIdsReused`].
-    async fn reused_upload_id(&self, target: &Target) -> ApiResult<Option<ContentId>> {
-        if !Bug::UploadIdsReused.is_injected() {
-            return Ok(None);
-        }
-        let (Target::New(at) | Target::Replacing(at, _) | Target::Version { file: FileRef::Path(at), .. }) = target
-        else {
-            return Ok(None);
-        };
-        let mac = self
-            .node()
-            .data_key()
-            .mac("upload", &[&self.user().await?.0.to_be_bytes(), at.path.to_string().as_bytes()]);
-        let id = ContentId(u128::from_be_bytes(*mac.first_chunk().unwrap_or(&[0; 16])));
-        Ok(self.is_unused(id).await?.then_some(id))
     }
 
     /// Whether no content has this id.
