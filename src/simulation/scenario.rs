@@ -153,7 +153,7 @@ impl Scenario {
             clients: random.u64(clients),
             operations: random.u64(operations),
             duration: if disaster.is_some() { duration + duration.min(Duration::from_secs(3)) } else { duration },
-            storage: Storage::choose(random, servers),
+            storage: Storage::choose(random, servers, disaster),
             timers: Timers::choose(random, size),
             snapshot_after: one_of(random, [5, 10, 15, 50, 50_000]),
             snapshot_piece_bytes: one_of(random, [2 << 10, 8 << 10, 1 << 20]),
@@ -168,12 +168,18 @@ impl Scenario {
 }
 
 impl Storage {
-    fn choose(random: &mut Rng, servers: u64) -> Self {
+    fn choose(random: &mut Rng, servers: u64, disaster: Option<Disaster>) -> Self {
+        // Only copies with several checksummed chunks of 64 KiB can be merged.
+        let has_large_extents = random.u32(..8) == 0 || disaster == Some(Disaster::RottenCopies);
         let copies = one_of(random, [1, 2, 2, 2, 2, 3]).min(servers as u32);
         Self {
             copies,
             min_copies: one_of(random, [1, copies.min(2), copies]),
-            extent_bytes: one_of(random, [4 << 10, 4 << 10, 8 << 10, 16 << 10, 128 << 10]),
+            extent_bytes: if has_large_extents {
+                128 << 10
+            } else {
+                one_of(random, [4 << 10, 4 << 10, 8 << 10, 16 << 10])
+            },
             part_min_bytes: one_of(random, [1 << 10, 6 << 10]),
             pack_below: one_of(random, [0, 1 << 10, 4 << 10, 4 << 10, 64 << 10]),
             versions_keep: one_of(random, [0, 0, 1, 5]),

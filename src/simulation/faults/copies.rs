@@ -209,6 +209,8 @@ impl Faults {
             flip(server, copy, if position == 0 { copy.range.start } else { copy.range.end - 1 }, random);
             checks::disk_corrupted(&server.machine);
         }
+        // The scrub is optional: reads find the damage too.
+        let _ = self.cluster.as_admin(|client| async move { client.scrub(None).await }).await;
         Some(())
     }
 

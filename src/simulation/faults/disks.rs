@@ -1,6 +1,7 @@
 //! Disks that are slow, failing or full for a while, and keep their data.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::future::join_all;
@@ -11,6 +12,7 @@ use crate::cluster::{DATA_DIR, Member, RESERVE_BYTES};
 use crate::disk::Errors;
 use crate::machine::Latency;
 use crate::scenario::one_of;
+use crate::world::millis;
 
 impl Faults {
     pub(super) async fn slow_down_disk(&self, member: &Member, random: &mut Rng) -> Option<()> {
@@ -23,6 +25,17 @@ impl Faults {
             false => self.wait(self.cluster.scenario.duration / 2).await,
         }
         member.machine().set_latency(self.usual.1);
+        Some(())
+    }
+
+    /// Lasts long enough for the leader to hand over to a node with a faster disk.
+    pub(super) async fn slow_down_leader(&self) -> Option<()> {
+        let leader = self.cluster.leader().filter(|_| self.cluster.nodes().len() > 1)?;
+        let _alone = self.slow_leader.try_lock().ok()?;
+        self.begin(Kind::SlowLeader.name(), &leader.machine.name);
+        leader.machine.set_latency(Latency { fraction: 1.0, most_ms: 350 });
+        self.wait(Duration::from_secs(9)).await;
+        leader.machine.set_latency(self.usual.1);
         Some(())
     }
 
@@ -64,7 +77,7 @@ impl Faults {
         self.begin(Kind::FullDirectory.name(), format_args!("{} nodes", members.len()));
         let shortages = members.iter().map(|member| {
             member.machine().disk.set_free_bytes(Some(RESERVE_BYTES / 2));
-            let time = crate::world::millis(random, 1000..=4000);
+            let time = millis(random, 1000..=4000);
             async move {
                 self.wait(time).await;
                 self.release_disk(member);

@@ -1,6 +1,7 @@
 //! Faults of the network.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use fastrand::Rng;
 
@@ -12,14 +13,11 @@ use crate::network::Conditions;
 
 impl Faults {
     /// Loses, delays and duplicates messages.
-    pub(super) async fn degrade_network(&self, random: &mut Rng) -> Option<()> {
-        let conditions = Conditions::random(random);
+    pub(super) async fn degrade_network(&self, time: Duration, mut random: Rng) -> Option<()> {
+        let conditions = Conditions::random(&mut random);
         self.begin(Kind::BadNetwork.name(), format_args!("{conditions:?}"));
         self.cluster.network.set_conditions(conditions);
-        match random.bool() {
-            true => self.endure(random).await,
-            false => self.wait(self.cluster.scenario.duration / 2).await,
-        }
+        self.wait(time).await;
         self.cluster.network.set_conditions(self.usual.0);
         Some(())
     }

@@ -61,6 +61,7 @@ kinds! {
         PowerCutOfSeveral = "power cut of several machines",
         PowerCutOfAll = "power cut of all machines",
         SlowDisk = "slow disk",
+        SlowLeader = "slow disk under the leader",
         DiskErrors = "disk errors",
         FullDisk = "full disk",
         FullDirectory = "all directory disks nearly full",
@@ -119,6 +120,7 @@ impl Mix {
         let needs_three_nodes = |kind: &Kind| matches!(kind, Kind::NodeDiskLost | Kind::NodeRollback);
         let mut kinds = [Kind::ALL, &[Kind::KillInWork, Kind::PowerCutInWork, Kind::DiskErrors]].concat();
         kinds.retain(|kind| scenario.nodes >= 3 || !needs_three_nodes(kind));
+        kinds.retain(|kind| *kind != Kind::SlowLeader);
         random.shuffle(&mut kinds);
         kinds.truncate(one_of(random, [0, 1, 1, 1, 2, 2, 2, 3]));
         Self { kinds, mean_interval_ms: one_of(random, [200, 400, 600]) }

@@ -50,6 +50,8 @@ pub(crate) struct Faults {
     calm: Arc<RwLock<()>>,
     /// Held by a fault that keeps files of a file server aside or intends to roll its disk back.
     files: tokio::sync::Mutex<()>,
+    /// Held while the leader's disk is slow, so that its successor's is not.
+    slow_leader: tokio::sync::Mutex<()>,
     /// How many faults block each direction of a link.
     blocked: Mutex<BTreeMap<(IpAddr, IpAddr), u32>>,
     /// The member that was last restarted or worked on, which makes it a likely target.
@@ -75,6 +77,7 @@ impl Faults {
             directory: Arc::default(),
             calm: Arc::default(),
             files: tokio::sync::Mutex::default(),
+            slow_leader: tokio::sync::Mutex::default(),
             blocked: Mutex::default(),
             focus: Mutex::default(),
             usual: (Conditions::random(&mut random).without_faults(), latency),
@@ -86,11 +89,16 @@ impl Faults {
         let mix = Mix::choose(&mut random, &self.cluster.scenario);
         self.cluster.network.set_conditions(self.usual.0);
         self.cluster.members().iter().for_each(|member| member.machine().set_latency(self.usual.1));
+        // A rolled-back index is detected only if its first messages to the file servers arrive.
+        let is_unreliable = !mix.is_empty() && !self.cluster.scenario.rewinds() && random.u32(..3) == 0;
         let mut sightings = aim::watch(random.fork());
         if !self.cluster.scenario.has_faults || random.u32(..4) < if mix.is_empty() { 3 } else { 1 } {
             sightings.close();
         }
         let mut active = FuturesUnordered::new();
+        if is_unreliable {
+            active.push(self.degrade_network(self.cluster.scenario.duration, random.fork()).boxed_local());
+        }
         if let Some(disaster) = self.cluster.scenario.disaster {
             active.push(self.disaster(disaster, random.fork()).boxed_local());
         }
@@ -129,7 +137,7 @@ impl Faults {
         let random = &mut random;
         let target = self.target(random)?;
         match kind {
-            Kind::BadNetwork => self.degrade_network(random).await,
+            Kind::BadNetwork => self.degrade_network(self.span(random), random.fork()).await,
             Kind::Isolation => self.isolate(&target, random).await,
             Kind::Partition | Kind::OneWayPartition => self.partition(kind, random).await,
             Kind::CutLink => self.cut_link(&target, random).await,
@@ -141,6 +149,7 @@ impl Faults {
             Kind::PowerCutInWork | Kind::KillInWork => self.interrupt_work(kind, &target, random).await,
             Kind::PowerCutOfSeveral | Kind::PowerCutOfAll => self.black_out(kind, random).await,
             Kind::SlowDisk => self.slow_down_disk(&target, random).await,
+            Kind::SlowLeader => self.slow_down_leader().await,
             Kind::DiskErrors => self.fail_disk(&target, random).await,
             Kind::FullDisk => self.fill_disk(&target, random).await,
             Kind::FullDirectory => self.fill_directory(random).await,
@@ -216,16 +225,19 @@ impl Faults {
         let _ = lock(&self.incidents).as_ref().map(|incidents| incidents.send(incident));
     }
 
-    /// Waits for the time that a fault lasts: often less than a timeout, and sometimes long enough to start a repair.
     async fn endure(&self, random: &mut Rng) {
+        self.wait(self.span(random)).await;
+    }
+
+    /// How long a fault lasts: often less than a timeout, and sometimes long enough to start a repair.
+    fn span(&self, random: &mut Rng) -> Duration {
         let timers = &self.cluster.scenario.timers;
-        let time = match random.u32(..10) {
+        match random.u32(..10) {
             0..2 => millis(random, 0..=50),
             2..5 => millis(random, 50..=800),
             5..8 => millis(random, 800..=2500).min(self.cluster.scenario.duration / 2),
             _ => timers.dead_after + timers.out_after + millis(random, 0..=3000),
-        };
-        self.wait(time).await;
+        }
     }
 
     /// Sleeps, but not beyond the stop signal.

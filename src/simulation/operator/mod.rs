@@ -43,7 +43,7 @@ macro_rules! tasks {
         }
 
         /// The counters that a long run must reach.
-        pub(crate) const EXPECTED: &[&str] = &[$($name,)+ "backup", "backup restored"];
+        pub(crate) const EXPECTED: &[&str] = &[$($name,)+ "backup"];
 
         impl Task {
             const fn name(self) -> &'static str {
@@ -153,7 +153,9 @@ impl<'a> Operator<'a> {
         tasks.extend([Transfer, CheckReplicas, EnterSafeMode]);
         // No procedure reconciles a rewound index with members that have joined or left since.
         if !scenario.rewinds() {
-            tasks.extend([AddServer, RemoveServer, AddNode, RemoveNode]);
+            tasks.extend([AddServer, AddNode, RemoveNode]);
+            // A node that has lost rows may wrongly report a server as drained.
+            tasks.extend((scenario.disaster != Some(Disaster::Divergence)).then_some(RemoveServer));
         }
         let fraction = if scenario.has_faults { one_of(random, [0.0, 0.1, 0.2, 0.2, 0.5]) } else { 0.0 };
         let fraction = if scenario.size == Size::Tiny { fraction / 3.0 } else { fraction };

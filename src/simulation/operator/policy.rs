@@ -17,6 +17,12 @@ impl Operator<'_> {
     pub(super) async fn change_copies(&self, random: &mut Rng) -> Option<()> {
         let _alone = self.changing_copies.try_lock().ok()?;
         let mut change = FullPolicyChange::default();
+        if random.u32(..5) == 0 {
+            // More than the servers can hold, which blocks drains until it is lowered again.
+            change.base.copies = Some(self.cluster.servers().len().min(MOST_COPIES as usize) as u32 + 1);
+            self.apply(vec![change.clone()], random).await;
+            self.wait(millis(random, 0..=4000)).await;
+        }
         let copies = {
             let mut plan = lock(&self.ring);
             let copies = random.u64(1..=plan.servers.clamp(1, MOST_COPIES)) as u32;

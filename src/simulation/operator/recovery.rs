@@ -153,7 +153,9 @@ fn recover(node: &Node) -> anyhow::Result<()> {
     }
     let prepared = Recovery::of_node(folder, false)?;
     let summary = prepared.summary();
-    anyhow::ensure!(summary.warnings.is_empty(), "the preview warns: {:?}", summary.warnings);
+    // The state is not synced, so a power cut may have emptied it.
+    let is_harmless = |warning: &String| warning.starts_with("the state is rebuilt");
+    anyhow::ensure!(summary.warnings.iter().all(is_harmless), "the preview warns: {:?}", summary.warnings);
     if summary.is_freshly_recovered {
         return Ok(());
     }

@@ -18,8 +18,8 @@ use ringmaster_protocol::api::{ServerInfo, ServerState};
 use ringmaster_protocol::problem::Code;
 use ringmaster_types::ServerId;
 
-/// File servers that a run may gain.
-const MOST_ADDED: u64 = 2;
+/// File servers that a run may gain, apart from replacements for lost ones.
+const MOST_ADDED: u32 = 3;
 /// How long a server that holds the last copies of an unreadable blob is waited for. It cannot be emptied.
 const BLOCKED_LIMIT: Duration = Duration::from_secs(10);
 
@@ -30,18 +30,25 @@ pub(super) struct Plan {
     /// The highest value that `copies` may have now.
     pub copies: u32,
     draining: BTreeSet<ServerId>,
+    spare_machines: u32,
 }
 
 impl Plan {
     pub(super) const fn new(scenario: &Scenario) -> Self {
-        Self { servers: scenario.servers, copies: scenario.storage.copies, draining: BTreeSet::new() }
+        Self {
+            servers: scenario.servers,
+            copies: scenario.storage.copies,
+            draining: BTreeSet::new(),
+            spare_machines: MOST_ADDED,
+        }
     }
 }
 
 impl Operator<'_> {
     pub(super) async fn grow_ring(&self) -> Option<()> {
-        if self.cluster.servers().len() as u64 >= self.cluster.scenario.servers + MOST_ADDED {
-            return None;
+        {
+            let mut plan = lock(&self.ring);
+            plan.spare_machines = plan.spare_machines.checked_sub(1)?;
         }
         self.add_server().await;
         lock(&self.ring).servers += 1;
