@@ -48,7 +48,7 @@ simulated_bugs! {
         ScrubIgnoresSegments = "scrub_ignores_segments",
         /// A start adds pack records to the index without syncing them. It skips both syncs, because each hides the other.
         NoReplaySync = "no_pack_replay_sync",
-        /// The directory's log position is not remembered, so a directory that was rolled back is obeyed.
+        /// The directory's log position is stored but ignored, so a directory that was rolled back is obeyed.
         NoLogPositionGuard = "no_log_position_guard",
     }
 }

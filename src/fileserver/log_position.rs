@@ -59,9 +59,6 @@ impl PositionFile {
     /// When the file cannot be read or is of a newer format, so that the directory deletes nothing here. A failed write is
     /// only logged, because deletions must work on a full disk.
     pub(super) fn advance(&self, position: LogPosition) -> io::Result<LogPosition> {
-        if Bug::NoLogPositionGuard.is_injected() {
-            return Ok(position);
-        }
         let mut highest = self.highest.lock().unwrap_or_else(PoisonError::into_inner);
         let known = highest.map_or_else(|| self.read(), Ok)?;
         if position > known
@@ -69,7 +66,8 @@ impl PositionFile {
         {
             tracing::debug!(%error, path = %self.path.display(), "the log position is kept in memory only");
         }
-        Ok(*highest.insert(known.max(position)))
+        let highest = *highest.insert(known.max(position));
+        Ok(if Bug::NoLogPositionGuard.is_injected() { position } else { highest })
     }
 
     fn read(&self) -> io::Result<LogPosition> {

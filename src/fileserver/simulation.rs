@@ -38,6 +38,12 @@ pub fn inspect(data_dir: &Path, only: Option<BlobId>) -> io::Result<Contents> {
     Contents::read(data_dir, only).map_err(io::Error::other)
 }
 
+/// The segments in which the pack index counts live copies; none if it cannot be read. It writes nothing. A server that
+/// starts without one of them reports a loss.
+pub fn indexed_segments(data_dir: &Path) -> Vec<u32> {
+    Contents::indexed_segments(data_dir)
+}
+
 /// The copies that a file server would find if it started on a data directory.
 ///
 /// Opening it does the recovery of a start, which writes, so use a private copy of the disk. Its only event is

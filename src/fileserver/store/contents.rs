@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::StoreError;
 use super::layout::{Layout, blob_in, position, positions};
-use super::packs::{CopyOnDisk, SegmentOnDisk, packed_copies};
+use super::packs::{CopyOnDisk, SegmentOnDisk, live_segments, packed_copies};
 use super::reader::CopyFile;
 use super::recovery::files_of;
 use super::trailer::{self, Trailer};
@@ -32,6 +32,10 @@ impl Contents {
             }
         }
         Ok(Self { copies, segments, temporary_files: files_of(&layout.tmp)?.len() })
+    }
+
+    pub(crate) fn indexed_segments(root: &Path) -> Vec<u32> {
+        live_segments(&Layout::new(root).packs.join("index"))
     }
 }
 

@@ -137,6 +137,7 @@ impl Packs {
         numbers: &[u32],
         damaged: &mut impl FnMut(&CopyRecord),
     ) -> Result<bool, StoreError> {
+        self.inherit(numbers.last().copied().unwrap_or(0));
         self.findings().retained.retain(|segment, _| numbers.binary_search(segment).is_ok());
         self.findings().due.retain(|segment| numbers.binary_search(segment).is_ok());
         let due: Vec<u32> =
@@ -165,7 +166,7 @@ impl Packs {
         if Bug::NoSegmentExamination.is_injected() {
             return false;
         }
-        if segment > self.inherited && segment >= self.index.through() {
+        if segment >= self.index.through() && segment > self.inherited() {
             // It may still be written to.
             return false;
         }

@@ -408,6 +408,12 @@ impl From<StoreError> for Failure {
     }
 }
 
+/// The segments in which the index in `dir` counts live copies; none if it cannot be read. It writes nothing.
+pub(in super::super) fn live_segments(dir: &Path) -> Vec<u32> {
+    let levels = open_database(dir, Access::ReadOnly).and_then(|db| Levels::read(&*db)).unwrap_or_default();
+    levels.live.into_iter().filter(|(_, live)| live.copies > 0).map(|(segment, _)| segment).collect()
+}
+
 fn open_database(dir: &Path, access: Access) -> Result<Box<dyn Database>, DatabaseError> {
     #[cfg(feature = "simulation")]
     if ringmaster_platform::host::is_simulated() {

@@ -44,7 +44,7 @@ pub(super) use self::contents::packed_copies;
 pub use self::contents::{CopyOnDisk, SegmentOnDisk};
 use self::examination::Findings;
 pub use self::examination::release_segment;
-pub(super) use self::index::FileRow;
+pub(super) use self::index::{FileRow, live_segments};
 use self::index::{Index, Live, Row};
 pub(super) use self::queue::Outcome;
 use self::queue::Queue;
@@ -73,8 +73,6 @@ pub(super) struct Packs {
     changed_lately: u32,
     /// What was left in segments that could not be cleared up, so that it is not tried again before something has changed.
     stuck: Mutex<BTreeMap<u32, Live>>,
-    /// The newest segment of earlier processes. This one never writes to it, or to an older one.
-    inherited: u32,
     findings: Mutex<Findings>,
     /// The kernel or the file system cannot read without waiting. That may be one on the network, where even to open a file waits.
     always_waits: AtomicBool,
@@ -107,7 +105,6 @@ impl Packs {
             reserve: Reserve::of(dir),
             changed_lately,
             stuck: Mutex::default(),
-            inherited: newest,
             findings: Mutex::default(),
             always_waits: AtomicBool::new(false),
         };

@@ -26,6 +26,8 @@ pub(super) struct Queue {
     current: Option<Current>,
     /// The number of the newest segment.
     newest: u32,
+    /// The newest segment of earlier processes. This one writes no more to it, or to an older one.
+    inherited: u32,
     records: Vec<(Place, Head)>,
     /// The files that they lie in, in most cases one.
     files: Vec<(u32, Arc<File>)>,
@@ -68,6 +70,19 @@ impl Packs {
     /// Makes the next record start a new segment, if this is the current one.
     pub(super) fn stop_writing_to(&self, segment: u32) {
         self.queue().current.take_if(|current| current.end.segment == segment);
+    }
+
+    pub(super) fn inherited(&self) -> u32 {
+        self.queue().inherited
+    }
+
+    /// Continues behind `segment`, if it is newer than all known ones, which means that it was put back. While records are
+    /// unsettled it does nothing, because their segment is not finished.
+    pub(super) fn inherit(&self, segment: u32) {
+        let mut queue = self.queue();
+        if segment > queue.newest && queue.records.is_empty() && !queue.is_syncing {
+            (queue.current, queue.newest, queue.inherited) = (None, segment, segment);
+        }
     }
 
     /// Waits until the records of an outcome are durable and in the index.
@@ -148,6 +163,7 @@ impl Queue {
         Self {
             current: None,
             newest,
+            inherited: newest,
             records: Vec::new(),
             files: Vec::new(),
             outcome: Outcome::default(),

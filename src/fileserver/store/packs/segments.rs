@@ -25,7 +25,7 @@ pub(super) fn step_bytes() -> u64 {
 
 /// A segment that is so long is followed by the next one.
 pub(super) fn segment_bytes() -> u64 {
-    tuned("pack segment bytes", 32 * 1024 * 1024, 2_048..=65_536)
+    tuned("pack segment bytes", 32 * 1024 * 1024, 512..=32_768)
 }
 
 /// What the file system says about a segment.

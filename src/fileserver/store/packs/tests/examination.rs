@@ -226,3 +226,14 @@ fn an_empty_segment_is_unlinked_durably() {
     assert!(packs.remove_empty(&[1]).expect("unlinked") && !segment.exists());
     assert_eq!(disk::SYNCED.take(), [segment.parent().expect("its folder")]);
 }
+
+#[test]
+fn the_newest_segment_counts_again_when_it_is_put_back_after_the_index_was_rebuilt() {
+    let (root, _, first, second) = two_segments();
+    let (newest, aside) = (segments(&packs_in(&root)).remove(1), root.path().join("aside"));
+    fs::rename(&newest, &aside).expect("moved");
+    let packs = open_without_index(&root);
+    fs::rename(&aside, &newest).expect("moved back");
+    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
+    holds(&packs, &both(&first, &second));
+}
