@@ -19,6 +19,11 @@ pub(super) fn durable(server: &Machine, only: Option<BlobId>) -> Contents {
     contents(&server.disk.durable_copy(), only)
 }
 
+/// The segments that the pack index would expect after the loss of all unsynced changes.
+pub(super) fn indexed_segments(server: &Machine) -> Vec<u32> {
+    server.disk.durable_copy().inspect(|| fileserver::indexed_segments(Path::new(DATA_DIR)))
+}
+
 fn contents(disk: &Disk, only: Option<BlobId>) -> Contents {
     disk.inspect(|| fileserver::inspect(Path::new(DATA_DIR), only)).expect("an inspection meets no disk errors")
 }

@@ -2,7 +2,7 @@
 //! destroys it, and records name only such copies.
 
 use std::collections::BTreeSet;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use super::committed::Transition;
 use super::disks;
@@ -88,8 +88,11 @@ pub(super) fn check_min_copies(truth: &Truth, transition: &Transition) {
 }
 
 /// Checks that a segment's copies have been erased, or are durable elsewhere.
-pub(super) fn segment_unlinked(truth: &Truth, server: &Machine, unlinked: &SegmentUnlinked) {
+pub(super) fn segment_unlinked(truth: &mut Truth, server: &Machine, unlinked: &SegmentUnlinked) {
     world::count(Group::Check, "segment unlinked");
+    truth
+        .unlinkers
+        .extend(server.process().map(|process| ((server.address, unlinked.segment), Arc::downgrade(&process))));
     let mut sole = unlinked.copies.iter().map(|&(blob, copy)| CopyOn { blob, host: server.address, copy });
     let is_intact = |copy: &CopyOn| truth.ledger.condition(*copy) == Some(Condition::Intact);
     let lost = sole.find(is_intact).or_else(|| {
@@ -119,15 +122,29 @@ pub(super) fn verify_disk(truth: &Truth, server: &Machine) {
     if let Some(copy) = promised.into_iter().find(|copy| intact(&durable, copy.blob).is_none()) {
         world::fail("copy lost without a fault", format_args!("{copy} is not durable on {}", server.name));
     }
-    if truth.cluster.excuses.has_disk_faults() {
-        return;
+    if !truth.cluster.excuses.has_disk_faults() {
+        verify_removals(truth, server, &durable);
     }
+}
+
+/// Checks that a power cut would bring back nothing that was removed, and that the pack index would not miss it either.
+fn verify_removals(truth: &Truth, server: &Machine, durable: &Contents) {
     let is_running = |process: &Weak<Process>| process.upgrade().is_some_and(|process| !process.has_ended());
     let returns = |copy: &CopyOn| {
         truth.erasers.get(copy).is_some_and(is_running) && !has(&disks::current(server, Some(copy.blob)), *copy)
     };
     if let Some(copy) = durable.copies.iter().filter_map(|copy| locate(server, copy)).find(returns) {
         world::fail("erasure is not durable", format_args!("{copy} would return after a power cut of {}", server.name));
+    }
+    let numbers: BTreeSet<u32> = durable.segments.iter().map(|segment| segment.number).collect();
+    let is_unlinked = |number: &&u32| truth.unlinkers.get(&(server.address, **number)).is_some_and(is_running);
+    if let Some(number) = numbers.iter().find(is_unlinked) {
+        let message = format!("segment {number} would return after a power cut of {}", server.name);
+        world::fail("erasure is not durable", message);
+    }
+    if let Some(number) = disks::indexed_segments(server).into_iter().find(|number| !numbers.contains(number)) {
+        let message = format!("{} would miss segment {number} after a power cut", server.name);
+        world::fail("loss reported without a fault", message);
     }
 }
 

@@ -53,11 +53,14 @@ pub(crate) const EXPECTED: &[&str] = &[
     "disk keeps its copies",
     "copies survive a restart",
     "min_copies",
+    "drained report",
+    "totals",
     "healthy report",
     "inventory notices a missing copy",
     "settled",
     "settled without garbage",
     "settled and healthy",
+    "backup restored",
 ];
 
 /// The checks of the run on this thread. They end when this is dropped.

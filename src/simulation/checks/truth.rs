@@ -31,6 +31,8 @@ pub(super) struct Truth {
     pub tainted: BTreeSet<IpAddr>,
     /// The process that has erased each copy. Unless it has ended, the erasure is durable.
     pub erasers: BTreeMap<CopyOn, Weak<Process>>,
+    /// The same for segments, by machine and number.
+    pub unlinkers: BTreeMap<(IpAddr, u32), Weak<Process>>,
     /// The entry that each node has applied last.
     pub applied: BTreeMap<IpAddr, u64>,
     /// The copies that a fault has removed, until an inventory has finished without them.
@@ -99,6 +101,7 @@ impl Truth {
             uncompared: BTreeSet::new(),
             tainted: BTreeSet::new(),
             erasers: BTreeMap::new(),
+            unlinkers: BTreeMap::new(),
             applied: BTreeMap::new(),
             vanished: BTreeMap::new(),
         }
