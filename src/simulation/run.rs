@@ -18,7 +18,7 @@ pub(crate) async fn run(scenario: Scenario, mut random: Rng) {
     if let Err(error) = cluster.set_up().await {
         return world::fail("setup", format_args!("{error:#}"));
     }
-    let workload = match Workload::set_up(&cluster, &checks, random.fork()).await {
+    let workload = match Workload::set_up(&cluster, random.fork()).await {
         Ok(workload) => workload,
         Err(error) => return world::fail("setup", format_args!("{error:#}")),
     };

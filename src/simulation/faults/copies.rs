@@ -58,8 +58,9 @@ impl Faults {
         let member = Member::from(&server);
         let off = if random.u32(..4) == 0 { Some(self.switch_off(&member, random).await?) } else { None };
         let copies = checks::copies_on(&server.machine);
-        // A running server would go on acknowledging writes to its newest segment, and no copy may exist elsewhere.
-        let newest = segments(&server).pop().filter(|_| off.is_none());
+        let is_cut = random.u32(..3) == 0;
+        // A running server notices that its newest segment was unlinked, but would append to one that was cut short.
+        let newest = segments(&server).pop().filter(|_| is_cut && off.is_none());
         let wants_segment =
             random.u32(..4) > 0 && copies.iter().any(|copy| copy.is_packed && Some(&copy.path) != newest.as_ref());
         let fits = |copy: &&CopyOnDisk| copy.is_packed == wants_segment && Some(&copy.path) != newest.as_ref();
@@ -67,7 +68,6 @@ impl Faults {
         let paths = [chosen.path.clone()];
         checks::may_destroy(&server.machine, Some(&blobs_in(&copies, &paths))).then_some(())?;
         self.begin_damage(Kind::VanishedFile.name(), &server, &paths);
-        let is_cut = random.u32(..3) == 0;
         let removed = server.machine.disk.inspect(|| match is_cut {
             true => fs::File::options().write(true).open(&chosen.path)?.set_len(random.u64(0..=chosen.range.end)),
             false => fs::remove_file(&chosen.path),

@@ -160,6 +160,10 @@ impl<'a> Operator<'a> {
         let fraction = if scenario.has_faults { one_of(random, [0.0, 0.1, 0.2, 0.2, 0.5]) } else { 0.0 };
         let fraction = if scenario.size == Size::Tiny { fraction / 3.0 } else { fraction };
         tasks.retain(|_| random.f64() < fraction);
+        if scenario.has_faults && scenario.disaster.is_none() && random.u32(..12) == 0 {
+            // It leads to joint memberships and snapshot transfers, at which faults are aimed.
+            tasks.push(AddNode);
+        }
         if scenario.disaster == Some(Disaster::DirectoryRollback) {
             // Copies that move are the ones that the older index would take for orphans.
             tasks.extend([CancelDrain; 2]);

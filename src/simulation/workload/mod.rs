@@ -41,7 +41,6 @@ use self::actor::{Actor, Stage};
 use self::ledger::TreeLedger;
 use self::mix::Mix;
 use self::request::Request;
-use crate::checks::Checks;
 use crate::cluster::{Cluster, PASSWORD};
 use crate::history::operation::{BASE, User};
 use crate::history::{Rules, Verdict};
@@ -87,7 +86,7 @@ pub(crate) struct Workload {
 
 impl Workload {
     /// Creates the users and their base folders.
-    pub(crate) async fn set_up(cluster: &Arc<Cluster>, _: &Checks, mut random: Rng) -> anyhow::Result<Self> {
+    pub(crate) async fn set_up(cluster: &Arc<Cluster>, mut random: Rng) -> anyhow::Result<Self> {
         let mix = Mix::choose(&mut random, &cluster.scenario);
         note!("workload", "{mix:?}");
         let clients = (0..cluster.scenario.clients).map(|it| cluster.new_client(format!("client-{it}"))).collect();
