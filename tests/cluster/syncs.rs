@@ -1,4 +1,4 @@
-//! A file server syncs a copy before the write is acknowledged, as seen in its system calls.
+//! Servers sync data before they rely on it, as seen in their system calls.
 
 use std::path::Path;
 use std::time::Duration;
@@ -52,4 +52,18 @@ async fn a_pack_is_synced_before_the_write_is_acknowledged() {
     let write = calls.iter().rposition(is_record).unwrap_or_else(|| panic!("no record was written: {calls:#?}"));
     let segment = Path::new(calls[write].split(['<', '>']).nth(1).expect("the path of the descriptor"));
     assert!(is_synced(&calls[write..], segment), "the pack was not synced after the write: {calls:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_name_of_a_new_state_database_is_synced() {
+    if !Trace::is_available() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&Setup::new(1, 1));
+    let trace = Trace::with_delay(&mut cluster.nodes[0], "fsync", Duration::from_millis(1));
+    cluster.open().await;
+    let calls = trace.completed();
+    let syncs = |call: &String, folder: &str| call.starts_with('f') && call.contains(&format!("/{folder}>)"));
+    let created = calls.iter().position(|call| syncs(call, "state/1")).unwrap_or_else(|| panic!("{calls:#?}"));
+    assert!(calls[created..].iter().any(|call| syncs(call, "state")), "its parent was not synced: {calls:#?}");
 }
