@@ -60,6 +60,13 @@ pub struct Stored {
     pub copy_id: CopyId,
 }
 
+/// Event: a receipt is about to be sent for a copy that was found in place. Its bytes may be damaged, but it is durable.
+#[derive(Clone, Copy, Debug)]
+pub struct Confirmed {
+    pub blob_id: BlobId,
+    pub copy_id: CopyId,
+}
+
 /// Event: the store gives up a copy that it holds. If the disk or the power fails next, the copy may still be there.
 #[derive(Clone, Copy, Debug)]
 pub struct Erased {

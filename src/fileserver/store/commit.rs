@@ -10,7 +10,7 @@ use super::packs::Outcome;
 use super::sum::file_row;
 use super::trailer::CopyRecord;
 use super::{Shard, Store, StoreError, disk};
-use crate::hooks::{self, Erased, RarePath};
+use crate::hooks::{self, Confirmed, Erased, RarePath};
 use ringmaster_platform::fs;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::simulation::observe;
@@ -156,7 +156,9 @@ impl Store {
     /// `Missing`, `Damaged` or `Io`.
     pub(crate) fn confirm(&self, blob_id: BlobId) -> Result<CopyRecord, StoreError> {
         let record = self.head(blob_id)?;
-        self.sync_name(blob_id).map(|()| record)
+        self.sync_name(blob_id)?;
+        observe(|| Confirmed { blob_id, copy_id: record.copy_id });
+        Ok(record)
     }
 
     /// Makes the name of a copy durable that was found in its place: a process that was killed may have put it there, and not
