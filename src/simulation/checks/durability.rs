@@ -11,7 +11,9 @@ use super::truth::{Truth, Vanished};
 use crate::machine::{Machine, Process};
 use crate::world::{self, Group};
 use ringmaster_domain::BlobId;
-use ringmaster_fileserver::simulation::{Contents, CopyOnDisk, LossReported, SegmentUnlinked, Stored};
+use ringmaster_fileserver::simulation::{
+    Confirmed, Contents, CopyOnDisk, InventoryRound, LossReported, SegmentUnlinked, Stored,
+};
 
 /// One in this many receipts is compared with the disk.
 const CHECKED_RECEIPTS: u32 = 3;
@@ -46,6 +48,35 @@ pub(super) fn stored(truth: &mut Truth, server: &Machine, stored: &Stored) {
         }
     }
     truth.ledger.set(copy, Condition::Intact);
+}
+
+/// Checks a receipt for a copy that was there before. A process that was killed may have stored it without a sync.
+pub(super) fn confirmed(truth: &Truth, server: &Machine, confirmed: &Confirmed) {
+    let copy = CopyOn { blob: confirmed.blob_id, host: server.address, copy: confirmed.copy_id };
+    if truth.cluster.excuses.has_disk_faults() || truth.ledger.condition(copy) == Some(Condition::Intact) {
+        return;
+    }
+    world::count(Group::Check, "receipt is durable");
+    if has(&disks::current(server, Some(copy.blob)), copy) && !has(&disks::durable(server, Some(copy.blob)), copy) {
+        world::fail("receipt is not durable", format_args!("{} confirms {copy}", server.name));
+    }
+}
+
+/// Checks that a restarted server has synced the packed copies that it inherited, because its index takes them for durable.
+pub(super) fn inventory(truth: &mut Truth, server: &Machine, round: InventoryRound) {
+    let Some(process) = server.process().filter(|_| matches!(round, InventoryRound::Finished)) else { return };
+    let process = Arc::downgrade(&process);
+    let previous = truth.inventoried.insert(server.address, Weak::clone(&process));
+    if previous.is_none_or(|previous| previous.ptr_eq(&process)) || truth.cluster.excuses.has_disk_faults() {
+        return;
+    }
+    world::count(Group::Check, "inherited copies are durable");
+    let (current, durable) = (disks::current(server, None), disks::durable(server, None));
+    let packed = current.copies.iter().filter(|copy| copy.is_packed && copy.is_intact);
+    let is_unsynced = |copy: &CopyOn| truth.ledger.condition(*copy) != Some(Condition::Erased) && !has(&durable, *copy);
+    if let Some(copy) = packed.filter_map(|copy| locate(server, copy)).find(is_unsynced) {
+        world::fail("reported copy is not durable", format_args!("{} reports {copy}", server.name));
+    }
 }
 
 /// Checks a copy that the committed state has begun to name.

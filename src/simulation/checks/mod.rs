@@ -38,7 +38,9 @@ use crate::machine::{self, Machine};
 use crate::world;
 use ringmaster_consensus::simulation::{Applied, LogPromise};
 use ringmaster_domain::{BlobId, ReadStore};
-use ringmaster_fileserver::simulation::{CopyOnDisk, Erased, InventoryRound, LossReported, SegmentUnlinked, Stored};
+use ringmaster_fileserver::simulation::{
+    Confirmed, CopyOnDisk, Erased, InventoryRound, LossReported, SegmentUnlinked, Stored,
+};
 
 /// The counters of the checks that a long run must reach.
 pub(crate) const EXPECTED: &[&str] = &[
@@ -52,6 +54,7 @@ pub(crate) const EXPECTED: &[&str] = &[
     "receipt is durable",
     "disk keeps its copies",
     "copies survive a restart",
+    "inherited copies are durable",
     "min_copies",
     "drained report",
     "totals",
@@ -116,6 +119,8 @@ pub(crate) fn observe(event: &dyn Any) {
             replicas::check_promise(truth, &machine, promise);
         } else if let Some(stored) = event.downcast_ref::<Stored>() {
             durability::stored(truth, &machine, stored);
+        } else if let Some(confirmed) = event.downcast_ref::<Confirmed>() {
+            durability::confirmed(truth, &machine, confirmed);
         } else if let Some(erased) = event.downcast_ref::<Erased>() {
             erasures::erased(truth, &machine, erased);
         } else if let Some(unlinked) = event.downcast_ref::<SegmentUnlinked>() {
@@ -124,6 +129,7 @@ pub(crate) fn observe(event: &dyn Any) {
             durability::loss_reported(truth, &machine, loss);
         } else if let Some(round) = event.downcast_ref::<InventoryRound>() {
             health::inventory(truth, &machine, *round);
+            durability::inventory(truth, &machine, *round);
         }
     });
 }

@@ -33,6 +33,8 @@ pub(super) struct Truth {
     pub erasers: BTreeMap<CopyOn, Weak<Process>>,
     /// The same for segments, by machine and number.
     pub unlinkers: BTreeMap<(IpAddr, u32), Weak<Process>>,
+    /// The process on each machine whose first inventory has been checked.
+    pub inventoried: BTreeMap<IpAddr, Weak<Process>>,
     /// The entry that each node has applied last.
     pub applied: BTreeMap<IpAddr, u64>,
     /// The copies that a fault has removed, until an inventory has finished without them.
@@ -102,6 +104,7 @@ impl Truth {
             tainted: BTreeSet::new(),
             erasers: BTreeMap::new(),
             unlinkers: BTreeMap::new(),
+            inventoried: BTreeMap::new(),
             applied: BTreeMap::new(),
             vanished: BTreeMap::new(),
         }
