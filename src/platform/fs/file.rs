@@ -155,13 +155,6 @@ impl File {
         }
     }
 
-    pub fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        match &self.0 {
-            Handle::Real(file) => file.read_at(buffer, offset),
-            Handle::Simulated(open) => open.file.read_at(buffer, offset),
-        }
-    }
-
     pub fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         match &self.0 {
             Handle::Real(file) => file.read_exact_at(buffer, offset),

@@ -1,8 +1,7 @@
 //! The attributes of a file, whether it is real or simulated.
 
-use std::io;
 use std::os::unix::fs::MetadataExt as _;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use crate::local::Kind;
 
@@ -21,7 +20,6 @@ pub struct Metadata {
     owner: Option<(u32, u32)>,
     /// Seconds and nanoseconds since 1970.
     modified: (i64, i64),
-    changed: (i64, i64),
 }
 
 impl From<std::fs::Metadata> for Metadata {
@@ -34,7 +32,6 @@ impl From<std::fs::Metadata> for Metadata {
             dev: found.dev(),
             owner: Some((found.uid(), found.gid())),
             modified: (found.mtime(), found.mtime_nsec()),
-            changed: (found.ctime(), found.ctime_nsec()),
         }
     }
 }
@@ -44,7 +41,7 @@ impl Metadata {
     pub fn simulated(kind: Kind, ino: u64, len: u64, allocated_bytes: u64, modified: Duration) -> Self {
         let modified = (modified.as_secs().cast_signed(), i64::from(modified.subsec_nanos()));
         let blocks = allocated_bytes.div_ceil(BLOCK_BYTES);
-        Self { kind, len, blocks, ino, dev: 1, owner: None, modified, changed: modified }
+        Self { kind, len, blocks, ino, dev: 1, owner: None, modified }
     }
 
     pub fn is_file(&self) -> bool {
@@ -91,23 +88,5 @@ impl Metadata {
 
     pub fn mtime_nsec(&self) -> i64 {
         self.modified.1
-    }
-
-    pub fn ctime(&self) -> i64 {
-        self.changed.0
-    }
-
-    pub fn ctime_nsec(&self) -> i64 {
-        self.changed.1
-    }
-
-    pub fn modified(&self) -> io::Result<SystemTime> {
-        let (seconds, nanoseconds) = self.modified;
-        let distance = Duration::from_secs(seconds.unsigned_abs());
-        let epoch = SystemTime::UNIX_EPOCH;
-        let second = if seconds < 0 { epoch.checked_sub(distance) } else { epoch.checked_add(distance) };
-        second
-            .and_then(|second| second.checked_add(Duration::from_nanos(nanoseconds.unsigned_abs())))
-            .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the modification time is out of range"))
     }
 }

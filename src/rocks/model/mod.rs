@@ -94,11 +94,6 @@ impl Database {
         Ok(())
     }
 
-    /// Whether a write or sync has failed since the database was opened.
-    pub fn has_failed(&self) -> bool {
-        self.state().writer.as_ref().is_some_and(|writer| writer.failure.is_some())
-    }
-
     /// Copies the database to `dir`, which must not exist. As in RocksDB, both are durable afterwards, but the name of `dir` is
     /// not synced.
     pub fn checkpoint(&self, dir: impl AsRef<Path>) -> io::Result<()> {

@@ -40,10 +40,6 @@ impl Batch {
         self.push(Action::DeleteRange, table, start.as_ref(), end.as_ref());
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     fn push(&mut self, action: Action, table: &str, key: &[u8], operand: &[u8]) {
         let mut all = Bytes::from([table.as_bytes(), key, operand].concat());
         self.0.push(Change { action, table: all.split_to(table.len()), key: all.split_to(key.len()), operand: all });

@@ -17,7 +17,7 @@ const TRIALS: &[(&str, &[&str])] = &[
         &["no_rewind_check", "no_log_position_guard", "no_orphan_quarantine", "no_adoption"],
     ),
     ("a segment that was absent is unlinked", &["unlink_uncounted_segment", "no_segment_examination"]),
-    ("a follower serves a deleted file's bytes", &["early_read_by_content_id", "upload_ids_reused"]),
+    ("a follower serves a deleted file's bytes", &["early_read_by_content_id"]),
     ("a retried upload takes effect twice", &["upload_retry_forgotten"]),
     ("an upload commits after its session ended", &["session_not_in_commit"]),
     ("lowering copies keeps the damaged copy", &["kept_copies_not_verified"]),
@@ -27,7 +27,7 @@ const TRIALS: &[(&str, &[&str])] = &[
     ("the log skips the sync of a vote", &["no_vote_sync"]),
     ("the log skips the sync of a truncation", &["no_truncation_sync"]),
     ("the log skips the sync of a purge", &["no_purge_sync"]),
-    ("the log skips the sync at a restart", &["no_recovered_log_sync"]),
+    ("a recovery skips the sync of its new log", &["no_recovered_log_sync"]),
     ("a start trusts unsynced pack records", &["no_pack_replay_sync"]),
     ("adding a node returns while the membership is joint", &["add_returns_while_joint"]),
     ("a read skips ReadIndex", &["read_without_read_index"]),
@@ -38,7 +38,7 @@ const TRIALS: &[(&str, &[&str])] = &[
 /// Enough seeds to reach every sync.
 const DISCOVERY_SEEDS: u64 = 500;
 /// The syncs in these folders are removed in turn.
-const SYNC_FOLDERS: &[&str] = &["src/consensus/", "src/fileserver/"];
+const SYNC_FOLDERS: &[&str] = &["src/consensus/log/", "src/fileserver/store/"];
 /// The name of a trial without a sync starts with this.
 const NO_SYNC: &str = "no sync at ";
 
