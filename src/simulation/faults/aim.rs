@@ -48,8 +48,9 @@ pub(crate) fn reached(path: &'static str) {
             let fraction = if CRITICAL.iter().any(|critical| critical.name() == path) { 0.8 } else { 0.15 };
             if random.f64() < fraction { random.u32(1..=2) } else { 0 }
         });
+        // The first to reach a joint membership is the leader.
         if *budget > 0
-            && random.u32(..3) > 0
+            && (path == RarePath::JointMembership.name() || random.u32(..3) > 0)
             && let Some(machine) = machine::executing()
         {
             *budget -= 1;

@@ -38,6 +38,7 @@ use crate::machine::{Latency, Machine, lock};
 use crate::network::Conditions;
 use crate::scenario::one_of;
 use crate::world::{self, Group, millis};
+use ringmaster_consensus::simulation::RarePath;
 
 pub(crate) struct Faults {
     pub supervisor: Supervisor,
@@ -96,6 +97,9 @@ impl Faults {
             sightings.close();
         }
         let mut active = FuturesUnordered::new();
+        if !mix.is_empty() && self.cluster.scenario.disaster.is_none() && random.u32(..8) == 0 {
+            active.push(self.kill_in_first_writes(random.fork()).boxed_local());
+        }
         if is_unreliable {
             active.push(self.degrade_network(self.cluster.scenario.duration, random.fork()).boxed_local());
         }
@@ -170,16 +174,19 @@ impl Faults {
         let _active = self.calm.try_read().ok()?;
         let random = &mut random;
         let target = self.cluster.members().into_iter().find(|member| member.machine().address == machine.address)?;
-        if random.bool() {
-            sleep(millis(random, 0..=5)).await;
+        // After a millisecond the followers have a joint membership, but it is not committed: the next leader inherits it.
+        let is_joint = path == RarePath::JointMembership.name() && random.u32(..4) > 0;
+        if is_joint || random.bool() {
+            sleep(millis(random, if is_joint { 1..=1 } else { 0..=5 })).await;
         }
         self.begin(mix::Special::Aimed.name(), format_args!("{} after \"{path}\"", machine.name));
-        match random.u32(..10) {
+        match random.u32(if is_joint { 8..11 } else { 0..11 }) {
             0..3 => self.interrupt(Kind::PowerCut, &target, random).await,
             3..5 => self.interrupt_work(Kind::PowerCutInWork, &target, random).await,
             5..7 => self.black_out(Kind::PowerCutOfAll, random).await,
             7 => self.interrupt_work(Kind::KillInWork, &target, random).await,
             8 => self.pause(&target, random).await,
+            9 => self.interrupt(Kind::Kill, &target, random).await,
             _ => self.isolate(&target, random).await,
         }
     }

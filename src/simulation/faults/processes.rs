@@ -131,6 +131,24 @@ impl Faults {
         Some(())
     }
 
+    /// Kills a file server within its first writes, which create its folders and segments, and restarts it while its callers
+    /// still wait. The new process then finds files that nobody has synced.
+    pub(super) async fn kill_in_first_writes(&self, mut random: Rng) -> Option<()> {
+        let _active = self.calm.try_read().ok()?;
+        let member = Member::Server(random.choice(self.cluster.servers())?);
+        let (machine, process) = (Arc::clone(member.machine()), member.machine().process()?);
+        self.cluster.excuses.begin_faults();
+        member.machine().disk.interrupt_after(random.u64(0..12), Box::new(move || machine.kill()));
+        let has_ended = self.stop.run_until_cancelled(process.ended()).await;
+        member.machine().disk.cancel_power_cut();
+        has_ended?;
+        self.begin(Kind::KillInWork.name(), &member.machine().name);
+        let hold = self.supervisor.hold(&member);
+        self.wait(millis(&mut random, 0..=50)).await;
+        self.restart(&member, hold);
+        Some(())
+    }
+
     /// Cuts the power of several machines at the same instant. They return one by one.
     pub(super) async fn black_out(&self, kind: Kind, random: &mut Rng) -> Option<()> {
         let mut members = self.cluster.members();
