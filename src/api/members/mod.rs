@@ -4,20 +4,21 @@
 //! it parses and answers as they do, with the same documents for errors, the same ids and the same deadlines as `http`; what is
 //! done about a call is `directory::members`'s.
 
+mod body;
 mod callers;
 mod restore;
 
-use axum::extract::{Request, State};
+use axum::extract::{FromRequest, Request, State};
 use axum::http::HeaderValue;
 use axum::response::Response;
 use axum::{Json as Body, Router, middleware};
-use std::time::Duration;
 
 use super::http::nodes;
 use super::http::request::{Json, StrangersJson};
 use super::http::route::{Route, router_of};
 use crate::error::HttpResult;
 use crate::http::layers::Callers;
+use crate::http::state::ApiState;
 use callers::{LockService, Operator};
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::membership::{self, FileServer};
@@ -26,14 +27,11 @@ use ringmaster_directory::service::accounts;
 use ringmaster_directory::service::shedding::Class;
 use ringmaster_protocol::accounts::AdminReset;
 use ringmaster_protocol::admin::{AddMember, Members};
-use ringmaster_protocol::api::{AccessAnswer, AccessRequest, Account};
+use ringmaster_protocol::api::{AccessAnswer, AccessRequest, Account, MAX_JSON_BYTES};
 use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
 use ringmaster_protocol::join::{JoinAnswer, JoinRequest, MAX_JOIN_BYTES};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
-
-/// How long the body of a machine that joins may take: it is a stranger.
-const JOIN_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Described in `docs/openapi.json` and `docs/use/http-api.md`, as the users' calls are.
 fn routes() -> Vec<Route> {
@@ -78,17 +76,20 @@ async fn join(State(node): State<App>, request: Request) -> HttpResult<Body<Join
             ApiError::new(Code::Overloaded, "too many machines are joining at once: try again in a moment").into()
         );
     };
-    let body = axum::body::to_bytes(request.into_body(), MAX_JOIN_BYTES);
-    let body = tokio::time::timeout(JOIN_DEADLINE, body).await;
-    let body = body.ok().and_then(Result::ok).ok_or_else(|| {
-        ApiError::invalid(format!("send at most {MAX_JOIN_BYTES} bytes, within {} s", JOIN_DEADLINE.as_secs()))
-    })?;
+    let body = body::read(request.into_body(), MAX_JOIN_BYTES).await?;
     let asked: JoinRequest = serde_json::from_slice(&body)
         .map_err(|error| ApiError::invalid(format!("the body is not valid JSON for this endpoint: {error}")))?;
     Ok(Body(membership::join(&node, asked).await?))
 }
 
-async fn register(server: FileServer, Json(asked): Json<RegisterRequest>) -> HttpResult<Body<RegisterAnswer>> {
+async fn register(
+    State(state): State<ApiState>,
+    server: FileServer,
+    request: Request,
+) -> HttpResult<Body<RegisterAnswer>> {
+    let (parts, body) = request.into_parts();
+    let request = Request::from_parts(parts, body::read(body, MAX_JSON_BYTES).await?.into());
+    let Json(asked) = Json::<RegisterRequest>::from_request(request, &state).await?;
     Ok(Body(server.register(asked).await?))
 }
 
