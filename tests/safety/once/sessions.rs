@@ -1,4 +1,4 @@
-//! Writes whose session ends while their bytes are arriving.
+//! Writes whose session ends, or whose file is locked, while their bytes are arriving.
 
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
@@ -62,4 +62,33 @@ async fn no_write_commits_after_its_session_has_ended() {
     let whole = [&small[..], b".."].concat();
     assert_eq!(send(patch(admin).body(whole.clone())).await.status(), 204);
     assert_eq!(cluster.read(admin, 0, "/f").await, Ok(whole));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refusal_after_the_first_extent_is_recorded_under_the_key() {
+    let cluster = Cluster::set_up(Setup::new(1, 2).without_packs()).await;
+    let admin = &cluster.admin;
+    set_policy(&cluster, json!({"extent_bytes": EXTENT})).await;
+    assert_eq!(cluster.insist_put(admin, 0, "/write?path=/f", b"before").await.0, 201);
+    let update = || request(&cluster, admin, Method::PUT, "/update?path=/f").header("Idempotency-Key", "key");
+    let bytes = noise(1, EXTENT + 2);
+
+    let (mut writer, body) = tokio::io::duplex(1 << 16);
+    let sending = send(update().body(reqwest::Body::wrap_stream(tokio_util::io::ReaderStream::new(body))));
+    let locking = async {
+        let (first, rest) = bytes.split_at(1 << 20);
+        writer.write_all(first).await.expect("it is sent");
+        let arriving = async || cluster.servers.iter().any(|server| !files_below(&server.data.join("tmp")).is_empty());
+        until("bytes are arriving at a file server", arriving).await;
+        let lock = cluster.post(admin, 0, "/lock", &json!({"path": "/f"})).await.1;
+        writer.write_all(rest).await.expect("it is sent");
+        drop(writer);
+        lock
+    };
+    let (refused, lock) = tokio::join!(sending, locking);
+    assert_eq!(refused.status(), 423);
+
+    assert_eq!(cluster.post(admin, 0, "/unlock", &json!({"lock_token": lock["lock_token"]})).await.0, 204);
+    assert_eq!(send(update().body("other")).await.status(), 423);
+    assert_eq!(cluster.read(admin, 0, "/f").await, Ok(b"before".to_vec()));
 }

@@ -10,6 +10,7 @@
 //! begins those is not judged by that name, and a node that lags knows neither of the refusal nor of what an earlier attempt did.
 
 use std::fmt::Display;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures_util::Stream;
@@ -155,8 +156,7 @@ impl Caller {
                 Err(rejection) => return Err(rejection.into()),
             }
         }
-        let detail = "the file kept changing during the request, and nothing was stored: try again";
-        Err(ApiError::new(Code::NoFileServer, detail))
+        Err(kept_changing())
     }
 
     /// Has the refusal of a named operation applied and remembered, so that no other attempt of it takes effect later.
@@ -188,6 +188,15 @@ impl Caller {
             Ok(_) => None,
         })
     }
+}
+
+fn kept_changing() -> ApiError {
+    ApiError::new(Code::NoFileServer, "the file kept changing during the request, and nothing was stored: try again")
+}
+
+/// Whether the state of the target refuses the change, as opposed to its body or the file servers.
+const fn is_about_target(error: &ApiError) -> bool {
+    matches!(error.code, Code::NotFound | Code::Forbidden | Code::AlreadyExists | Code::VersionConflict | Code::Locked)
 }
 
 impl Target {
@@ -264,7 +273,9 @@ impl Admitted<'_> {
             content_type: described.media_type.clone(),
             digest,
         };
+        let has_operation = AtomicBool::new(false);
         let named = |size: u64, sha256: &Sha256| {
+            has_operation.store(true, Ordering::Relaxed);
             let asked = target.asked(user, &Summary { size, sha256: *sha256 }, &described);
             let mut operation = name.operation(node, user, &asked);
             operation.until = operation.until.filter(|_| size <= QUICKLY_COPIED);
@@ -280,6 +291,14 @@ impl Admitted<'_> {
                     Some(done) => caller.answer_again(user, done, target.command(user, &NO_BYTES, &described)).await,
                     None => Err(error),
                 }
+            }
+            // The entry that begins a write of several extents has no operation, so its refusal is not recorded under the key.
+            Err(error)
+                if caller.change_name().is_some()
+                    && !has_operation.load(Ordering::Relaxed)
+                    && is_about_target(&error) =>
+            {
+                Err(caller.refuse_for_good(&target, actor, &name).await?.map_or_else(kept_changing, ApiError::from))
             }
             Err(error) if error.code == Code::TooLarge && room < max_bytes => Err(over_quota(room)),
             stored => entry(stored?),
