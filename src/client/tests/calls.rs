@@ -89,9 +89,11 @@ async fn too_many_requests_are_sent_again() {
     directory(&[&busy.url]).mkdir(&mkdir()).await.expect("made");
     let seen = busy.seen();
     assert_eq!((seen.len(), seen[0].key() == seen[1].key()), (2, true));
-    // Where it stays so, the last word is what was said.
+    // With no time for another attempt, the refusal is the result. A short deadline could instead interrupt an attempt.
     let busy = Node::start(|_, _| Play::problem(Code::TooManyRequests)).await;
-    let error = impatient(&[&busy.url]).mkdir(&mkdir()).await.expect_err("refused");
+    let hour = Duration::from_secs(3600);
+    let limits = Limits { min_backoff: hour, max_backoff: hour, ..Limits::default() };
+    let error = with_limits(&[&busy.url], limits).mkdir(&mkdir()).await.expect_err("refused");
     assert_eq!(error.code(), Some(Code::TooManyRequests), "{error:?}");
 }
 
