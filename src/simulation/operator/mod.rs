@@ -154,7 +154,7 @@ impl<'a> Operator<'a> {
         // No procedure reconciles a rewound index with members that have joined or left since.
         if !scenario.rewinds() {
             tasks.extend([AddServer, AddNode, RemoveNode]);
-            // A node that has lost rows may wrongly report a server as drained.
+            // Until the disagreement is detected, a node that has lost rows may report a server as drained.
             tasks.extend((scenario.disaster != Some(Disaster::Divergence)).then_some(RemoveServer));
         }
         let fraction = if scenario.has_faults { one_of(random, [0.0, 0.1, 0.2, 0.2, 0.5]) } else { 0.0 };

@@ -154,3 +154,18 @@ async fn two_nodes_that_disagree_keep_their_states_until_the_operator_decides() 
     expect_agreement(&cluster).await;
     until("the disagreement is over", async || cluster.metric(0, "ringmaster_replicas_disagree").await == 0).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_whose_state_is_disputed_releases_no_file_server() {
+    let (mut cluster, _) = with_files(Setup::new(2, 3)).await;
+    let first = serde_json::json!({"server_id": 1});
+    let is_drained = async |cluster: &Cluster| cluster.get(1, "/ring").await.1["servers"][0]["drained"] == true;
+    assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/drain", &first).await.0, 200);
+    until("the server is drained", async || is_drained(&cluster).await).await;
+    lose_a_row(&mut cluster, 1).await;
+    check(&cluster, 0).await;
+    until("the node knows of the disagreement", async || cluster.metric(1, "ringmaster_replicas_disagree").await == 1)
+        .await;
+    assert!(!is_drained(&cluster).await);
+    assert_eq!(cluster.post(&cluster.admin, 1, "/admin/remove", &first).await.0, 409);
+}

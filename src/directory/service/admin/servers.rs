@@ -86,6 +86,12 @@ impl Caller {
     /// When the caller is no admin, or something is: then with what holds that up.
     pub async fn remove_server(&self, server_id: ServerId) -> ApiResult<()> {
         let node = self.node();
+        if !node.handle().is_witness() {
+            self.admin().await?;
+            let detail = "this node's state has not been confirmed by the other nodes, so the file server may still hold \
+                copies: run `ringmaster cluster check`, then try again";
+            return Err(ApiError::new(Code::NotEmpty, detail));
+        }
         if let Err(error) = self.change_as_admin(|_| command::RemoveServer { server_id }.into()).await {
             let ring = node.handle().read_local(|store| query::ring(store)).await?;
             let server = ring.servers.iter().find(|server| server.server_id == server_id);

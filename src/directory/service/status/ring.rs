@@ -62,7 +62,8 @@ impl Node {
             awaited_ms: awaited,
             stale: server.stale,
             leaving: server.leaving,
-            drained: server.is_drained(),
+            // An operator wipes the disk on this word, so it needs the same trust as an erasure.
+            drained: server.is_drained() && self.handle().is_witness(),
             moving: if server.state == rows::ServerState::Up || waits { 0 } else { server.named() },
             held_up: self.emptying_held_up(ring, server),
             checking: self.servers.last(server.server_id).and_then(|heartbeat| {
