@@ -210,7 +210,10 @@ impl Actor {
     fn advance(&mut self, upload: &mut Upload, request: &Request, response: &Response) -> Step {
         if let Some(seen) = tagged(upload.target.path, upload.content, response) {
             let Some(since) = upload.in_doubt.take() else {
-                self.fail("upload state", request, "it is committed, although no request can have committed it");
+                // A node that has lost rows may refuse a commit that the others apply.
+                if self.stage.cluster.excuses.divergence().is_none() {
+                    self.fail("upload state", request, "it is committed, although no request can have committed it");
+                }
                 return Step::Stop;
             };
             let outcome = Outcome::Success(Reply::Item(seen));
