@@ -5,15 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Time and randomness.
-pub trait Clock: Send + Sync + 'static {
-    /// Time since some fixed moment of this process; never runs backwards and no one sets it.
-    fn monotonic(&self) -> Duration;
-    /// Milliseconds since the Unix epoch by the machine's wall clock, which may jump.
-    fn wall_ms(&self) -> u64;
-    /// Fills `bytes` with randomness fit for keys.
-    fn fill_random(&self, bytes: &mut [u8]);
-}
+pub use crate::host::Clock;
 
 /// By how many milliseconds a machine's clock may be off before it is said. Eyeballed: without NTP a clock gets there in
 /// weeks.

@@ -4,11 +4,10 @@
 //! the simulator can replace it. Start with [`host`].
 
 pub mod clock;
-pub mod fs;
 pub mod hashing;
 pub mod host;
 pub mod local;
-pub mod network;
 pub mod shell;
-pub mod task;
 pub mod text;
+
+pub use host::{fs, network, task};

@@ -55,7 +55,8 @@ fn a_seed_gives_the_same_trace_in_another_process_and_under_load() {
 
 #[test]
 fn a_failure_names_a_seed_that_replays_it() {
-    let (code, text) = simulate(&["--from=1", "--seeds=8", "--size=small", "--bug=no_blob_sync", "--bug=no_append_sync"]);
+    let (code, text) =
+        simulate(&["--from=1", "--seeds=8", "--size=small", "--bug=no_blob_sync", "--bug=no_append_sync"]);
     assert_eq!(code, 1, "{text}");
     let line = text.lines().find(|line| line.contains("replay the shortest")).expect(&text);
     let (check, command) = (line.split('"').nth(1).unwrap(), line.split_once("scripts/simulate ").unwrap().1);

@@ -11,7 +11,7 @@ use http::{Request, Response};
 use http_body_util::combinators::UnsyncBoxBody;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::task::BoxedTask;
+use super::task::BoxedTask;
 
 /// A streamed body. An error means that the connection broke.
 pub type Body = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;

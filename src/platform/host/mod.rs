@@ -1,7 +1,11 @@
-//! The simulated process in which the calling code runs, if there is one.
+//! What a server runs on: the operating system, or a simulated process.
 //!
-//! [`task`](crate::task), [`fs`](crate::fs), [`network`](crate::network) and [`clock`](crate::clock) ask [`current`] and
-//! otherwise use the operating system. In a release build `current` is constantly `None`.
+//! [`task`], [`fs`] and the clock ask [`current`] for a simulated process, and otherwise use the operating system. In a
+//! release build `current` is constantly `None`.
+
+pub mod fs;
+pub mod network;
+pub mod task;
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -10,10 +14,19 @@ use std::time::Duration;
 
 use tokio::task::{AbortHandle, Id};
 
-use crate::clock::Clock;
-use crate::fs::Disk;
-use crate::network::Network;
+use self::fs::Disk;
+use self::network::Network;
 use ringmaster_types::simulation::IS_POSSIBLE;
+
+/// Time and randomness.
+pub trait Clock: Send + Sync + 'static {
+    /// Time since some fixed moment of this process; never runs backwards and no one sets it.
+    fn monotonic(&self) -> Duration;
+    /// Milliseconds since the Unix epoch by the machine's wall clock, which may jump.
+    fn wall_ms(&self) -> u64;
+    /// Fills `bytes` with randomness fit for keys.
+    fn fill_random(&self, bytes: &mut [u8]);
+}
 
 /// One simulated process, from its start to its end.
 pub trait Host: Send + Sync + 'static {
@@ -59,7 +72,7 @@ fn look_up() -> Option<Arc<dyn Host>> {
 }
 
 /// Keeps the calling task in its process while its result is dropped.
-pub(crate) fn finish_task(host: &Arc<dyn Host>) {
+fn finish_task(host: &Arc<dyn Host>) {
     FINISHED.set(Some((tokio::task::id(), Arc::clone(host))));
 }
 
