@@ -33,10 +33,10 @@ use tokio::task::JoinHandle;
 use self::ledger::Condition;
 pub(crate) use self::truth::is_checking;
 use self::truth::{Truth, with_truth};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Node};
 use crate::machine::{self, Machine};
 use crate::world;
-use ringmaster_consensus::simulation::{Applied, LogPromise};
+use ringmaster_consensus::simulation::{self as consensus, Applied, LogPromise};
 use ringmaster_domain::{BlobId, ReadStore};
 use ringmaster_fileserver::simulation::{
     Confirmed, CopyOnDisk, Erased, InventoryRound, LossReported, SegmentUnlinked, Stored,
@@ -142,6 +142,12 @@ pub(crate) fn with_committed<T>(query: impl FnOnce(&dyn ReadStore) -> T) -> T {
 /// The index of the newest log entry that any node has applied.
 pub(crate) fn committed_index() -> u64 {
     truth::read_truth(|truth| truth.committed.index().unwrap_or(0))
+}
+
+/// Whether a running node's state differs from the committed one.
+pub(crate) fn has_wrong_state(node: &Node) -> bool {
+    let differs = |state| truth::read_truth(|truth| replicas::difference(truth, &state).is_some());
+    node.inspect(|directory| differs(consensus::state(directory.handle()))) == Some(true)
 }
 
 /// The copies on a file server's disk, whether it runs or not. Packed copies that were deleted may be among them.

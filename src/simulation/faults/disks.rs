@@ -34,7 +34,7 @@ impl Faults {
         let _alone = self.slow_leader.try_lock().ok()?;
         self.begin(Kind::SlowLeader.name(), &leader.machine.name);
         leader.machine.set_latency(Latency { fraction: 1.0, most_ms: 350 });
-        self.wait(Duration::from_secs(9)).await;
+        self.wait(Duration::from_secs(14)).await;
         leader.machine.set_latency(self.usual.1);
         Some(())
     }

@@ -1,7 +1,8 @@
 //! The procedures of `docs/operate/recovery.md`, which follow a disaster.
 
+use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -9,8 +10,10 @@ use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::{Operator, POLL, safe_mode};
+use crate::checks::has_wrong_state;
 use crate::cluster::{DATA_DIR, Member, Node, happens_within};
 use crate::faults::Calm;
+use crate::machine::lock;
 use crate::world::{self, millis};
 use ringmaster_consensus::recovery::{self, Recovery};
 use ringmaster_domain::safe_mode::SafeModeReason;
@@ -97,7 +100,8 @@ impl Operator<'_> {
     /// "Comparing replicas". The operator notices late, so that the node has time to do harm.
     pub(super) async fn resolve_divergence(&self, node: &Arc<Node>, random: &mut Rng) -> Option<()> {
         let _investigation = self.investigation.read().await;
-        let member = Member::from(node);
+        let suspects = Mutex::new(BTreeMap::from([(node.id, Arc::clone(node))]));
+        let all_suspects = || lock(&suspects).clone().into_values();
         let is_left_alone = random.u32(..4) > 0;
         let resolving = async {
             if is_left_alone {
@@ -108,7 +112,11 @@ impl Operator<'_> {
                     break;
                 }
                 if checks % CHECKS_BEFORE_INTERVENTION == 0 {
-                    self.move_state_aside(node).await;
+                    // A snapshot can have passed the damage on. The checks stand in for `ringmaster verify`.
+                    let faulty = self.cluster.nodes().into_iter().find(|node| has_wrong_state(node));
+                    let faulty = faulty.unwrap_or_else(|| Arc::clone(node));
+                    lock(&suspects).insert(faulty.id, Arc::clone(&faulty));
+                    self.move_state_aside(&faulty).await;
                 }
                 sleep(POLL).await;
             }
@@ -116,8 +124,10 @@ impl Operator<'_> {
         let reviving = async {
             loop {
                 sleep(POLL).await;
-                if self.faults.supervisor.has_failed_as_expected(&member) {
-                    self.move_state_aside(node).await;
+                for node in all_suspects() {
+                    if self.faults.supervisor.has_failed_as_expected(&Member::from(&node)) {
+                        self.move_state_aside(&node).await;
+                    }
                 }
             }
         };
@@ -125,7 +135,9 @@ impl Operator<'_> {
             () = resolving => {}
             () = reviving => {}
         }
-        self.faults.supervisor.expect_failure(&member, None);
+        for node in all_suspects() {
+            self.faults.supervisor.expect_failure(&Member::from(&node), None);
+        }
         Some(())
     }
 

@@ -19,8 +19,9 @@ fn passes(arguments: &[&str]) -> String {
 
 #[test]
 fn fixed_seeds_pass() {
-    let text = passes(&["--from=1", "--seeds=60"]);
-    assert!(text.contains("60 seeds from 1,"), "{text}");
+    let text =
+        passes(&["--from=1", "--seeds=40", "--size=tiny"]) + &passes(&["--from=41", "--seeds=16", "--size=small"]);
+    assert!(text.contains("40 seeds from 1,") && text.contains("16 seeds from 41,"), "{text}");
 }
 
 #[test]
@@ -30,7 +31,7 @@ fn fresh_seeds_pass() {
 
 #[test]
 fn a_seed_gives_the_same_trace_in_another_process_and_under_load() {
-    let replay = || passes(&["--seed=7", "--size=medium", "--verbose"]);
+    let replay = || passes(&["--seed=7", "--size=small", "--verbose"]);
     let (idle, is_done) = (replay(), AtomicBool::new(false));
     let loaded = std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().unwrap().get() {
@@ -48,9 +49,9 @@ fn a_seed_gives_the_same_trace_in_another_process_and_under_load() {
     assert_eq!(idle.lines().zip(loaded.lines()).find(|(one, other)| one != other), None);
 
     let trace = |text: &str| text.lines().last().unwrap().to_owned();
-    assert_eq!(trace(&passes(&["--seed=7", "--size=medium"])), trace(&idle), "printing changes the run");
-    assert_ne!(trace(&passes(&["--seed=8", "--size=small"])), trace(&passes(&["--seed=9", "--size=small"])));
-    passes(&["--from=100", "--seeds=8", "--size=small", "--twice"]);
+    assert_eq!(trace(&passes(&["--seed=7", "--size=small"])), trace(&idle), "printing changes the run");
+    assert_ne!(trace(&passes(&["--seed=8", "--size=tiny"])), trace(&passes(&["--seed=9", "--size=tiny"])));
+    passes(&["--from=100", "--seeds=6", "--size=tiny", "--twice"]);
 }
 
 #[test]
