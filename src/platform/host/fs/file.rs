@@ -3,16 +3,14 @@
 use std::fmt;
 use std::fs::TryLockError;
 use std::io::{self, ErrorKind, IoSlice, Read, Seek, SeekFrom, Write};
-use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::panic::Location;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
-
 use super::disk::{Access, Lock, OpenFile, simulated};
+use super::linux;
 use super::metadata::Metadata;
 
 /// As [`std::fs::OpenOptions`].
@@ -172,10 +170,10 @@ impl File {
     /// Allocates space for a part of the file without changing its length.
     ///
     /// # Errors
-    /// Those of `fallocate`, including `EOPNOTSUPP`, `ENOSYS` and `EINVAL` where it is not supported.
+    /// Those of the system call, including `EOPNOTSUPP`, `ENOSYS` and `EINVAL` where it is not supported.
     pub fn preallocate(&self, part: Range<u64>) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => Ok(fallocate(file, FallocateFlags::KEEP_SIZE, part.start, part.end - part.start)?),
+            Handle::Real(file) => linux::preallocate(file, part),
             Handle::Simulated(open) => open.file.preallocate(part),
         }
     }
@@ -184,7 +182,7 @@ impl File {
     /// means up to the end of the file.
     pub fn forget_cached(&self, start: u64, bytes: u64) {
         match &self.0 {
-            Handle::Real(file) => _ = fadvise(file, start, NonZeroU64::new(bytes), Advice::DontNeed),
+            Handle::Real(file) => linux::forget_cached(file, start, bytes),
             Handle::Simulated(open) => open.file.forget_cached(),
         }
     }

@@ -6,15 +6,15 @@
 
 mod disk;
 mod file;
+mod linux;
 mod listing;
 mod metadata;
 mod secure;
 
-use std::io::{self, ErrorKind, IoSliceMut, Read as _, Write as _};
+use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, StatVfsMountFlags, openat2, statvfs};
-use rustix::io::{ReadWriteFlags, preadv2};
+use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use self::disk::simulated;
 pub use self::disk::{Access, Disk, Lock, OpenFile, Space};
@@ -170,8 +170,5 @@ pub fn read_cached_at(path: &Path, buffer: &mut [u8], offset: u64) -> io::Result
     if let Some(host) = simulated()? {
         return host.disk().read_cached_at(path, buffer, offset);
     }
-    // Updating the access time would be a write.
-    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOATIME | OFlags::NONBLOCK;
-    let file = openat2(CWD, path, flags, Mode::empty(), ResolveFlags::CACHED)?;
-    Ok(preadv2(&file, &mut [IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT)?)
+    linux::read_cached_at(path, buffer, offset)
 }
