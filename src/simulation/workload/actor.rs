@@ -261,7 +261,7 @@ fn describe(request: &Request, manner: Manner) -> String {
     } else if !request.body.is_empty() {
         words.push(format!("{:.160}", String::from_utf8_lossy(&request.body)));
     }
-    words.extend(manner.cut.map(|cut| format!("(breaks off after {cut})")));
+    words.extend(manner.cut.map(|cut| format!("(interrupted after {cut})")));
     words.extend((!manner.pause.is_zero()).then(|| format!("({} pauses of {:?})", manner.pieces, manner.pause)));
     words.join(" ")
 }
