@@ -137,7 +137,7 @@ impl Identity {
                         dir.display()
                     );
                 }
-                // Whoever created the folder, an operator or a process that was killed, may not have synced its name.
+                // An operator or a killed process may have created the folder without syncing its name.
                 let parent = fs::folder_of(dir);
                 fs::sync_folder(parent).with_context(|| format!("cannot sync {}", parent.display()))?;
                 let uuid = ServerUuid(clock.random_u128());

@@ -248,7 +248,7 @@ fn is_own_fault(error: ErrorKind, manner: Manner) -> bool {
     manner.cut.is_some() || error == ErrorKind::TimedOut && manner.timeout < FULL_TIMEOUT
 }
 
-/// Whether a 400 is about a body that broke off, which has no code of its own.
+/// Whether a 400 is about an interrupted body, which has no code of its own.
 fn was_interrupted(response: &Response) -> bool {
     response.json::<Problem>().is_some_and(|problem| problem.detail.contains("body was interrupted"))
 }

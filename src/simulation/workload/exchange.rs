@@ -1,4 +1,4 @@
-//! One attempt of a request at one node: bodies that trickle or break off, and timeouts.
+//! One attempt of a request at one node: bodies that trickle or are interrupted, and timeouts.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub(super) struct Manner {
     pub pieces: usize,
     /// Before each piece that is sent, or after each of the first `pieces` that are received.
     pub pause: Duration,
-    /// The number of bytes after which the request breaks off.
+    /// The number of bytes after which the request is interrupted.
     pub cut: Option<usize>,
     /// For the response's head, apart from the pauses, and for each piece of its body.
     pub timeout: Duration,

@@ -16,7 +16,7 @@ pub struct Metadata {
     blocks: u64,
     ino: u64,
     dev: u64,
-    /// `None` for a simulated file, which belongs to whoever runs the simulator.
+    /// `None` for a simulated file, which belongs to the current user.
     owner: Option<(u32, u32)>,
     /// Seconds and nanoseconds since 1970.
     modified: (i64, i64),
