@@ -1,4 +1,4 @@
-//! The HTTP listener behind every port, with its connection limits and timeouts. It knows no routes. Start with [`serve`].
+//! The HTTP listener behind every port, with its connection limits and timeouts. It knows no routes. Start with [`serve_on`].
 //!
 //! For each connection it asks the [`Gate`] for a slot, completes the TLS handshake, and passes each request to the router
 //! with the connection's `Lease` in its extensions. The router authenticates the caller and reports that to the lease.
@@ -39,7 +39,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -68,26 +68,7 @@ const CUT_OFF: Duration = Duration::from_secs(2);
 /// The most bytes of a head, and of what hyper reads at once. The longest path, percent-encoded, takes a fifth of it.
 const MOST_AT_ONCE: usize = 64 * 1024;
 
-/// A port: its socket, its places, and its TLS, where it has any.
-pub struct Port {
-    pub listener: TcpListener,
-    pub gate: Gate,
-    pub handshake: Option<Handshake>,
-}
-
-/// Serves until `stop`, then lets the requests in hand finish for `grace`. When it is dropped, all its connections end.
-pub async fn serve<S, B>(port: Port, service: S, stop: CancellationToken, grace: Duration)
-where
-    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Clone + Send + Sync + 'static,
-    S::Future: Send + 'static,
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn Error + Send + Sync>>,
-{
-    let Port { listener, gate, handshake } = port;
-    serve_on(listener.into(), gate, handshake.map(Tls::users), service, stop, grace).await;
-}
-
-/// As [`serve`], on a real or a simulated socket.
+/// Serves until `stop`, then lets the requests in flight finish for `grace`. When it is dropped, all its connections end.
 pub async fn serve_on<S, B>(
     socket: Socket,
     gate: Gate,

@@ -24,7 +24,7 @@ use subtle::ConstantTimeEq;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::{Counts, Gate, Lease, Limits, Port, Who};
+use crate::{Counts, Gate, Lease, Limits, Who};
 use ringmaster_platform::local;
 use ringmaster_telemetry::{METRICS_MEDIA_TYPE, Shared};
 
@@ -136,8 +136,7 @@ impl Monitoring {
         }
         let router = router.fallback(unknown).layer(middleware::map_response(harmless)).with_state(watched);
         let gate = Gate::new("metrics", Limits::of_monitoring(), counts);
-        let port = Port { listener: self.listener, gate, handshake: None };
-        crate::serve(port, TowerToHyperService::new(router), stop, GRACE).await;
+        crate::serve_on(self.listener.into(), gate, None, TowerToHyperService::new(router), stop, GRACE).await;
     }
 }
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use http_body_util::{BodyExt, Full};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 
 use super::*;
 use ringmaster_types::UserId;
@@ -56,7 +57,7 @@ async fn start_at(gate: Gate) -> (SocketAddr, tokio::task::JoinHandle<()>) {
         *response.status_mut() = http::StatusCode::from_u16(status).expect("a status");
         Ok::<_, Infallible>(response)
     });
-    let served = tokio::spawn(serve(Port { listener, gate, handshake: None }, service, CancellationToken::new(), SOON));
+    let served = tokio::spawn(serve_on(listener.into(), gate, None, service, CancellationToken::new(), SOON));
     (address, served)
 }
 

@@ -10,7 +10,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::*;
-use crate::{Counts, Gate, Limits, Port, serve};
+use crate::{Counts, Gate, Limits, Tls, serve_on};
 use ringmaster_trust::{Pair, provider};
 
 const SOON: Duration = Duration::from_secs(20);
@@ -70,8 +70,8 @@ async fn start(limits: Limits) -> Server {
     });
     let gate = Gate::new("test", limits, counts.clone());
     let config = pair.config;
-    let port = Port { listener, gate, handshake: Some(Arc::new(move || Arc::clone(&config))) };
-    let served = tokio::spawn(serve(port, service, CancellationToken::new(), SOON));
+    let tls = Tls::users(Arc::new(move || Arc::clone(&config)));
+    let served = tokio::spawn(serve_on(listener.into(), gate, Some(tls), service, CancellationToken::new(), SOON));
     Server { address, counts, connector: TlsConnector::from(Arc::new(client)), _served: served }
 }
 
