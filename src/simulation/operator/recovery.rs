@@ -25,6 +25,8 @@ use ringmaster_platform::fs;
 const DETECTION_LIMIT: Duration = Duration::from_secs(30);
 /// How long an old node may take to notice that the cluster was recovered without it.
 const SUPERSEDED_LIMIT: Duration = Duration::from_secs(8);
+/// Part of the message with which such a node exits.
+const SUPERSEDED: &str = "recovered without this node";
 /// Checks that may fail before the operator concludes that no quorum decides which node is faulty.
 const CHECKS_BEFORE_INTERVENTION: u32 = 5;
 
@@ -75,9 +77,12 @@ impl Operator<'_> {
 
     /// A node of the old generation is no quorum by itself, so it must not be able to do harm.
     async fn let_old_node_return(&self, node: &Arc<Node>) {
+        let member = Member::from(node);
+        self.faults.supervisor.expect_failure(&member, Some(SUPERSEDED));
         node.start();
         happens_within(SUPERSEDED_LIMIT, || !node.is_running()).await;
         node.machine.kill();
+        self.faults.supervisor.has_failed_as_expected(&member);
     }
 
     pub(super) async fn accept_rollback(&self, calm: Calm) -> Option<()> {
