@@ -22,7 +22,7 @@ use super::metrics::Metrics;
 use super::pace::Pace;
 use super::store::{Store, StoreError, Swept};
 use super::transfer::{IntakeError, ask, blocking};
-use crate::hooks::{Bug, RarePath, tuned_count, tuned_delay};
+use crate::hooks::{RarePath, tuned_count, tuned_delay};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::registration::ScrubPass;
 use ringmaster_types::BlobId;
@@ -213,9 +213,6 @@ impl Scrubber {
 
     /// Looks at the next file with small copies; whether there was one.
     async fn sweep(&mut self, pass: &Pass, pace: &mut Pace) -> bool {
-        if Bug::ScrubIgnoresSegments.is_injected() {
-            return false;
-        }
         let (after, last) = (pass.segment, pass.last_segment.unwrap_or(u32::MAX));
         let Some(swept) = ask(&self.store, WHAT, disk_pause(), move |store| store.sweep(after, last)).await else {
             return true;

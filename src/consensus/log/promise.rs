@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
+use super::super::records::VoteRecord;
+use super::super::types::Vote;
 use super::medium::Mark;
+use super::seal_mark;
 
 /// An event: the log has reported a vote, a truncation or a purge as durable.
 #[derive(Debug)]
@@ -10,6 +13,13 @@ use super::medium::Mark;
 pub struct LogPromise {
     pub(super) dir: PathBuf,
     pub(super) claim: Claim,
+}
+
+impl LogPromise {
+    /// The log in `dir` has this vote.
+    pub(crate) fn of_vote(dir: PathBuf, vote: &Vote) -> Self {
+        Self { dir, claim: Claim::Mark(Mark::Vote, seal_mark(Mark::Vote, &VoteRecord::from(vote))) }
+    }
 }
 
 #[derive(Debug)]

@@ -18,6 +18,7 @@ use openraft::vote::RaftLeaderId;
 use self::staging::Staging;
 use super::formation::{DataDir, Formed, Identity, Lineage};
 use super::hooks::RarePath;
+use super::log::LogPromise;
 use super::machine::{Machine, Replicated};
 use super::options::Member;
 use super::records::AppliedRecord;
@@ -29,6 +30,7 @@ use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{ClusterId, NodeId, Overlay, ReadStore, Schema, Sha256, WallTime, check, query, recovery};
 use ringmaster_types::Generation;
+use ringmaster_types::simulation::observe;
 
 /// What `node.json` says about a data directory.
 #[derive(Clone, Debug)]
@@ -241,7 +243,9 @@ impl Recovery {
         };
         self.staging.seal(self.data.path())?;
         self.data.save(&identity)?;
-        swap(&self.data, identity)
+        let recovered = swap(&self.data, identity)?;
+        observe(|| LogPromise::of_vote(self.data.path().join("raft"), &vote));
+        Ok(recovered)
     }
 
     /// Writes the new generation's rows and membership into the staged state. Returns its last log id and schema.

@@ -106,7 +106,8 @@ fn check_safe_mode(truth: &Truth, transition: &Transition) {
 
 /// A power cut seldom falls into the short time for which a missing sync of a vote or a truncation matters.
 pub(super) fn check_promise(truth: &mut Truth, node: &Machine, promise: &LogPromise) {
-    if truth.random.u32(..CHECKED_PROMISES) == 0 {
+    // A recovery is too rare for a sample.
+    if !truth.cluster.excuses.rewinds().is_empty() || truth.random.u32(..CHECKED_PROMISES) == 0 {
         world::count(Group::Check, "Raft log is durable");
         if !node.disk.durable_copy().inspect(|| promise.is_kept()) {
             world::fail("Raft log is not durable", format_args!("{}: {promise:?}", node.name));

@@ -87,7 +87,7 @@ impl Faults {
     }
 
     /// Commits changes without any effect until the log has reached `index`.
-    async fn extend_log(&self, index: u64) -> Option<()> {
+    pub(super) async fn extend_log(&self, index: u64) -> Option<()> {
         while checks::committed_index() < index {
             let change = PolicyChange { audit_files: Some(false), ..PolicyChange::default() };
             self.cluster.as_admin(|client| async move { client.set_policy(&change).await }).await.ok()?;

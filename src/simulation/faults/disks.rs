@@ -5,14 +5,19 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::future::join_all;
+use tokio::time::{sleep, timeout};
 
 use super::Faults;
 use super::mix::Kind;
+use crate::checks;
 use crate::cluster::{DATA_DIR, Member, RESERVE_BYTES};
 use crate::disk::Errors;
 use crate::machine::Latency;
 use crate::scenario::one_of;
 use crate::world::millis;
+
+/// A leader forgets its fast syncs after 10 seconds, and then looks at the slow ones a few times.
+const STEP_DOWN_LIMIT: Duration = Duration::from_secs(14);
 
 impl Faults {
     pub(super) async fn slow_down_disk(&self, member: &Member, random: &mut Rng) -> Option<()> {
@@ -28,13 +33,23 @@ impl Faults {
         Some(())
     }
 
-    /// Lasts long enough for the leader to hand over to a node with a faster disk.
+    /// Keeps the log growing until the leader hands over to a node with a faster disk, even beyond the stop signal. The
+    /// leader judges by the median of its recent syncs, and clients write too seldom to move that.
     pub(super) async fn slow_down_leader(&self) -> Option<()> {
-        let leader = self.cluster.leader().filter(|_| self.cluster.nodes().len() > 1)?;
+        let _active = self.calm.try_read().ok()?;
+        let is_possible = self.cluster.nodes().len() > 1 && self.cluster.scenario.disaster.is_none();
+        let leader = self.cluster.leader().filter(|_| is_possible)?;
         let _alone = self.slow_leader.try_lock().ok()?;
         self.begin(Kind::SlowLeader.name(), &leader.machine.name);
-        leader.machine.set_latency(Latency { fraction: 1.0, most_ms: 350 });
-        self.wait(Duration::from_secs(14)).await;
+        let writing = async {
+            while self.cluster.leader().is_none_or(|current| current.id == leader.id) {
+                // Another fault of this disk restores the usual latency when it ends.
+                leader.machine.set_latency(Latency { fraction: 1.0, most_ms: 350 });
+                self.extend_log(checks::committed_index() + 1).await;
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        _ = timeout(STEP_DOWN_LIMIT, writing).await;
         leader.machine.set_latency(self.usual.1);
         Some(())
     }

@@ -128,8 +128,13 @@ impl Mix {
 
     /// A fault for the last moment, when the most data exists and no later restart helps the cluster to notice it.
     pub(super) fn last(&self, random: &mut Rng, scenario: &Scenario) -> Option<Kind> {
-        let kind = one_of(random, [Kind::PowerCutOfAll, Kind::VanishedFile]);
-        (!self.is_empty() && random.u32(..3) == 0 && scenario.disaster.is_none()).then_some(kind)
+        let kind = match random.u32(..6) {
+            0 => Kind::PowerCutOfAll,
+            1 => Kind::VanishedFile,
+            2 if scenario.size != Size::Tiny => Kind::VanishedFile,
+            _ => return None,
+        };
+        (!self.is_empty() && scenario.disaster.is_none()).then_some(kind)
     }
 
     pub(super) const fn is_empty(&self) -> bool {

@@ -36,7 +36,7 @@ pub(crate) use self::supervisor::Supervisor;
 use crate::cluster::{Cluster, Member};
 use crate::machine::{Latency, Machine, lock};
 use crate::network::Conditions;
-use crate::scenario::one_of;
+use crate::scenario::{Size, one_of};
 use crate::world::{self, Group, millis};
 use ringmaster_consensus::simulation::RarePath;
 
@@ -99,6 +99,9 @@ impl Faults {
         let mut active = FuturesUnordered::new();
         if !mix.is_empty() && self.cluster.scenario.disaster.is_none() && random.u32(..8) == 0 {
             active.push(self.kill_in_first_writes(random.fork()).boxed_local());
+        }
+        if self.cluster.scenario.has_faults && self.cluster.scenario.size != Size::Tiny && random.u32(..25) == 0 {
+            active.push(self.slow_down_leader().boxed_local());
         }
         if is_unreliable {
             active.push(self.degrade_network(self.cluster.scenario.duration, random.fork()).boxed_local());
@@ -193,13 +196,15 @@ impl Faults {
 
     /// Sometimes lets copies rot, because the operator is about to have the cluster drop others.
     pub(crate) fn before_copies_are_dropped(&self, random: &mut Rng) {
-        if random.bool()
-            && !self.stop.is_cancelled()
-            && !self.cluster.scenario.rewinds()
-            && self.calm.try_read().is_ok()
-        {
-            self.rot(random);
+        if random.bool() {
+            self.rot_now(random);
         }
+    }
+
+    /// Lets copies rot outside the mix. `None` if no copy may be damaged now.
+    pub(crate) fn rot_now(&self, random: &mut Rng) -> Option<()> {
+        let _active = self.calm.try_read().ok()?;
+        (!self.stop.is_cancelled() && !self.cluster.scenario.rewinds()).then(|| self.rot(random))?
     }
 
     /// `None` while a node is broken or the membership is being changed.

@@ -63,6 +63,7 @@ tasks! {
     Rebalance = "rebalance",
     Scrub = "scrub",
     ChangeCopies = "change copies",
+    LowerCopies = "lower copies after bit rot",
     ChangePolicy = "concurrent policy changes",
     AddNode = "add a node",
     RemoveNode = "remove a node",
@@ -117,6 +118,12 @@ impl<'a> Operator<'a> {
             one_of(&mut random, [700, 1500, 3000]).min(self.cluster.scenario.duration.as_millis() as u64 * 2 / 3);
         let mut next = Box::pin(sleep(millis(&mut random, 0..=mean_interval_ms)));
         let mut tasks = FuturesUnordered::new();
+        let scenario = &self.cluster.scenario;
+        if scenario.has_faults && scenario.disaster.is_none() && scenario.size != Size::Tiny && random.u32(..5) == 0 {
+            // Late, so that files exist and few reads can reveal the damage first.
+            let delay = scenario.duration.mul_f64(0.6 + 0.35 * random.f64());
+            tasks.push(self.wait(delay).then(|()| self.perform(Task::LowerCopies)).boxed_local());
+        }
         loop {
             tokio::select! {
                 biased;
@@ -153,9 +160,7 @@ impl<'a> Operator<'a> {
         tasks.extend([Transfer, CheckReplicas, EnterSafeMode]);
         // No procedure reconciles a rewound index with members that have joined or left since.
         if !scenario.rewinds() {
-            tasks.extend([AddServer, AddNode, RemoveNode]);
-            // Until the disagreement is detected, a node that has lost rows may report a server as drained.
-            tasks.extend((scenario.disaster != Some(Disaster::Divergence)).then_some(RemoveServer));
+            tasks.extend([AddServer, RemoveServer, AddNode, RemoveNode]);
         }
         let fraction = if scenario.has_faults { one_of(random, [0.0, 0.1, 0.2, 0.2, 0.5]) } else { 0.0 };
         let fraction = if scenario.size == Size::Tiny { fraction / 3.0 } else { fraction };
@@ -182,6 +187,7 @@ impl<'a> Operator<'a> {
                 Task::Rebalance => self.rebalance(random).await,
                 Task::Scrub => self.scrub().await,
                 Task::ChangeCopies => self.change_copies(random).await,
+                Task::LowerCopies => self.lower_copies(random).await,
                 Task::ChangePolicy => self.change_policy(random).await,
                 Task::AddNode => self.grow_directory(random).await,
                 Task::RemoveNode => self.shrink_directory(random).await,

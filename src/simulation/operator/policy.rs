@@ -37,6 +37,17 @@ impl Operator<'_> {
         Some(())
     }
 
+    /// Goes down to one copy while some have damage that nobody has noticed.
+    pub(super) async fn lower_copies(&self, random: &mut Rng) -> Option<()> {
+        let _alone = self.changing_copies.try_lock().ok()?;
+        self.faults.rot_now(random)?;
+        let mut change = FullPolicyChange::default();
+        change.base.copies = Some(1);
+        self.apply(vec![change], random).await;
+        lock(&self.ring).copies = 1;
+        Some(())
+    }
+
     /// Changes different values at the same time. None of them alters what clients can observe.
     pub(super) async fn change_policy(&self, random: &mut Rng) -> Option<()> {
         let _alone = self.changing_policy.try_lock().ok()?;

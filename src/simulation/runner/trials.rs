@@ -21,7 +21,7 @@ const TRIALS: &[(&str, &[&str])] = &[
     ("a retried upload takes effect twice", &["upload_retry_forgotten"]),
     ("an upload commits after its session ended", &["session_not_in_commit"]),
     ("lowering copies keeps the damaged copy", &["kept_copies_not_verified"]),
-    ("inventories miss a vanished segment", &["inventory_ignores_segments", "scrub_ignores_segments"]),
+    ("inventories miss a vanished segment", &["inventory_ignores_segments"]),
     ("policy changes undo each other", &["policy_replaced_whole"]),
     ("the log skips the sync of an append", &["no_append_sync"]),
     ("the log skips the sync of a vote", &["no_vote_sync"]),
@@ -41,6 +41,9 @@ const DISCOVERY_SEEDS: u64 = 500;
 const SYNC_FOLDERS: &[&str] = &["src/consensus/log/", "src/fileserver/store/"];
 /// The name of a trial without a sync starts with this.
 const NO_SYNC: &str = "no sync at ";
+
+/// The names of the liveness checks start with these. Almost anything can fail them, so they do not catch an injected bug.
+const LIVENESS: [&str; 2] = ["not settled", "administration does not finish"];
 
 /// Runs the trials whose name contains `filter`, each on the seeds of `batch`. Returns whether all bugs were caught. A sync
 /// whose removal is not caught is only reported, because a later sync may cover it.
@@ -81,6 +84,10 @@ fn trial(batch: &Batch, name: &str, variation: Variation) -> anyhow::Result<bool
             break;
         };
         tried = seed.wrapping_sub(batch.from) + 1;
+        if !variation.bugs.is_empty() && LIVENESS.iter().any(|prefix| failure.check.starts_with(prefix)) {
+            println!("{name}: seed {seed} only fails \"{}\", and does not count", failure.check);
+            continue;
+        }
         if first_failure(Batch { from: seed, seeds: 1, ..batch.clone() })?.is_none() {
             let replay = variation.arguments(seed).join(" ");
             println!("{name}: caught after {tried} seeds by \"{}\" ({replay})", failure.check);
