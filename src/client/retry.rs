@@ -22,7 +22,8 @@ const BEYOND_BUDGET: Duration = Duration::from_secs(1);
 /// Deadlines and waits of a [`super::Directory`].
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// From the first attempt to giving up. A transfer's own moving of bytes does not count.
+    /// From the first attempt to giving up. A transfer's own moving of bytes does not count, and the last attempt may run
+    /// beyond it if all earlier ones are known to have had no effect.
     pub retry_for: Duration,
     /// Until a connection is there.
     pub connect: Duration,
@@ -146,9 +147,11 @@ impl<'a> Attempts<'a> {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// How long the next attempt may take, where it moves no bytes.
+    /// How long the next attempt may take, where it moves no bytes. While the call is known to have had no effect, a retry gets
+    /// as long as the first attempt: to cut it off at the deadline would turn a definite refusal into an unknown outcome.
     pub(super) fn limit(&self) -> Duration {
-        self.limits.answer.min(self.remaining()).max(Duration::from_millis(1))
+        let most = if self.unknown { self.remaining() } else { self.limits.retry_for };
+        self.limits.answer.min(most).max(Duration::from_millis(1))
     }
 
     /// How many attempts reached a node and ended without its answer.
@@ -269,6 +272,21 @@ mod tests {
         );
         assert_eq!(after(1, &[unreachable]).await, (vec![true], 0), "the only node gets time");
         assert_eq!(after(3, &[broke_off]).await, (vec![true], 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_deadline_does_not_turn_a_refusal_into_an_unknown_outcome() {
+        let (clock, budget) = (SharedClock::system(), RetryBudget::default());
+        let nodes =
+            Nodes::new(vec!["http://127.0.0.1:1".parse().expect("a url")], false, clock.clone()).expect("nodes");
+        let limits = Limits::default();
+        let mut attempts = Attempts::new(&limits, &nodes, &budget, &clock, Some("key".to_owned()));
+        tokio::time::sleep(limits.retry_for - 2 * limits.min_backoff).await;
+        let refusal = Failure::NotNow { cause: String::new(), code: None, retry_after: None };
+        attempts.after(refusal).await.expect("another attempt");
+        assert_eq!(attempts.limit(), limits.answer);
+        attempts.after(Failure::Unknown { cause: String::new(), silent: true }).await.ok();
+        assert!(attempts.limit() < 2 * limits.min_backoff, "once the outcome is unknown, the deadline applies");
     }
 
     #[tokio::test(start_paused = true)]
