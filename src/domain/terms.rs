@@ -18,8 +18,8 @@ record! {
         pub fingerprint: Sha256 = 3,
         /// The address that the request came from, for the audit. At most 64 bytes.
         pub from: String = 5,
-        /// Tokens of locks that the request shows. They open what is locked, and are no condition: of one that has ended
-        /// nothing follows.
+        /// Tokens of locks that the request shows. They open what is locked. From schema 2, nothing is written, created or
+        /// moved if one of these locks has ended.
         pub shown: Vec<LockProof> = 6,
         /// The cluster time at which its outcome is forgotten, where a node made the name: each of that node's own retries
         /// says the same, and nobody else knows the name. Nothing for a name that somebody may come back with, which is

@@ -117,6 +117,11 @@ async fn a_large_file_comes_into_a_directory_that_its_client_has_locked() {
     let request = mount.ask("PUT", "/dav/mine/large").header("If", format!("</dav/mine> ({token})"));
     assert_eq!(mount.status(request.body(bytes.clone())).await, 201);
     assert!(cluster.read(&cluster.admin, 0, "/mine/large").await == Ok(bytes));
+
+    assert_eq!(mount.status(mount.ask("UNLOCK", "/dav/mine").header("Lock-Token", &token)).await, 204);
+    let put = |condition: String| mount.ask("PUT", "/dav/mine/late").header("If", condition).body("late");
+    assert_eq!(mount.status(put(format!("</dav/mine> ({token})"))).await, 412);
+    assert_eq!(mount.status(put(format!("({token}) (Not <DAV:no-lock>)"))).await, 201, "the token is no condition");
 }
 
 /// It walks down from the root, and finds the way to its directory.

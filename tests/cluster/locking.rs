@@ -166,3 +166,33 @@ async fn a_lock_ends_within_a_second_of_its_time_while_much_else_ends() {
     );
     assert!(locked.elapsed() >= TTL - Duration::from_millis(100), "it ended before its time");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_token_of_an_ended_lock_creates_no_file() {
+    let cluster = Cluster::start(1, 2).await;
+    let admin = &cluster.admin;
+    assert_eq!(cluster.post(admin, 0, "/mkdir", &json!({"path": "/d"})).await.0, 201);
+    let held = lock(&cluster, admin, 0, json!({"path": "/d"})).await.1;
+    let token = held["lock_token"].as_str().expect("a token");
+    let header = [("Lock-Token", token)];
+    assert_eq!(cluster.put(admin, 0, "/write?path=/d/a&replace=true", "one", &header).await.0, 201);
+    let begin = json!({"path": "/d/b", "lock_token": token});
+    let (status, upload) = cluster.post(admin, 0, "/uploads/parts", &begin).await;
+    assert_eq!(status, 201, "{upload}");
+    let upload = format!("/uploads/parts/{}", upload["upload_id"].as_str().expect("an id"));
+    let part = cluster.put(admin, 0, &format!("{upload}?part=1"), "two", &[]).await.1;
+
+    assert_eq!(cluster.post(admin, 0, "/unlock", &json!({"lock_token": token})).await.0, 204);
+    for call in ["/write?path=/d/b", "/write?path=/d/b&replace=true"] {
+        assert_eq!(cluster.put(admin, 0, call, "two", &header).await.0, 423, "{call}");
+    }
+    assert_eq!(cluster.post(admin, 0, "/uploads/parts", &begin).await.0, 423);
+    let (complete, mut body) =
+        (format!("{upload}/complete"), json!({"parts": [{"part": 1, "sha256": part["sha256"]}]}));
+    assert_eq!(cluster.post(admin, 0, &complete, &body).await.0, 423);
+    assert_eq!(cluster.get(0, "/stat?path=/d/b").await.0, 404);
+
+    body["lock_token"] = lock(&cluster, admin, 0, json!({"path": "/d"})).await.1["lock_token"].clone();
+    let (status, file) = cluster.post(admin, 0, &complete, &body).await;
+    assert_eq!(status, 200, "a new lock replaces the ended one: {file}");
+}

@@ -122,11 +122,6 @@ pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) ->
             "the If header is not valid: send lists of lock tokens in <> and ETags in [], each list in ()",
         )
     })?;
-    let tokens = lists.iter().flat_map(|list| &list.conditions).filter_map(|condition| match condition.is {
-        State::Locked(token) => Some(proof_of(token)),
-        State::Tagged(_) => None,
-    });
-    let caller = caller.showing(tokens);
     for list in &lists {
         let about = match list.about.map(|url| Place::of(split(url).1)) {
             None => Some(place.clone()),
@@ -138,6 +133,8 @@ pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) ->
             None => Standing::default(),
         };
         if list.holds(&standing) {
+            let tokens = tokens_to_show(&caller, &lists, list, &standing).await?;
+            let caller = caller.showing(tokens);
             return Ok((caller, about.map_or_else(Shown::default, |about| list.shown(standing, about, place))));
         }
     }
@@ -149,6 +146,24 @@ pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) ->
     ))
 }
 
+/// The tokens whose locks must last until the commit: those that the list which holds has confirmed, and the others that are
+/// still valid. Another list or a `Not` may name an ended lock without making the request fail.
+async fn tokens_to_show(
+    caller: &Caller,
+    lists: &[List<'_>],
+    holding: &List<'_>,
+    standing: &Standing,
+) -> ApiResult<Vec<LockProof>> {
+    let is_confirmed = |token: &LockProof| {
+        holding.tokens().any(|named| named == *token) && standing.locks.iter().any(|lock| lock.proof == *token)
+    };
+    let (mut tokens, others): (Vec<_>, Vec<_>) = lists.iter().flat_map(List::tokens).partition(is_confirmed);
+    if !others.is_empty() {
+        tokens.extend(caller.held_tokens(others).await?);
+    }
+    Ok(tokens)
+}
+
 /// What holds at a place. What is not there, or not to be seen, is neither locked nor at any version.
 pub(super) async fn standing(caller: &Caller, place: &Place) -> ApiResult<Standing> {
     match caller.standing(place.at()).await {
@@ -158,6 +173,13 @@ pub(super) async fn standing(caller: &Caller, place: &Place) -> ApiResult<Standi
 }
 
 impl List<'_> {
+    fn tokens(&self) -> impl Iterator<Item = LockProof> {
+        self.conditions.iter().filter_map(|condition| match condition.is {
+            State::Locked(token) => Some(proof_of(token)),
+            State::Tagged(_) => None,
+        })
+    }
+
     fn holds(&self, standing: &Standing) -> bool {
         let tag = standing.etag.map(|tag| ETag { file_id: tag.file_id, version: tag.version }.to_string());
         self.conditions.iter().all(|condition| {

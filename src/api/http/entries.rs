@@ -95,7 +95,7 @@ pub(crate) async fn r#move(
     let (precondition, _) = creation_conditions(&headers)?;
     let from = path_ref(&body.from, body.owner.as_deref())?;
     let to = path_ref(&body.to, body.owner.as_deref())?;
-    let lock = lock.proof(body.lock_token);
+    let (caller, lock) = lock.shown_by(caller, body.lock_token);
     let (from, break_locks, over) = (FileRef::Path(from), body.break_locks, Over::Nothing);
     let moved = Move { from, to, lock, break_locks, precondition, over };
     Ok(Body(view::stat(&caller.rename(moved).await?)))

@@ -174,6 +174,12 @@ impl LockHeader {
         self.0.as_deref().or(in_body.as_deref()).map(LockToken::proof_of)
     }
 
+    /// The token of a [`Keyed`] request, and a caller that shows it even if it came in the body.
+    pub(crate) fn shown_by(&self, caller: Caller, in_body: Option<String>) -> (Caller, Option<LockProof>) {
+        let proof = self.proof(in_body);
+        (caller.showing(proof.filter(|_| self.0.is_none())), proof)
+    }
+
     /// For a call that is about the lock itself.
     pub(crate) fn required(self, in_body: Option<String>) -> ApiResult<String> {
         if self.0.is_some() && in_body.is_some() && self.0 != in_body {

@@ -323,9 +323,10 @@ pub(crate) async fn finish(
 ) -> HttpResult<ResponseBody<api::Stat>> {
     let id = known_id(&caller, &asked.upload_id).await?;
     let Finish { file_id, path, owner, update, lock_token, .. } = asked;
+    let (caller, lock) = lock.shown_by(caller, lock_token);
     let named = Named { file_id, path, owner, update };
     let target = if named != Named::default() {
-        Some(target(&named, &headers, lock.proof(lock_token))?)
+        Some(target(&named, &headers, lock)?)
     } else if conditions::is_conditional(&headers)
         && let Upload::Open(found) = caller.upload(id).await?
     {

@@ -7,7 +7,7 @@ use crate::stop::{Stop, require};
 use crate::{Fault, FileId, GroupId, RejectionKind, UserId, rules, tables};
 
 impl Change<'_> {
-    /// Takes a user into a group, or changes whether the user manages it.
+    /// Takes a user into a group, or changes whether the user manages it. Call `revoke_locks_of` first.
     pub(crate) fn set_member(&mut self, id: GroupId, group: &mut Group, member: GroupMember) -> Result<(), Stop> {
         match group.place_of(member.user) {
             Ok(at) => group.members[at] = member,
@@ -57,6 +57,10 @@ impl Change<'_> {
 
     /// Has a user be in those groups of an issuer's word, and in no others that an issuer has given.
     pub(crate) fn heed_groups(&mut self, user: UserId, heard: &HeardGroups) -> Result<(), Stop> {
+        // Before the groups are left, so that a lock survives a change from one group to another with the same permission.
+        if !heard.joins.is_empty() {
+            self.revoke_locks_of(user)?;
+        }
         for id in &heard.leaves {
             if let Some(mut group) = tables::group(self.store, *id)? {
                 self.drop_member(*id, &mut group, user)?;

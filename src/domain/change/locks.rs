@@ -3,15 +3,14 @@
 use super::Change;
 use crate::rows::{Entry, EntryKind, Lock};
 use crate::rules::{self, InTheWay, Reached, Tokens};
-use crate::stop::{Stop, reject, require};
+use crate::stop::{Stop, reject, require, settle};
 use crate::terms::{LockProof, NewLock};
-use crate::{Depth, Fault, Fence, FileId, RejectionKind, Schema, UserId, tables};
+use crate::{Depth, Fault, Fence, FileId, RejectionKind, UserId, tables};
 
 /// Shared locks on one entry. They are stored in one row, which every change of the entry reads.
 const MAX_SHARED_LOCKS: usize = 16;
-/// Locked entries that are examined after a loss of permission, and locks that end then: each has up to five rows. Any
-/// further lock keeps nobody out either, and ends when it expires or its entry changes.
-const MAX_REVOKED_LOCKS: usize = 200;
+/// Locked entries of one tree that are examined before permissions there grow: as many as four users can hold.
+const MAX_EXAMINED_LOCKS: usize = 4 * rules::MAX_LOCKS;
 
 impl Change<'_> {
     /// The tokens of a change that relies on this lock, where it does on any.
@@ -19,9 +18,21 @@ impl Change<'_> {
         Tokens { relied, shown: &self.shown }
     }
 
-    /// The tokens that this request shows, with those that came when its upload was begun.
-    pub(crate) fn shown_with(&self, before: &[LockProof]) -> Vec<LockProof> {
-        [before, &self.shown].concat()
+    /// The tokens that this request shows, with those that came when its upload was begun. A client that has locked again since
+    /// then replaces the tokens of its ended locks.
+    pub(crate) fn shown_with(&self, user: UserId, before: &[LockProof]) -> Result<Vec<LockProof>, Fault> {
+        let mut shown = self.shown.clone();
+        for proof in before.iter().filter(|proof| !self.shown.contains(proof)) {
+            if self.shown.is_empty() || rules::is_held(self.store, user, proof)? {
+                shown.push(*proof);
+            }
+        }
+        Ok(shown)
+    }
+
+    /// See [`rules::check_held`].
+    pub(crate) fn check_held(&self, user: UserId) -> Result<(), Stop> {
+        rules::check_held(self.store, user, self.tokens(None))
     }
 
     /// Locks an entry that the user may write, in these directories, of which each is in the next one.
@@ -64,7 +75,11 @@ impl Change<'_> {
             );
             return Err(reject(RejectionKind::Locked, detail));
         }
-        self.check_more_locks(user, depth.is_some())?;
+        if settle(self.check_more_locks(user, depth.is_some()))?.is_err() {
+            // Void locks must not count: their holder cannot release them.
+            self.revoke_locks_of(user)?;
+            self.check_more_locks(user, depth.is_some())?;
+        }
         let fence = tables::take_fence(self.store)?;
         if let EntryKind::File(file) = &mut entry.kind {
             file.last_fence = fence;
@@ -154,30 +169,37 @@ impl Change<'_> {
         self.end_locks_except(entry, &standing)
     }
 
-    /// Ends the locks in a tree whose holders have lost write permission. Otherwise a new grant would revive them, although
-    /// the files below may have changed in between.
-    pub(crate) fn revoke_locks_in(&mut self, tree: UserId) -> Result<(), Fault> {
-        let locked = tables::locked_in_tree(self.store, tree, MAX_REVOKED_LOCKS)?;
-        self.revoke_locks(locked)
+    /// Deletes the void locks in a tree: those whose holders have lost write permission.
+    ///
+    /// A loss of permission deletes nothing, because it must succeed however many locks there are. Instead, every change that can
+    /// give a permission calls this or [`Self::revoke_locks_of`] first. Otherwise it would revive a lock although the files may have
+    /// changed in between.
+    pub(crate) fn revoke_locks_in(&mut self, tree: UserId) -> Result<(), Stop> {
+        let locked = tables::locked_in_tree(self.store, tree, MAX_EXAMINED_LOCKS + 1)?;
+        require(
+            locked.len() <= MAX_EXAMINED_LOCKS || !rules::has_strict_locks(self.store)?,
+            RejectionKind::TooManyRequests,
+            "more than 4,000 items are locked in this tree: try again when some locks have ended",
+        )?;
+        Ok(self.revoke_locks(locked)?)
     }
 
     /// The same for the entries that one user has locked, in any tree.
     pub(crate) fn revoke_locks_of(&mut self, user: UserId) -> Result<(), Fault> {
-        let held = tables::locks_of(self.store, user, Fence(0), MAX_REVOKED_LOCKS)?;
+        let held = tables::locks_of(self.store, user, Fence(0), rules::MAX_LOCKS)?;
         self.revoke_locks(held.into_iter().map(|(_, id)| id).collect())
     }
 
     fn revoke_locks(&mut self, locked: Vec<FileId>) -> Result<(), Fault> {
-        if locked.is_empty() || tables::schema(self.store)? < Some(Schema::SECOND) {
+        if locked.is_empty() || !rules::has_strict_locks(self.store)? {
             return Ok(());
         }
-        let mut left = MAX_REVOKED_LOCKS;
         for id in locked {
             let Some(entry) = tables::entry(self.store, id)? else { continue };
-            let standing = rules::standing_locks(self.store, &entry)?;
-            for lock in tables::locks(self.store, id)?.iter().filter(|lock| !standing.contains(lock)).take(left) {
-                tables::delete_lock(self.store, id, lock)?;
-                left -= 1;
+            for lock in tables::locks(self.store, id)? {
+                if !rules::may_still_write(self.store, &lock, &entry)? {
+                    tables::delete_lock(self.store, id, &lock)?;
+                }
             }
         }
         Ok(())

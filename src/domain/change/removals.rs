@@ -46,6 +46,8 @@ impl Change<'_> {
     pub(crate) fn begin_removal(&mut self, user: User, heir: &User, trash_of: Option<UserId>) -> Result<(), Stop> {
         self.end_access(user.user_id)?;
         self.leave_groups(user.user_id)?;
+        // The heir, and those with whom the heir's root is shared, gain access.
+        self.revoke_locks_in(user.user_id)?;
         for (hash, invite) in tables::invites(self.store, 1000)? {
             if invite.made_by == user.user_id {
                 tables::delete_invite(self.store, &hash, &invite)?;

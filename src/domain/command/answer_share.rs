@@ -32,6 +32,7 @@ impl Act for AnswerShare {
         };
         let grant = waiting.ok_or_else(nothing)?;
         if self.accept {
+            change.revoke_locks_of(self.user)?;
             tables::put_grant(change.store, &Grant { waits: false, ..grant })?;
         } else {
             tables::delete_grant(change.store, self.user, self.file_id)?;

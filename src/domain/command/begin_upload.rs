@@ -116,7 +116,7 @@ pub(super) fn allow(change: &Change<'_>, user: UserId, purpose: &Purpose, bytes:
         }
         Purpose::Write { at, replace, shown, .. } => {
             rules::check_shown(shown)?;
-            match rules::place(change.store, user, at, replace.as_ref(), &change.shown_with(shown))? {
+            match rules::place(change.store, user, at, replace.as_ref(), &change.shown_with(user, shown)?)? {
                 Found::Nothing(spot) => check_room(change, user, spot.owner, (bytes, 1), 0),
                 Found::Entry(reached) => check_room_for_next(change, user, &reached, bytes),
             }

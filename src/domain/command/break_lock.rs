@@ -33,6 +33,9 @@ impl Act for BreakLock {
             )?;
             reached.entry
         };
+        if rules::has_strict_locks(change.store)? {
+            change.end_void_lock(&entry)?;
+        }
         if tables::locks(change.store, entry.file_id)?.is_empty() {
             return Err(reject(RejectionKind::NotFound, "this file is not locked"));
         }

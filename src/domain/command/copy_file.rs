@@ -71,6 +71,7 @@ impl CopyFile {
         let replace = self.replace.as_ref();
         match (rules::look(change.store, self.user, &self.to)?, replace) {
             (Found::Entry(there), Some(replace)) if self.replace_directory && there.entry.is_directory() => {
+                change.check_held(self.user)?;
                 change.make_way(self.user, there, source, replace)?;
                 rules::spot(change.store, self.user, &self.to, &change.shown).map(Found::Nothing)
             }

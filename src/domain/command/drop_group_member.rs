@@ -31,7 +31,6 @@ impl Act for DropGroupMember {
         if let Some(user) = tables::user_id(change.store, &self.username)?
             && change.drop_member(id, &mut group, user)?
         {
-            change.revoke_locks_of(user)?;
             return Ok(Outcome::Done);
         }
         Err(reject(RejectionKind::NotFound, "the group has no member of that name: check the list of members"))

@@ -66,7 +66,7 @@ impl Act for FinishUpload {
         let taken = Taken { user, id, upload: &upload, sealed, attributes };
         match purpose {
             Purpose::Write { at, replace, locked, shown } => {
-                let found = rules::place(change.store, user, at, replace.as_ref(), &change.shown_with(shown))?;
+                let found = rules::place(change.store, user, at, replace.as_ref(), &change.shown_with(user, shown)?)?;
                 taken.name(change, found, locked.as_ref())
             }
             Purpose::Update { file, precondition, lock } => {

@@ -43,7 +43,6 @@ impl Act for LeaveShare {
         }
         tables::delete_grant(change.store, receiver, entry.file_id)?;
         change.end_void_lock(&entry)?;
-        change.revoke_locks_in(entry.owner)?;
         Ok(Outcome::Done)
     }
 }

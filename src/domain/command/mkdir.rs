@@ -34,10 +34,12 @@ impl Act for Mkdir {
             && there.entry.implicit
             && there.may_write()
         {
+            change.check_held(self.user)?;
             change.keep(&mut there.entry)?;
             return change.stat(&there.entry, there.path, there.access);
         }
         let spot = rules::spot(change.store, self.user, &self.at, &change.shown)?;
+        change.check_held(self.user)?;
         let entry = change.create(&spot, EntryKind::Directory(Span::default()))?;
         #[cfg(feature = "next-schema")]
         if let Some(text) = &self.label {

@@ -76,6 +76,7 @@ impl Act for Move {
         )?;
         rules::check_handed_over(change.store, &reached)?;
         rules::check_precondition(&entry, self.precondition.as_ref())?;
+        change.check_held(self.user)?;
         if let Some(replace) = &self.replace {
             match rules::look(change.store, self.user, &self.to)? {
                 Found::Nothing(_) => rules::check_absent(replace)?,
@@ -103,6 +104,9 @@ impl Act for Move {
         )?;
         change.pass_locks(self.user, &reached, self.lock.as_ref(), self.break_locks)?;
         let below = rules::check_depth(&spot.path, &entry)?;
+        if entry.is_directory() {
+            change.revoke_locks_in(entry.owner)?;
+        }
         tables::unlink(change.store, &entry)?;
         (entry.parent, entry.name) = change.make_parents(&spot, below)?;
         entry.implicit = false;

@@ -26,6 +26,7 @@ impl Act for ResetAdmin {
         rules::check_password_hash(&self.password_hash)?;
         let user = rules::named(change.store, &self.username)?;
         let id = user.user_id;
+        change.revoke_locks_of(id)?;
         let user = change.unlink(user)?;
         let user = User { password_hash: self.password_hash.clone(), admin: true, disabled: false, code: None, ..user };
         tables::put_user(change.store, &user)?;

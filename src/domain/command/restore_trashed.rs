@@ -33,7 +33,11 @@ impl Act for RestoreTrashed {
         let row = tables::trashed(change.store, self.user, deleted_at, id)?.ok_or_else(lost)?;
         let at = PathRef { owner: None, path: self.to.clone().unwrap_or_else(|| row.path.clone()) };
         let spot = rules::spot(change.store, self.user, &at, &change.shown)?;
+        change.check_held(self.user)?;
         let below = rules::check_depth(&spot.path, &entry)?;
+        if entry.is_directory() {
+            change.revoke_locks_in(self.user)?;
+        }
         tables::delete_trashed(change.store, self.user, deleted_at, id, &row)?;
         tables::unlink(change.store, &entry)?;
         (entry.parent, entry.name) = change.make_parents(&spot, below)?;

@@ -37,6 +37,9 @@ impl Act for SetAccount {
         let (user_id, admin) = (user.user_id, self.admin.unwrap_or(user.admin));
         // What an admin has said holds, whatever the issuer goes on to say.
         let admin_by_issuer = user.admin_by_issuer && self.admin.is_none();
+        if user.disabled && !disabled {
+            change.revoke_locks_of(user_id)?;
+        }
         tables::put_user(change.store, &User { disabled, admin, admin_by_issuer, ..user })?;
         if disabled {
             change.end_access(user_id)?;

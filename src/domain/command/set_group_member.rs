@@ -31,6 +31,7 @@ impl Act for SetGroupMember {
         let member =
             rules::user_called(change.store, &self.username, "there is no user of that name: check the spelling")?;
         let member = GroupMember { user: member.user_id, manager: self.manager, by_issuer: false };
+        change.revoke_locks_of(member.user)?;
         change.set_member(id, &mut group, member)?;
         Ok(Outcome::Done)
     }

@@ -43,10 +43,13 @@ impl Act for Share {
                 waits
             }
         };
+        match permission {
+            Permission::Write if grantee.is_group => change.revoke_locks_in(reached.entry.owner)?,
+            Permission::Write => change.revoke_locks_of(grantee.id)?,
+            Permission::Read => {}
+        }
         change.keep(&mut reached.entry)?;
         tables::put_grant(change.store, &Grant { user: grantee.id, file_id, permission, waits })?;
-        // The grant may replace one that allowed writing.
-        change.revoke_locks_in(reached.entry.owner)?;
         Ok(Outcome::Granted { file_id, username: grantee.name, permission, group: grantee.is_group })
     }
 }

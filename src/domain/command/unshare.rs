@@ -33,7 +33,6 @@ impl Act for Unshare {
             return Err(reject(RejectionKind::NotFound, detail));
         }
         tables::delete_grant(change.store, grantee.id, file_id)?;
-        change.revoke_locks_in(reached.entry.owner)?;
         Ok(Outcome::Done)
     }
 }

@@ -43,6 +43,23 @@ fn locks_page(store: &Budget<'_>, user: UserId, cursor: Option<&str>, limit: usi
     Ok(page)
 }
 
+/// Those of `tokens` whose locks the user still holds.
+///
+/// # Errors
+/// When the storage fails.
+pub fn held_tokens(store: &dyn ReadStore, user: UserId, tokens: &[LockProof]) -> Asked<Vec<LockProof>> {
+    if let Err(rejection) = settle(rules::check_shown(tokens))? {
+        return Ok(Err(rejection));
+    }
+    let mut held = Vec::new();
+    for token in tokens {
+        if rules::is_held(store, user, token)? {
+            held.push(*token);
+        }
+    }
+    Ok(Ok(held))
+}
+
 /// What holds at a path, whether or not something is there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Standing {

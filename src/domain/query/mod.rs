@@ -53,7 +53,7 @@ pub use groups::{GroupPage, GroupStat, MemberStat, group_members, groups, groups
 pub use inventory::{BlobRange, Held, HeldCopy, Missing, Reporter, Surplus, agrees, missing, surplus};
 pub use keys::{KeyStat, StandingKey, access_key, access_keys};
 pub use listing::list;
-pub use locks::{Standing, StandingLock, locks, standing};
+pub use locks::{Standing, StandingLock, held_tokens, locks, standing};
 pub use maintenance::{AtRisk, Maintenance, ToDelete, Viewer, at_risk, upkeep};
 pub use objects::{EMPTY_SEGMENT, Object, ObjectPage, Wanted, key_segment, objects, stored_key};
 pub use parts::{

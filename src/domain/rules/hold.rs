@@ -8,15 +8,17 @@ use super::reach::{Reached, reach_id, trace};
 use crate::injected_bug::{InjectedBug, is_injected};
 use crate::path::MAX_COMPONENTS;
 use crate::rows::{Entry, File, Lock};
-use crate::stop::{Stop, reject, require};
+use crate::stop::{Stop, reject, require, settle};
 use crate::terms::{Etag, LockProof, NewLock, Precondition};
-use crate::{Depth, Fault, Fence, FileId, ReadStore, RejectionKind, Scoped, UserId, tables};
+use crate::{Depth, Fault, Fence, FileId, ReadStore, RejectionKind, Schema, Scoped, UserId, tables};
 
 /// Locks of one tree that a change of a directory looks at: each may be four rows that go.
 const MAX_LOCKS_IN_TREE: usize = 256;
 const MAX_NOTE_BYTES: usize = 1024;
 /// Tokens that one request may show.
 const MAX_SHOWN: usize = 64;
+const ENDED: &str = "the lock has expired or was released, and the file may have changed: read it again, then lock it again or \
+                     omit the lock token";
 
 /// Whether there may be a row of a lock on an entry. Most were never locked, and no row is looked for.
 pub(crate) fn may_be_locked(store: &dyn ReadStore, entry: &Entry) -> Result<bool, Fault> {
@@ -44,7 +46,7 @@ pub(crate) fn standing_lock(store: &dyn ReadStore, entry: &Entry) -> Result<Opti
     Ok(standing_locks(store, entry)?.into_iter().next())
 }
 
-fn may_still_write(store: &dyn ReadStore, lock: &Lock, entry: &Entry) -> Result<bool, Fault> {
+pub(crate) fn may_still_write(store: &dyn ReadStore, lock: &Lock, entry: &Entry) -> Result<bool, Fault> {
     if lock.owner == entry.owner {
         return Ok(true);
     }
@@ -60,7 +62,7 @@ fn may_still_write(store: &dyn ReadStore, lock: &Lock, entry: &Entry) -> Result<
 pub(crate) struct Tokens<'a> {
     /// Of the lock that the change relies on: where that does not stand any more, there is no change.
     pub(crate) relied: Option<&'a LockProof>,
-    /// Of locks that the user holds, whether the change needs them or not.
+    /// Of locks that the user holds, whether the change needs them or not. See [`check_held`].
     pub(crate) shown: &'a [LockProof],
 }
 
@@ -146,8 +148,7 @@ impl InTheWay {
         require(
             tokens.relied.is_none_or(|proof| self.entry.iter().chain(&self.names).any(|lock| opens(lock, proof))),
             RejectionKind::Locked,
-            "the lock has expired or was released, and the file may have changed: read it again, then lock it again or \
-             omit the lock token",
+            ENDED,
         )
     }
 }
@@ -205,7 +206,8 @@ pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) 
     };
     let file = tables::locked_file(store, user, proof.fence)?.ok_or_else(ended)?;
     let lock = tables::lock(store, file, proof.fence)?.ok_or_else(ended)?;
-    if !proves(proof, &lock) || !is_live(store, file)? {
+    let entry = live_entry(store, file)?.filter(|_| proves(proof, &lock)).ok_or_else(ended)?;
+    if !may_still_write(store, &lock, &entry)? && has_strict_locks(store)? {
         return Err(ended());
     }
     if store.scope().is_some() && !reach_id(store, user, file)?.may_write() {
@@ -214,14 +216,35 @@ pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) 
     Ok((file, lock))
 }
 
-/// Whether an entry is in its owner's tree, rather than below the trash.
-fn is_live(store: &dyn ReadStore, file: FileId) -> Result<bool, Fault> {
-    let Some(entry) = tables::entry(store, file)? else { return Ok(false) };
+/// An entry that is in its owner's tree, rather than below the trash.
+fn live_entry(store: &dyn ReadStore, file: FileId) -> Result<Option<Entry>, Fault> {
+    let Some(entry) = tables::entry(store, file)? else { return Ok(None) };
     match trace(&Scoped::whole(store), entry.owner, file) {
-        Ok(_) => Ok(true),
-        Err(Stop::Rejected(_)) => Ok(false),
+        Ok(_) => Ok(Some(entry)),
+        Err(Stop::Rejected(_)) => Ok(None),
         Err(Stop::Fault(fault)) => Err(fault),
     }
+}
+
+/// From schema 2, a lock ends with its holder's permission, and no file is created with the token of an ended lock.
+pub(crate) fn has_strict_locks(store: &dyn ReadStore) -> Result<bool, Fault> {
+    Ok(tables::schema(store)? >= Some(Schema::SECOND))
+}
+
+/// Whether a token is that of a lock which the user still holds, on any entry.
+pub(crate) fn is_held(store: &dyn ReadStore, user: UserId, proof: &LockProof) -> Result<bool, Fault> {
+    Ok(settle(held_lock(&Scoped::whole(store), user, proof))?.is_ok())
+}
+
+/// Refuses a change that shows the token of an ended lock: the client may be about to recreate a file that somebody has deleted
+/// since. The lock need not cover the change, because clients send one token with all their requests. Call this before the change
+/// itself ends a lock.
+pub(crate) fn check_held(store: &dyn ReadStore, user: UserId, tokens: Tokens<'_>) -> Result<(), Stop> {
+    // `InTheWay::pass` checks the token that the change relies on.
+    for proof in tokens.shown.iter().filter(|proof| Some(*proof) != tokens.relied) {
+        require(is_held(store, user, proof)? || !has_strict_locks(store)?, RejectionKind::Locked, ENDED)?;
+    }
+    Ok(())
 }
 
 pub(crate) fn check_precondition(entry: &Entry, precondition: Option<&Precondition>) -> Result<(), Stop> {

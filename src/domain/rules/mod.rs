@@ -32,8 +32,8 @@ pub(crate) use groups::{
     managed_group, manages,
 };
 pub(crate) use hold::{
-    InTheWay, Tokens, check_lock, check_lock_ttl, check_may_lock, check_new_lock, check_precondition, check_shown,
-    held_lock, locks_below, may_be_locked, standing_locks,
+    InTheWay, Tokens, check_held, check_lock, check_lock_ttl, check_may_lock, check_new_lock, check_precondition,
+    check_shown, has_strict_locks, held_lock, is_held, locks_below, may_be_locked, may_still_write, standing_locks,
 };
 pub(crate) use identity_claims::{HeardGroups, admin_by_issuer, groups_by_issuer};
 pub(crate) use limits::{
@@ -96,5 +96,6 @@ pub(crate) fn check_update(
         "you have read-only access to this file: ask its owner for write permission",
     )?;
     check_lock(store, user, reached, tokens)?;
+    check_held(store, user, tokens)?;
     check_precondition(&reached.entry, precondition)
 }

@@ -1,6 +1,6 @@
 //! The place for something new.
 
-use super::hold::{InTheWay, Tokens};
+use super::hold::{InTheWay, Tokens, check_held, has_strict_locks};
 use super::reach::{Reached, access_through, judge, not_found, tree_of};
 use crate::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
 use crate::response::Access;
@@ -69,13 +69,13 @@ impl Found {
 /// to write in the deepest directory that is there, and that nobody else has locked which names it has.
 pub(crate) fn spot(store: &dyn ReadStore, user: UserId, at: &PathRef, shown: &[LockProof]) -> Result<Spot, Stop> {
     let spot = look(store, user, at)?.free()?;
-    check_names(store, user, &spot, shown)?;
+    check_names(store, user, &spot, Tokens { relied: None, shown })?;
     Ok(spot)
 }
 
-fn check_names(store: &dyn ReadStore, user: UserId, spot: &Spot, shown: &[LockProof]) -> Result<(), Stop> {
+fn check_names(store: &dyn ReadStore, user: UserId, spot: &Spot, tokens: Tokens<'_>) -> Result<(), Stop> {
     let directories = spot.above.iter().rev().copied();
-    InTheWay::default().names(store, directories)?.pass(store, user, Tokens { relied: None, shown })
+    InTheWay::default().names(store, directories)?.pass(store, user, tokens)
 }
 
 /// The same in the tree of an account that nobody need act as.
@@ -94,8 +94,12 @@ pub(crate) fn place_at(
     let found = if replace.is_some() { found } else { Found::Nothing(found.free()?) };
     match (&found, replace) {
         (Found::Nothing(spot), _) => {
-            replace.map_or(Ok(()), check_absent)?;
-            check_names(store, user, spot, shown)?;
+            let tokens = Tokens { relied: replace.and_then(|it| it.lock.as_ref()), shown };
+            // The token may be that of a locked directory above.
+            let may_create = tokens.relied.is_some() && has_strict_locks(store)?;
+            replace.map_or(Ok(()), if may_create { check_no_version } else { check_absent })?;
+            check_names(store, user, spot, tokens)?;
+            check_held(store, user, tokens)?;
         }
         (Found::Entry(there), _) if there.entry.is_directory() => return Err(directory_there()),
         (Found::Entry(there), replace) => {
@@ -114,10 +118,14 @@ pub(crate) fn directory_there() -> Stop {
 
 /// Whoever says what is there means it, also where nothing is.
 pub(crate) fn check_absent(replace: &Replace) -> Result<(), Stop> {
-    let detail = "the request expects a version, but the file does not exist: omit the condition to create the file";
-    require(replace.precondition.is_none(), RejectionKind::VersionConflict, detail)?;
+    check_no_version(replace)?;
     let detail = "the file no longer exists, and its lock was released: omit the lock token to create the file";
     require(replace.lock.is_none(), RejectionKind::Locked, detail)
+}
+
+fn check_no_version(replace: &Replace) -> Result<(), Stop> {
+    let detail = "the request expects a version, but the file does not exist: omit the condition to create the file";
+    require(replace.precondition.is_none(), RejectionKind::VersionConflict, detail)
 }
 
 /// Looks for what is at a path where something is to come.

@@ -158,7 +158,7 @@ impl<'a> Judge<'a> {
     /// Returns `None` where a missing item leaves nothing more to judge.
     fn call(&mut self, call: Call) -> Option<()> {
         match call {
-            Call::Write(target, mode, _) | Call::BeginUpload(target, mode) => self.write(target, mode)?,
+            Call::Write(target, mode, _) | Call::BeginUpload(target, mode) => self.write(target, mode, true)?,
             Call::Read(path, Some(number)) => {
                 let item = self.find(path, Permission::Read)?;
                 let may_write = self.permission(path) == Some(Permission::Write);
@@ -171,13 +171,14 @@ impl<'a> Judge<'a> {
                 self.find(path, Permission::Write)?;
                 self.may_refuse_if(true, Code::AlreadyExists);
             }
-            Call::MakeFolder(path) => self.create(path, None),
+            Call::MakeFolder(path) => self.create(path, None, false),
             Call::Move { from, to } => {
-                self.create(to, from.token);
+                self.create(to, from.token, false);
                 self.remove(from)?;
             }
             Call::Copy { from, to, replace } => {
-                self.write(to.into(), if replace { Mode::CreateOrUpdate } else { Mode::Create });
+                let mode = if replace { Mode::CreateOrUpdate } else { Mode::Create };
+                self.write(Target { token: from.token, ..to.into() }, mode, false);
                 let source = self.find(from.path, Permission::Read)?;
                 self.check_condition(source, from);
             }
@@ -189,13 +190,13 @@ impl<'a> Judge<'a> {
                 self.refuse_if(needs_owner && self.user != self.rules.owner, Code::Forbidden);
             }
             Call::RestoreVersion(target, number) => {
-                let item = self.update(target)?;
+                let item = self.update(target, true)?;
                 self.refuse_if(item.current()?.0 == number, Code::InvalidRequest);
                 self.refuse_if(item.versions.iter().all(|it| it.number != number), Code::NotFound);
             }
             Call::RestoreTrashed { id, to } => {
                 let path = self.find_trashed(id)?;
-                self.create(to.unwrap_or(path), None);
+                self.create(to.unwrap_or(path), None, false);
             }
             Call::EmptyTrash(Some(id)) => _ = self.find_trashed(id)?,
             Call::Lock { path, deep, .. } => {
@@ -204,12 +205,7 @@ impl<'a> Judge<'a> {
                 self.refuse_if(self.tree.locks().any(conflicts), Code::Locked);
             }
             Call::Renew(token, _) | Call::Unlock(token) => {
-                let has_ended = held(self.tree, self.user, token).is_none();
-                self.refuse_if(has_ended, Code::Locked);
-                // The lock may have ended because its holder lost the permission.
-                let may_lack_permission = has_ended && self.user != self.rules.owner && matches!(call, Call::Renew(..));
-                self.may_refuse_if(may_lack_permission, Code::Forbidden);
-                self.may_refuse_if(may_lack_permission, Code::NotFound);
+                self.refuse_if(held(self.tree, self.user, token).is_none(), Code::Locked);
             }
             Call::BreakLock(path) => {
                 let item = self.find_own(path)?;
@@ -256,35 +252,33 @@ impl<'a> Judge<'a> {
         self.refuse_if(!matches, Code::VersionConflict);
     }
 
-    fn write(&mut self, target: Target, mode: Mode) -> Option<()> {
+    fn write(&mut self, target: Target, mode: Mode, relies: bool) -> Option<()> {
         if mode == Mode::Update || mode == Mode::CreateOrUpdate && self.tree.items.contains_key(&target.path) {
-            self.update(target)?;
+            self.update(target, relies)?;
         } else {
             self.refuse_if(target.if_match.is_some(), Code::VersionConflict);
             // `If-Match` makes the request an update, of a file that is missing.
             self.may_refuse_if(target.if_match.is_some(), Code::NotFound);
-            // The documentation leaves open whether a token makes it one too.
-            self.may_refuse_if(mode == Mode::CreateOrUpdate && target.token.is_some(), Code::Locked);
-            self.create(target.path, target.token);
+            self.create(target.path, target.token, relies && mode == Mode::CreateOrUpdate);
         }
         Some(())
     }
 
-    fn update(&mut self, target: Target) -> Option<&'a Item> {
+    fn update(&mut self, target: Target, relies: bool) -> Option<&'a Item> {
         let item = self.find(target.path, Permission::Write)?;
         self.check_condition(item, target);
-        self.pass_locks(target.token, true, |at, lock| covers(at, lock, target.path));
+        self.pass_locks(target.token, relies, |at, lock| covers(at, lock, target.path));
         Some(item)
     }
 
     /// Adds a name to a folder, which is created if it is missing.
-    fn create(&mut self, path: Path, token: Option<Token>) {
+    fn create(&mut self, path: Path, token: Option<Token>, relies: bool) {
         let permission = self.permission(path);
         self.refuse_if(permission.is_none(), Code::NotFound);
         self.refuse_if(permission == Some(Permission::Read), Code::Forbidden);
         self.refuse_if(permission.is_some() && self.tree.items.contains_key(&path), Code::AlreadyExists);
         let nearest = path.upwards().skip(1).find(|path| self.tree.items.contains_key(path)).unwrap_or(Path::BASE);
-        self.pass_locks(token, false, |at, lock| covers(at, lock, nearest));
+        self.pass_locks(token, relies, |at, lock| covers(at, lock, nearest));
     }
 
     /// Takes an item out of its folder.
@@ -299,8 +293,8 @@ impl<'a> Judge<'a> {
         Some(item)
     }
 
-    /// Every lock in the way needs its token. A request that `relies` on its token also needs that lock to be in the
-    /// way; a creation does not, because it overwrites nothing.
+    /// Every lock in the way needs its token, and a token needs its lock to be held. A request that `relies` on
+    /// its token also needs that lock to be in the way.
     fn pass_locks(&mut self, token: Option<Token>, relies: bool, is_in_the_way: impl Fn(Path, Lock) -> bool) {
         let (tree, user) = (self.tree, self.user);
         let mut is_used = false;
@@ -309,7 +303,8 @@ impl<'a> Judge<'a> {
             self.refuse_if(!opens, Code::Locked);
             is_used |= opens;
         }
-        self.refuse_if(relies && token.is_some() && !is_used, Code::Locked);
+        let is_invalid = |token| !is_used && (relies || held(tree, user, token).is_none());
+        self.refuse_if(token.is_some_and(is_invalid), Code::Locked);
     }
 }
 

@@ -125,6 +125,14 @@ fn a_lock_lasts_for_its_period_and_its_token_not_longer() {
 }
 
 #[test]
+fn the_token_of_an_ended_lock_creates_no_file() {
+    let prefix = [at(2, 3, lock(A), Outcome::Success(Reply::Fence(1))), at(4, 5, Call::Unlock(Token(1)), DONE)];
+    let create = |outcome| [at(6, 7, Call::Write(with_token(B), Mode::Create, Content(2)), outcome)];
+    let created = Seen { path: B, id: 8, version: Some((1, Content(2))), locked_by: None };
+    check(A, &prefix, &create(LOCKED), &create(Outcome::Success(Reply::Item(created))));
+}
+
+#[test]
 fn a_revoked_share_ends_access_and_locks() {
     let mut prefix = vec![
         at(2, 3, Call::Share(D, User(1), Permission::Write), DONE),

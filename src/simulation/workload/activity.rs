@@ -40,8 +40,9 @@ impl Actor {
             Activity::Move => self.r#move(),
             Activity::Copy => {
                 let path = self.existing_file();
-                let from = Target { token: None, ..self.target(path) };
-                Call::Copy { from, to: self.other_file(path), replace: self.random.u32(..3) > 0 }
+                let to = self.other_file(path);
+                let from = Target { token: self.target(to).token, ..self.target(path) };
+                Call::Copy { from, to, replace: self.random.u32(..3) > 0 }
             }
             Activity::Delete => {
                 let path = self.item();

@@ -37,7 +37,8 @@ pub(crate) async fn begin(
 ) -> HttpResult<Response> {
     let BeginParts { file_id, path, owner, update, content_type, lock_token } = asked;
     let named = Named { file_id, path, owner, update };
-    let target = target(&named, &headers, lock.proof(lock_token))?;
+    let (caller, lock) = lock.shown_by(caller, lock_token);
+    let target = target(&named, &headers, lock)?;
     let described = Described::changed_at(checked_content_type(&content_type)?, mtime(&headers));
     let begun = caller.begin_parts(&target, described).await?;
     let mut response = (StatusCode::CREATED, ResponseBody(shown(&begun))).into_response();
@@ -131,8 +132,9 @@ pub(crate) async fn complete(
     let upload_id = known_id(&caller, &id).await?;
     let CompleteParts { parts, file_id, path, owner, update, lock_token } = asked;
     let named = Named { file_id, path, owner, update };
+    let (caller, lock) = lock.shown_by(caller, lock_token);
     let target = if named != Named::default() {
-        Some(target(&named, &headers, lock.proof(lock_token))?)
+        Some(target(&named, &headers, lock)?)
     } else if let Some(purpose) = purpose_if_conditional(&caller, upload_id, &headers).await? {
         conditions::finishing(&purpose, &headers)?
     } else {

@@ -77,7 +77,8 @@ impl Caller {
         Self { node, proof, by, change_name: None, shown: Vec::new(), is_s3: false, known: Arc::default() }
     }
 
-    /// Shows the tokens of locks: what they are of is not in the way of the caller's changes.
+    /// Shows the tokens of locks: what they are of is not in the way of the caller's changes. Once one of these locks has
+    /// ended, the caller can no longer write, create or move.
     pub fn showing(mut self, locks: impl IntoIterator<Item = LockProof>) -> Self {
         self.shown.extend(locks);
         self

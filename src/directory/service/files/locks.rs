@@ -149,6 +149,14 @@ impl Caller {
         Ok(self.read(move |store, who| query::standing(store, who.user, &at)).await??)
     }
 
+    /// Those of `tokens` whose locks the caller still holds.
+    ///
+    /// # Errors
+    /// When there are too many tokens.
+    pub async fn held_tokens(&self, tokens: Vec<LockProof>) -> ApiResult<Vec<LockProof>> {
+        Ok(self.read(move |store, who| query::held_tokens(store, who.user, &tokens)).await??)
+    }
+
     /// Has a lock hold for so many milliseconds from now on, or for a minute.
     ///
     /// # Errors

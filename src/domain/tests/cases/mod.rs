@@ -8,6 +8,7 @@ mod bounds;
 mod cluster;
 mod damage;
 mod directory_locks;
+mod ended_locks;
 mod exactly_once;
 mod folders;
 mod free_space;

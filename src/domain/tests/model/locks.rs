@@ -76,18 +76,22 @@ impl Model {
         }
     }
 
-    /// From schema 2, a loss of permission ends the locks that depended on it, among those that `is_examined` selects.
-    pub(crate) fn revoke_locks(&mut self, is_examined: impl Fn(&Place, &HeldLock) -> bool) {
+    /// From schema 2, a lock ends as soon as its holder loses write permission.
+    pub(crate) fn revoke_locks(&mut self) {
         if !self.has_second_schema {
             return;
         }
-        let examined = |place: &Place, node: &Node| node.lock.as_ref().is_some_and(|lock| is_examined(place, lock));
-        let places: Vec<Place> =
-            self.nodes.iter().filter(|(place, node)| examined(place, node)).map(|(place, _)| place.clone()).collect();
+        let locked = self.nodes.iter().filter(|(_, node)| node.lock.is_some());
+        let places: Vec<Place> = locked.map(|(place, _)| place.clone()).collect();
         places.iter().for_each(|place| self.end_void_lock(place));
         for (place, node) in self.trash.iter_mut().flat_map(|trashed| &mut trashed.nodes) {
-            node.lock = node.lock.take().filter(|lock| lock.user == place.0 || !is_examined(place, lock));
+            node.lock = node.lock.take().filter(|lock| lock.user == place.0);
         }
+    }
+
+    /// Whether a client may show a token: from schema 2, only while its lock lasts.
+    pub(crate) fn may_show(&self, user: usize, fence: u64) -> bool {
+        !self.has_second_schema || self.held(user, Some((fence, true))).is_ok()
     }
 
     /// Answers with the fence.

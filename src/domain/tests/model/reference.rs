@@ -391,7 +391,6 @@ impl Model {
         let node = self.nodes.get_mut(&place).expect("it was reached");
         node.grants.insert(with, permission);
         node.implicit = false;
-        self.revoke_locks(|locked, _| locked.0 == place.0);
         Ok(())
     }
 
@@ -399,7 +398,6 @@ impl Model {
         let place = self.owned(user, place)?;
         let grants = &mut self.nodes.get_mut(&place).expect("it was reached").grants;
         grants.remove(&with).ok_or(Refused::NotFound)?;
-        self.revoke_locks(|locked, _| locked.0 == place.0);
         Ok(())
     }
 
@@ -425,7 +423,6 @@ impl Model {
             return Err(Refused::Forbidden);
         }
         self.members.remove(&(group, member)).ok_or(Refused::NotFound)?;
-        self.revoke_locks(|_, lock| lock.user == member);
         Ok(())
     }
 
@@ -434,7 +431,6 @@ impl Model {
         let grants = &mut self.nodes.get_mut(&place).expect("it was reached").grants;
         grants.remove(&user).ok_or(Refused::NotFound)?;
         self.end_void_lock(&place);
-        self.revoke_locks(|locked, _| locked.0 == place.0);
         Ok(())
     }
 

@@ -220,12 +220,11 @@ impl Stage {
     pub(crate) fn step(&mut self, step: &Step) {
         let step = &self.as_sender(step);
         self.prepare_schema(step);
+        self.model.revoke_locks();
         let before = self.model.clone();
         // Who names an operation shows the last tokens as well.
-        let fences: Vec<u64> = match step.operation {
-            Some(_) => self.tokens.iter().rev().take(8).map(|(_, fence)| *fence).collect(),
-            None => Vec::new(),
-        };
+        let last = self.tokens.iter().rev().take(8).map(|(_, fence)| *fence);
+        let fences: Vec<u64> = last.filter(|it| step.operation.is_some() && before.may_show(step.user, *it)).collect();
         self.model.shown = fences.clone();
         let (command, verdict) = match self.cue(step) {
             Some(both) => both,
