@@ -52,3 +52,22 @@ async fn a_hold_keeps_deleted_bytes_until_it_ends() {
     assert_eq!(cluster.post(&cluster.admin, 0, "/delete", &json!({"path": "/b", "permanently": true})).await.0, 204);
     until("the bytes are gone", async || cluster.blobs_on_disks().is_empty()).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_whose_garbage_a_backup_may_read_is_not_released() {
+    let cluster = Cluster::set_up(quick(1, 2)).await;
+    write(&cluster, "/a", noise(1, 10_000)).await;
+    let post = async |path, body| cluster.post(&cluster.admin, 0, path, &body).await;
+    let hold_id = "0".repeat(32);
+    assert_eq!(post("/admin/backup/hold", json!({"hold_id": hold_id, "ttl_ms": 600_000})).await.0, 204);
+    assert_eq!(post("/delete", json!({"path": "/a", "permanently": true})).await.0, 204);
+    assert_eq!(post("/admin/drain", json!({"server_id": 1})).await.0, 200);
+    let server = async || cluster.get(0, "/ring").await.1["servers"][0].clone();
+    until("only the backup needs the server", async || server().await["held_up"].to_string().contains("backup")).await;
+    assert_eq!(server().await["drained"], false);
+    assert_eq!(post("/admin/remove", json!({"server_id": 1})).await.0, 409);
+
+    assert_eq!(post("/admin/backup/release", json!({"hold_id": hold_id})).await.0, 204);
+    until("the server is drained", async || server().await["drained"] == true).await;
+    assert_eq!(post("/admin/remove", json!({"server_id": 1})).await.0, 204);
+}

@@ -13,6 +13,8 @@ pub(crate) enum Deletion {
     Garbage { server_id: u64, copies: Vec<(u128, u128)> },
     /// The copies of an upload whose commit was refused or had no effect.
     Unused { blob_id: u128 },
+    /// Everything on these file servers, whose disks the operator may erase once they are reported as drained or removed.
+    Servers { server_ids: Vec<u64> },
 }
 
 impl Deletion {
@@ -22,10 +24,18 @@ impl Deletion {
     }
 
     fn judge(&self, store: &dyn ReadStore) -> Result<Verdict, Fault> {
-        if safe_mode::is_on(store)? {
-            return Ok(Verdict::Abstain);
-        }
         match self {
+            Self::Servers { server_ids } => {
+                for id in server_ids.iter().copied().map(ServerId) {
+                    let is_in_use = query::server(store, id)?.is_some_and(|server| !server.is_empty());
+                    if is_in_use || query::is_needed_by_backup(store, id)? {
+                        // Not a contradiction: the drain may have been cancelled since the asking node's read.
+                        return Ok(Verdict::Abstain);
+                    }
+                }
+                Ok(Verdict::Confirm)
+            }
+            _ if safe_mode::is_on(store)? => Ok(Verdict::Abstain),
             Self::Unused { blob_id } => {
                 Ok(if query::is_named(store, BlobId(*blob_id))? { Verdict::Named } else { Verdict::Confirm })
             }
@@ -51,7 +61,7 @@ pub(crate) enum Verdict {
     Confirm,
     /// A record names some of the bytes.
     Named,
-    /// Safe mode is on, a row is missing, or the node cannot vouch for its state.
+    /// Safe mode is on, a row is missing, a file server is needed, or the node cannot vouch for its state.
     Abstain,
 }
 

@@ -1,10 +1,14 @@
 //! What one node's state says about copies that are about to be deleted.
 
+use super::Asked;
 use crate::rows::{Extent, Server};
-use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, tables};
+use crate::stop::settle;
+use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, ServerId, rules, tables};
 
 /// The most garbage rows that [`pending_deletions`] reads.
 const MAX_COUNTED: usize = 100_000;
+/// The most garbage rows that [`is_needed_by_backup`] reads: a few milliseconds' worth.
+const MAX_EXAMINED: usize = 4_000;
 
 /// What a state says about one copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +32,28 @@ pub fn copy_state(store: &dyn ReadStore, copy: CopyAt) -> Result<CopyState, Faul
     }
     let listed = tables::garbage(store, server_id, blob_id, copy_id)?.is_some();
     Ok(if listed { CopyState::Garbage } else { CopyState::Unknown })
+}
+
+/// The rejection that the removal of a file server would get now.
+///
+/// # Errors
+/// When the storage fails.
+pub fn precheck_server_removal(store: &dyn ReadStore, id: ServerId) -> Asked<()> {
+    settle(tables::server(store, id)?.as_ref().map_or(Ok(()), rules::check_removable))
+}
+
+/// Whether a running backup may still read garbage from a file server: a copy that was released after the backup began.
+/// This is assumed for a server with too many garbage rows to examine.
+///
+/// # Errors
+/// When the storage fails.
+pub fn is_needed_by_backup(store: &dyn ReadStore, id: ServerId) -> Result<bool, Fault> {
+    let (Some(began), Some(_)) = (tables::first_hold_began(store)?, tables::server(store, id)?) else {
+        return Ok(false);
+    };
+    let rows = tables::garbage_at(store, id, &[], MAX_EXAMINED)?;
+    let mut released = rows.iter().filter(|(.., row)| row.deleted_at.is_none() && row.orphan_bytes.is_none());
+    Ok(rows.len() == MAX_EXAMINED || released.any(|(.., row)| row.since >= began))
 }
 
 /// The extent that has a copy of the blob on any of `servers`.

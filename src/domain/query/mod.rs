@@ -44,7 +44,10 @@ pub use cluster::{
     ServerSignal, Signal, cluster_info, cluster_time, due, member_key, policy, ring, server, servers, signal,
     trash_pending,
 };
-pub use erasure::{CopyState, PendingDeletions, copy_state, extent_of_blob, pending_deletions, record_of_blob};
+pub use erasure::{
+    CopyState, PendingDeletions, copy_state, extent_of_blob, is_needed_by_backup, pending_deletions,
+    precheck_server_removal, record_of_blob,
+};
 #[cfg(feature = "next-schema")]
 pub use files::label;
 pub use files::{access, extent, precheck_update, precheck_write, stat, stored_spelling};

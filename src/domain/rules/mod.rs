@@ -16,6 +16,7 @@ pub(crate) mod reach;
 mod receiver;
 mod retention;
 mod scope;
+mod servers;
 mod share;
 mod spot;
 mod upload_link;
@@ -50,6 +51,7 @@ pub(crate) use reach::{
 pub(crate) use receiver::{Receiver, waits_for_answer};
 pub(crate) use retention::{Retained, check_more_retention, check_retention, retained, retaining};
 pub(crate) use scope::{check_by_key, scope_of, standing_key, standing_session};
+pub(crate) use servers::check_removable;
 pub(crate) use share::{Grantee, shareable, user_called};
 pub(crate) use spot::{Found, Spot, check_absent, check_depth, directory_there, look, place_at, spot, spot_in};
 pub(crate) use upload_link::upload_link_room;

@@ -91,13 +91,20 @@ pub(crate) fn holds(store: &dyn ReadStore, limit: usize) -> Result<usize, Fault>
     Ok(store.scan(Table::Holds, &[], None, limit)?.len())
 }
 
-/// When the last of them ends. There are few: each stands for a backup that runs.
+/// There are few: each stands for a backup that runs.
+fn all_holds(store: &dyn ReadStore) -> Result<Vec<Hold>, Fault> {
+    let rows = store.scan(Table::Holds, &[], None, MAX_HOLDS_READ)?;
+    rows.iter().map(|(_, value)| Hold::from_bytes(value)).collect()
+}
+
+/// When the oldest hold began.
+pub(crate) fn first_hold_began(store: &dyn ReadStore) -> Result<Option<ClusterTime>, Fault> {
+    Ok(all_holds(store)?.iter().map(|hold| hold.since).min())
+}
+
+/// When the last hold ends.
 pub(crate) fn last_hold_ends(store: &dyn ReadStore) -> Result<Option<ClusterTime>, Fault> {
-    let mut last = None;
-    for (_, value) in store.scan(Table::Holds, &[], None, MAX_HOLDS_READ)? {
-        last = last.max(Some(Hold::from_bytes(&value)?.expires_at));
-    }
-    Ok(last)
+    Ok(all_holds(store)?.iter().map(|hold| hold.expires_at).max())
 }
 
 pub(crate) fn put_hold(store: &mut dyn Store, id: HoldId, hold: &Hold) -> Result<(), Fault> {

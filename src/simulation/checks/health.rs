@@ -89,7 +89,7 @@ pub(super) fn inventory(truth: &mut Truth, server: &Machine, round: InventoryRou
 
 /// Checks that no file depends on a server that is reported as drained.
 pub(super) fn check_drained(truth: &Truth, server: &Machine) {
-    if truth.is_index_in_doubt() {
+    if !truth.cluster.excuses.rewinds().is_empty() {
         return;
     }
     world::count(Group::Check, "drained report");

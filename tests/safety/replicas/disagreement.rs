@@ -169,3 +169,19 @@ async fn a_node_whose_state_is_disputed_releases_no_file_server() {
     assert!(!is_drained(&cluster).await);
     assert_eq!(cluster.post(&cluster.admin, 1, "/admin/remove", &first).await.0, 409);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_with_an_undetected_loss_cannot_remove_a_file_server_in_use() {
+    let (mut cluster, _) = with_files(Setup::new(3, 2)).await;
+    // Its heartbeats would reveal the loss.
+    cluster.servers[0].kill();
+    cluster.nodes[1].kill();
+    let db = open_state(&cluster.nodes[1].data);
+    db.delete_cf(db.cf_handle("servers").unwrap(), 1_u64.to_be_bytes()).unwrap();
+    drop(db);
+    cluster.nodes[1].start();
+    cluster.wait_ready().await;
+    make_leader(&cluster, 1).await;
+    let (status, body) = cluster.post(&cluster.admin, 1, "/admin/remove", &serde_json::json!({"server_id": 1})).await;
+    assert_ne!(status, 204, "{body}");
+}

@@ -76,24 +76,20 @@ impl Caller {
 
     async fn server_shown(&self, server_id: ServerId) -> ApiResult<ServerInfo> {
         let (node, ring) = (self.node(), self.node().handle().read(|store| query::ring(store)).await?);
-        let server = ring.servers.iter().find(|server| server.server_id == server_id);
-        Ok(node.server_info(&ring, server.ok_or_else(|| unknown(server_id))?))
+        let servers = node.server_infos(&ring).await?;
+        servers.into_iter().find(|server| server.server_id == server_id.0).ok_or_else(|| unknown(server_id))
     }
 
-    /// Lets a file server go on which nothing is left.
+    /// Removes an empty file server from the cluster.
     ///
     /// # Errors
-    /// When the caller is no admin, or something is: then with what holds that up.
+    /// When the caller is no admin, or the server may still be needed: then with the reason.
     pub async fn remove_server(&self, server_id: ServerId) -> ApiResult<()> {
         let node = self.node();
-        if !node.handle().is_witness() {
-            self.admin().await?;
-            let detail = "this node's state has not been confirmed by the other nodes, so the file server may still hold \
-                copies: run `ringmaster cluster check`, then try again";
-            return Err(ApiError::new(Code::NotEmpty, detail));
-        }
-        if let Err(error) = self.change_as_admin(|_| command::RemoveServer { server_id }.into()).await {
-            let ring = node.handle().read_local(|store| query::ring(store)).await?;
+        let reading = self
+            .read_as_admin(move |store| Ok((query::precheck_server_removal(store, server_id)?, query::ring(store)?)));
+        if let (Err(rejection), ring) = reading.await? {
+            let error = ApiError::from(rejection);
             let server = ring.servers.iter().find(|server| server.server_id == server_id);
             let held_up = server.and_then(|server| node.emptying_held_up(&ring, server));
             return Err(match held_up.filter(|_| error.code == Code::NotEmpty) {
@@ -101,6 +97,10 @@ impl Caller {
                 None => error,
             });
         }
+        if let Some(why) = node.release_blockers(vec![server_id]).await?.remove(&server_id) {
+            return Err(ApiError::new(Code::NotEmpty, why));
+        }
+        self.change_as_admin(|_| command::RemoveServer { server_id }.into()).await?;
         tracing::info!(%server_id, "an admin removed a file server");
         Ok(())
     }

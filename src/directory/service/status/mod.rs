@@ -3,6 +3,7 @@
 mod cluster;
 mod health;
 mod orders;
+mod release;
 mod replication;
 mod ring;
 

@@ -18,7 +18,7 @@ impl Caller {
     /// When the proof does not hold.
     pub async fn ring(&self) -> ApiResult<RingReport> {
         let ring = self.read(|store, _| query::ring(store)).await?;
-        let servers = ring.servers.iter().map(|server| self.node().server_info(&ring, server)).collect();
+        let servers = self.node().server_infos(&ring).await?;
         let shown = Ring { copies: ring.copies, order: ring.order.iter().map(|id| id.0).collect(), servers };
         let mut machines: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
         for server in &ring.servers {
@@ -37,7 +37,15 @@ impl Caller {
 }
 
 impl Node {
-    pub(crate) fn server_info(&self, ring: &query::Ring, server: &Server) -> ServerInfo {
+    /// Describes the file servers. Other nodes are asked only if one of them is drained.
+    pub(crate) async fn server_infos(&self, ring: &query::Ring) -> ApiResult<Vec<ServerInfo>> {
+        let drained = ring.servers.iter().filter(|server| is_drained(server));
+        let blockers = self.release_blockers(drained.map(|server| server.server_id).collect()).await?;
+        let describe = |server: &Server| self.server_info(ring, server, blockers.get(&server.server_id).copied());
+        Ok(ring.servers.iter().map(describe).collect())
+    }
+
+    fn server_info(&self, ring: &query::Ring, server: &Server, blocker: Option<&str>) -> ServerInfo {
         let state = match state(server) {
             ServerState::Up if self.servers.is_suspect(server.server_id) => ServerState::Suspect,
             replicated => replicated,
@@ -62,10 +70,9 @@ impl Node {
             awaited_ms: awaited,
             stale: server.stale,
             leaving: server.leaving,
-            // An operator wipes the disk on this word, so it needs the same trust as an erasure.
-            drained: server.is_drained() && self.handle().is_witness(),
+            drained: is_drained(server) && blocker.is_none(),
             moving: if server.state == rows::ServerState::Up || waits { 0 } else { server.named() },
-            held_up: self.emptying_held_up(ring, server),
+            held_up: blocker.map(str::to_owned).or_else(|| self.emptying_held_up(ring, server)),
             checking: self.servers.last(server.server_id).and_then(|heartbeat| {
                 let pass = heartbeat.scrub?;
                 Some(Checking { copies: pass.copies, of: heartbeat.blobs, damaged: pass.damaged })
@@ -74,6 +81,11 @@ impl Node {
             cannot_write: self.servers.refusal(server.server_id).filter(|_| server.is_serving()),
         }
     }
+}
+
+/// Whether this node's state has the server as drained, by counters that are not being recounted.
+fn is_drained(server: &Server) -> bool {
+    server.is_drained() && server.is_empty()
 }
 
 /// A server's replicated state; suspicion is added by whoever shows it.

@@ -1,0 +1,45 @@
+//! Whether the operator may give up an empty file server.
+//!
+//! The operator may erase the disk of a server that is reported as drained or removed, so either report needs the same
+//! evidence as an erasure.
+
+use std::collections::BTreeMap;
+
+use crate::error::ApiResult;
+use crate::node::Node;
+use crate::repair::deletion::Deletion;
+use ringmaster_consensus::QueryKind;
+use ringmaster_domain::{ServerId, query};
+
+const BACKUP: &str = "a running backup may still read from the file server: wait until it has finished";
+const UNCONFIRMED: &str = "no quorum of directory nodes has confirmed that the file server is empty: if this lasts, run \
+    `ringmaster cluster check`";
+
+impl Node {
+    /// Those of the `empty` servers that must be kept, each with the reason. `empty` comes from a linearizable read.
+    pub(crate) async fn release_blockers(&self, empty: Vec<ServerId>) -> ApiResult<BTreeMap<ServerId, &'static str>> {
+        if empty.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let reading = self.handle().read_local_as(QueryKind::Job, move |store| {
+            let (mut blockers, mut unneeded) = (BTreeMap::new(), Vec::new());
+            for &id in &empty {
+                if query::is_needed_by_backup(store, id)? {
+                    blockers.insert(id, BACKUP);
+                } else {
+                    unneeded.push(id);
+                }
+            }
+            Ok((blockers, unneeded))
+        });
+        let (mut blockers, unneeded) = reading.await?;
+        let server_ids = unneeded.iter().map(|id| id.0).collect();
+        if !unneeded.is_empty()
+            && let Err(error) = self.confirm_deletion(Deletion::Servers { server_ids }).await
+        {
+            tracing::debug!(%error, "cannot release an empty file server");
+            blockers.extend(unneeded.into_iter().map(|id| (id, UNCONFIRMED)));
+        }
+        Ok(blockers)
+    }
+}

@@ -1,0 +1,26 @@
+//! When a file server may be removed.
+
+use crate::RejectionKind;
+use crate::rows::{Server, ServerState};
+use crate::stop::{Stop, reject, require};
+
+/// Refuses unless the server is down or draining, and no record names a copy on it.
+pub(crate) fn check_removable(server: &Server) -> Result<(), Stop> {
+    require(
+        server.state != ServerState::Up,
+        RejectionKind::InvalidRequest,
+        "the file server is in use: drain it first, and remove it when it is empty",
+    )?;
+    let (id, named) = (server.server_id, server.named());
+    if named > 0 {
+        return Err(reject(
+            RejectionKind::NotEmpty,
+            format!("file server {id} still holds {named} copies: wait until they have been moved"),
+        ));
+    }
+    if !server.is_empty() {
+        let detail = format!("the copies on file server {id} are being counted: try again in a moment");
+        return Err(reject(RejectionKind::NotEmpty, detail));
+    }
+    Ok(())
+}
