@@ -216,7 +216,7 @@ async fn start_on(
     };
     let blobs = HttpBlobs::new(secrets.credentials.clone(), Some(signer), cluster_id, clock.clone());
     let known = handle.known_cluster();
-    lookout.prober.speak_for(known.clone());
+    lookout.prober.speak_for(known.clone(), config.node.peer_advertise().as_str().to_owned());
     let blobs = blobs.with_generation(move || Stamp::new(known.get(), known.generation()));
     let node = Arc::new(Node {
         allocator,

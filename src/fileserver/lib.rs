@@ -217,6 +217,7 @@ async fn launch(settings: Settings, socket: Socket, monitoring: Option<Monitorin
         store: Arc::clone(&store),
         view: view.clone(),
         peers: HttpBlobs::new(joining.credentials.clone(), None, cluster_id, clock.clone()),
+        prober: membership.prober(),
         joining: joining.clone(),
         generation,
         clock,

@@ -114,6 +114,8 @@ pub(super) struct Membership {
     configured: Vec<String>,
     view: watch::Sender<View>,
     nodes: Vec<Node>,
+    /// The peer URL of the node that has probed this server last.
+    prober: watch::Sender<String>,
     /// What all registrations up to the next admission say; made when the first of them is due.
     coming: Option<Coming>,
     preparing: bool,
@@ -179,6 +181,7 @@ impl Membership {
             configured,
             view,
             nodes: Vec::new(),
+            prober: watch::Sender::default(),
             coming: None,
             preparing: false,
             registering: 0,
@@ -205,6 +208,10 @@ impl Membership {
         Arc::clone(&self.identity)
     }
 
+    pub(super) fn prober(&self) -> watch::Sender<String> {
+        self.prober.clone()
+    }
+
     /// Runs until `stop`, and then says so until the port is `closed`: requests that are still in hand must not look as if their
     /// server had died.
     ///
@@ -216,6 +223,7 @@ impl Membership {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut period = self.heartbeat;
         let mut refusal = self.store.watch_refusal();
+        let mut prober = self.prober.subscribe();
         loop {
             let due = self.register_at.filter(|_| self.registering < self.nodes.len() && !self.preparing);
             tokio::select! {
@@ -223,6 +231,7 @@ impl Membership {
                 _ = ticks.tick() => self.measure(),
                 // Uploads that this server has just failed wait until the directory knows why.
                 Ok(()) = refusal.changed() => self.measure(),
+                Ok(()) = prober.changed() => self.probed(),
                 () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.come(),
                 Some(event) = self.pending.next(), if !self.pending.is_empty() => self.apply(event)?,
             }

@@ -10,6 +10,7 @@ pub const GENERATION: &str = "ringmaster-generation";
 pub const GENERATION_OF: &str = "ringmaster-generation-of";
 
 /// In a file server's response to an operator's probe: the URLs of the directory nodes that it knows, separated by spaces.
+/// In a directory node's probe: its own peer URL.
 pub const DIRECTORY_NODES: &str = "ringmaster-directory-nodes";
 
 /// A generation as a process names it to others.

@@ -1,13 +1,14 @@
-//! Refuses requests from directory nodes of another generation, and names this server's generation to probes.
+//! Refuses requests from directory nodes of another generation, names this server's generation to probes, and notes which
+//! node has probed.
 
 use axum::extract::Request;
-use axum::http::HeaderValue;
+use axum::http::{HeaderMap, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use super::Context;
 use super::error::Failure;
-use ringmaster_protocol::generation::DIRECTORY_NODES;
+use ringmaster_protocol::generation::{DIRECTORY_NODES, Stamp};
 use ringmaster_protocol::problem::Code;
 use ringmaster_trust::{Identity, Proven};
 
@@ -19,6 +20,9 @@ pub(super) async fn fence(context: &Context, request: Request, next: Next) -> Re
     let is_operator = request.extensions().get::<Proven>().is_some_and(|proven| proven.identity == Identity::Operator);
     let (head, body) = request.into_parts();
     let checked = if is_node { context.generation.check(&head.headers).await } else { Ok(()) };
+    if is_probe && is_node && checked.is_ok() {
+        note_prober(context, &head.headers);
+    }
     let mut response = match checked {
         Ok(()) => next.run(Request::from_parts(head, body)).await,
         Err(detail) => Failure::new(Code::Forbidden, detail).closing().into_response(),
@@ -33,4 +37,13 @@ pub(super) async fn fence(context: &Context, request: Request, next: Next) -> Re
         }
     }
     response
+}
+
+/// Passes the URL of a probing node to the membership task, unless the node belongs to another cluster.
+fn note_prober(context: &Context, headers: &HeaderMap) {
+    let Some(url) = headers.get(DIRECTORY_NODES).and_then(|url| url.to_str().ok()) else { return };
+    let Ok(Some(theirs)) = Stamp::read(|name| headers.get(name).map(HeaderValue::as_bytes)) else { return };
+    if theirs.cluster_id.is_some() && theirs.cluster_id == context.generation.own().cluster_id {
+        context.prober.send_replace(url.to_owned());
+    }
 }

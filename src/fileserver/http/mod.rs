@@ -57,6 +57,8 @@ pub(super) const MAX_CHECKS: usize = 4;
 pub(super) struct Context {
     pub(super) store: Arc<Store>,
     pub(super) view: watch::Receiver<View>,
+    /// The peer URL of the directory node that has probed last.
+    pub(super) prober: watch::Sender<String>,
     pub(super) joining: Arc<Joining>,
     pub(super) generation: Arc<GenerationGuard>,
     pub(super) clock: SharedClock,

@@ -84,6 +84,16 @@ impl Membership {
         }
     }
 
+    /// A node probes when it misses heartbeats. If it is unknown here, all known nodes may have been replaced, and this server
+    /// would pass the probes forever without sending a heartbeat or an inventory.
+    pub(super) fn probed(&mut self) {
+        let known = self.nodes.iter().map(|node| node.url.clone());
+        let urls: Vec<String> = std::iter::once(self.prober.borrow().clone()).chain(known).collect();
+        if !urls[1..].iter().any(|url| url == urls[0].trim_end_matches('/')) {
+            self.learn_nodes(&urls);
+        }
+    }
+
     pub(super) fn beaten(&mut self, url: &str, answer: Result<HeartbeatAnswer, CallError>) {
         let Some(node) = self.nodes.iter_mut().find(|node| node.url == url) else { return };
         node.waiting = false;

@@ -8,8 +8,9 @@ use axum::http::{StatusCode, header};
 use axum::routing::post;
 use ringmaster_client::blobs::{BlobError, ServerAddress};
 use ringmaster_protocol::api::ServerState;
+use ringmaster_protocol::generation::{DIRECTORY_NODES, Stamp};
 use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_types::{BlobId, ClusterId, Epoch, ServerId};
+use ringmaster_types::{BlobId, ClusterId, Epoch, Generation, ServerId};
 use tokio::net::{TcpListener, TcpSocket};
 
 /// Takes connections and never answers: what a node looks like whose process hangs.
@@ -64,6 +65,22 @@ async fn every_node_hears_of_it_however_slow_another_is() {
             let last = ledger.heartbeats[&three].last().expect("there are some");
             (last.used, last.blobs) == (5, 1) && last.free > 0 && last.capacity > last.free && last.epoch == Epoch(1)
         })
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn it_learns_of_an_unknown_node_from_its_probe() {
+    let it = Single::start().await;
+    // The nodes that the server knows do not list this one.
+    let successor = Directory::new();
+    let node = successor.node().await;
+    let stamp = Stamp::new(Some(CLUSTER), Generation::default());
+    let probe = as_node(&it.at()).get(format!("{}/healthz", it.at().url)).header(DIRECTORY_NODES, &node);
+    let probe = stamp.headers().fold(probe, |probe, (name, value)| probe.header(name, value));
+    wait_until("the node gets a heartbeat", || {
+        tokio::spawn(probe.try_clone().expect("no body").send());
+        heartbeats(&successor, &node) > 0
     })
     .await;
 }

@@ -28,7 +28,8 @@ pub struct Allegiance {
 #[derive(Debug)]
 pub(crate) struct Prober {
     members: Members,
-    own: OnceLock<KnownCluster>,
+    /// This node's cluster and peer URL.
+    own: OnceLock<(KnownCluster, String)>,
 }
 
 impl Prober {
@@ -40,18 +41,22 @@ impl Prober {
         Self { members, own: OnceLock::new() }
     }
 
-    /// Names this node's generation in every probe from now on.
-    pub(crate) fn speak_for(&self, cluster: KnownCluster) {
-        self.own.get_or_init(|| cluster);
+    /// Names this node's generation and peer URL in every probe from now on. The URL is for a file server that has missed
+    /// the replacement of every node it knew.
+    pub(crate) fn speak_for(&self, cluster: KnownCluster, peer_url: String) {
+        self.own.get_or_init(|| (cluster, peer_url));
     }
 
     async fn send(&self, uuid: ServerUuid, url: &str) -> Result<Response, String> {
         let client =
             self.members.client(Expected::Member(Identity::FileServer(uuid))).map_err(|error| format!("{error:#}"))?;
-        let request = client.get(format!("{}/healthz", url.trim_end_matches('/')));
-        let own = self.own.get().map(|own| Stamp::new(own.get(), own.generation()));
-        let headers = own.into_iter().flat_map(Stamp::headers);
-        let request = headers.fold(request, |request, (name, value)| request.header(name, value));
+        let mut request = client.get(format!("{}/healthz", url.trim_end_matches('/')));
+        if let Some((cluster, peer_url)) = self.own.get() {
+            request = request.header(DIRECTORY_NODES, peer_url);
+            for (name, value) in Stamp::new(cluster.get(), cluster.generation()).headers() {
+                request = request.header(name, value);
+            }
+        }
         request.send().await.map_err(|error| error.to_string())
     }
 
