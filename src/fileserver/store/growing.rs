@@ -2,7 +2,7 @@
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::trailer::{self, CHUNK_BYTES, CopyRecord};
 use super::{NewCopy, Store, StoreError, disk};
@@ -42,6 +42,25 @@ pub(super) struct Temporary {
     pub(super) data: File,
     path: PathBuf,
     renamed: bool,
+    leftovers: Leftovers,
+}
+
+/// Temporary files that the disk refused to delete. There are few, because such a disk is given no new copies.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Leftovers(Arc<Mutex<Vec<PathBuf>>>);
+
+impl Leftovers {
+    /// Tries again to delete them.
+    pub(super) fn remove(&self) {
+        // The lock is not held meanwhile, because the disk may hang.
+        let mut paths = std::mem::take(&mut *self.paths());
+        paths.retain(|path| disk::remove(path).is_err());
+        self.paths().append(&mut paths);
+    }
+
+    fn paths(&self) -> MutexGuard<'_, Vec<PathBuf>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Temporary {
@@ -61,7 +80,8 @@ impl Drop for Temporary {
         if !self.renamed
             && let Err(error) = disk::remove(&self.path)
         {
-            tracing::warn!(%error, "cannot delete a temporary file: it remains until the next start");
+            tracing::warn!(%error, "cannot delete a temporary file: this is retried when the disk is next tested");
+            self.leftovers.paths().push(std::mem::take(&mut self.path));
         }
     }
 }
@@ -71,7 +91,7 @@ impl Growing {
         let nonce = u64::from_be_bytes(store.clock.random());
         let path = store.layout.temporary(new.blob_id, new.copy_id, nonce);
         let data = fs::private().create_new(true).open(&path).map_err(disk::failed("cannot create", &path))?;
-        let file = Temporary { data, path, renamed: false };
+        let file = Temporary { data, path, renamed: false, leftovers: store.leftovers.clone() };
         Ok(Self { file, chunk_crcs: Vec::new(), chunk_crc: 0, chunk_bytes: 0, written: 0, reserved: 0 })
     }
 

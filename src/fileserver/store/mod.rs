@@ -43,6 +43,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use prometheus_client::metrics::histogram::Histogram;
 
 use self::damage::DamageQueue;
+use self::growing::Leftovers;
 use self::layout::{Layout, MAX_LEAVES, position};
 use self::migration::OldLeaves;
 use self::packs::{Packed, Packs};
@@ -156,6 +157,7 @@ pub(super) struct Store {
     /// What is to be told of the damage that was met.
     damage: DamageQueue,
     refusals: Refusals,
+    leftovers: Leftovers,
 }
 
 impl fmt::Debug for Store {
@@ -213,6 +215,7 @@ impl Store {
             shards,
             clock,
             refusals,
+            leftovers: Leftovers::default(),
             limit: room.capacity,
             used: AtomicU64::new(0),
             used_before: AtomicU64::new(used_before),

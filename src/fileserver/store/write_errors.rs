@@ -205,6 +205,7 @@ impl Store {
             return;
         }
         let running = self.refusals.begin();
+        self.leftovers.remove();
         let result = self.try_to_write();
         drop(running);
         match result {

@@ -76,6 +76,20 @@ fn a_start_keeps_foreign_files_in_tmp() {
 }
 
 #[test]
+fn a_temporary_file_that_could_not_be_deleted_is_deleted_without_a_restart() {
+    let (_dir, store) = fresh();
+    let writer = store.begin(NewCopy { blob_id: BLOB, copy_id: COPY, length: None, replaces: None }).expect("begun");
+    let path = recovery::files_of(&store.layout.tmp).expect("listed")[0].path();
+    // Unlinking a directory fails even for root.
+    fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).expect("replaced");
+    drop(writer);
+    store.probe();
+    fs::remove_dir(&path).and_then(|()| fs::write(&path, "unfinished")).expect("replaced");
+    store.probe();
+    assert!(is_empty(&store.layout.tmp));
+}
+
+#[test]
 fn a_used_folder_that_is_missing_or_empty_stops_the_start() {
     for (name, has_mount_point) in [("blobs", true), ("blobs", false), ("packs", true), ("packs", false)] {
         let (dir, store) = packing(10);
