@@ -1,6 +1,7 @@
 //! What the simulator counts, injects and observes in a file server. The hooks do nothing in any other process.
 
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use ringmaster_types::simulation::tuned;
@@ -44,8 +45,6 @@ simulated_bugs! {
         NoSegmentExamination = "no_segment_examination",
         /// Inventories trust the index, and do not check that the segments exist.
         InventoryIgnoresSegments = "inventory_ignores_segments",
-        /// The scrubber reads no segments. It would hide `inventory_ignores_segments`.
-        ScrubIgnoresSegments = "scrub_ignores_segments",
         /// A start adds pack records to the index without syncing them. It skips both syncs, because each hides the other.
         NoReplaySync = "no_pack_replay_sync",
         /// The directory's log position is stored but ignored, so a directory that was rolled back is obeyed.
@@ -76,6 +75,10 @@ pub struct Erased {
     /// The new copy of the same blob that takes its place; `None` for a deletion.
     pub replaced_by: Option<CopyId>,
 }
+
+/// Event: the server is about to act on the assumption that a file would survive a power cut, with its name and all its bytes.
+#[derive(Clone, Debug)]
+pub struct FileReliedOn(pub PathBuf);
 
 /// Event: a pack segment is about to be unlinked.
 #[derive(Clone, Debug)]

@@ -8,10 +8,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 
+use crate::hooks::FileReliedOn;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs::{self, File, TryLockError};
 use ringmaster_platform::host;
 use ringmaster_protocol::generation::Stamp;
+use ringmaster_types::simulation::observe;
 use ringmaster_types::{ClusterId, Generation, Incarnation, ServerId, ServerUuid};
 
 const IDENTITY: &str = "server.json";
@@ -137,9 +139,10 @@ impl Identity {
                         dir.display()
                     );
                 }
-                // An operator or a killed process may have created the folder without syncing its name.
-                let parent = fs::folder_of(dir);
-                fs::sync_folder(parent).with_context(|| format!("cannot sync {}", parent.display()))?;
+                // An operator or a killed process may have created the folder and those above it without syncing their names.
+                for parent in dir.ancestors().filter(|folder| folder.file_name().is_some()).map(fs::folder_of) {
+                    fs::sync_folder(parent).with_context(|| format!("cannot sync {}", parent.display()))?;
+                }
                 let uuid = ServerUuid(clock.random_u128());
                 let record = Record {
                     format: FORMAT,
@@ -320,6 +323,7 @@ impl Identity {
 
     fn save(&mut self, record: Record) -> anyhow::Result<()> {
         write(&self.dir, &record)?;
+        observe(|| FileReliedOn(self.dir.join(IDENTITY)));
         self.record = record;
         Ok(())
     }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub use super::hooks::{Bug, Confirmed, Erased, InventoryRound, LossReported, RarePath, SegmentUnlinked, Stored};
+pub use super::hooks::{
+    Bug, Confirmed, Erased, FileReliedOn, InventoryRound, LossReported, RarePath, SegmentUnlinked, Stored,
+};
 pub use super::settings::Settings;
 pub use super::store::{Contents, CopyOnDisk, SegmentOnDisk};
 use super::store::{Room, Store};

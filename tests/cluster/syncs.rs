@@ -67,3 +67,22 @@ async fn the_name_of_a_new_state_database_is_synced() {
     let created = calls.iter().position(|call| syncs(call, "state/1")).unwrap_or_else(|| panic!("{calls:#?}"));
     assert!(calls[created..].iter().any(|call| syncs(call, "state")), "its parent was not synced: {calls:#?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_path_of_a_data_folder_that_existed_before_the_first_start_is_synced() {
+    if !Trace::is_available() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&Setup::new(1, 1));
+    std::fs::create_dir_all(&cluster.servers[0].data).expect("created, as by an operator");
+    let trace = Trace::with_delay(&mut cluster.servers[0], "fsync", Duration::from_millis(1));
+    cluster.open().await;
+    let calls = trace.completed();
+    let identity = calls.iter().position(|call| call.contains("server.json")).unwrap_or_else(|| panic!("{calls:#?}"));
+    let data = cluster.servers[0].data.canonicalize().expect("it exists");
+    for parent in data.ancestors().skip(1).take(2) {
+        let descriptor = format!("<{}>)", parent.display());
+        let syncs = |call: &String| call.starts_with("fsync") && call.contains(&descriptor);
+        assert!(calls[..identity].iter().any(syncs), "{} was not synced: {calls:#?}", parent.display());
+    }
+}

@@ -10,7 +10,7 @@ use super::packs::Outcome;
 use super::sum::file_row;
 use super::trailer::CopyRecord;
 use super::{Shard, Store, StoreError, disk};
-use crate::hooks::{self, Confirmed, Erased, RarePath};
+use crate::hooks::{self, Confirmed, Erased, FileReliedOn, RarePath};
 use ringmaster_platform::fs;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::simulation::observe;
@@ -89,6 +89,7 @@ impl Store {
         }
         if is_replacing && matches!(self.packs.head(blob_id), Ok(Some(_))) {
             names.sync()?;
+            observe(|| FileReliedOn(path.clone()));
             self.packs.delete(blob_id)?.map(|outcome| self.packs.settle(&outcome)).transpose()?;
         }
         // Blobs with neighbouring ids come together. A caller that finds this one meanwhile syncs its name too, see `occupant`.

@@ -12,7 +12,7 @@ use crate::machine::{Machine, Process};
 use crate::world::{self, Group};
 use ringmaster_domain::BlobId;
 use ringmaster_fileserver::simulation::{
-    Confirmed, Contents, CopyOnDisk, InventoryRound, LossReported, SegmentUnlinked, Stored,
+    Confirmed, Contents, CopyOnDisk, FileReliedOn, InventoryRound, LossReported, SegmentUnlinked, Stored,
 };
 
 /// One in this many receipts is compared with the disk.
@@ -59,6 +59,13 @@ pub(super) fn confirmed(truth: &Truth, server: &Machine, confirmed: &Confirmed) 
     world::count(Group::Check, "receipt is durable");
     if has(&disks::current(server, Some(copy.blob)), copy) && !has(&disks::durable(server, Some(copy.blob)), copy) {
         world::fail("receipt is not durable", format_args!("{} confirms {copy}", server.name));
+    }
+}
+
+pub(super) fn file_relied_on(server: &Machine, FileReliedOn(path): &FileReliedOn) {
+    world::count(Group::Check, "file is synced before use");
+    if !server.disk.is_synced(path) {
+        world::fail("unsynced file relied on", format_args!("{} relies on {}", server.name, path.display()));
     }
 }
 

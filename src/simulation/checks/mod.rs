@@ -39,7 +39,7 @@ use crate::world;
 use ringmaster_consensus::simulation::{self as consensus, Applied, LogPromise};
 use ringmaster_domain::{BlobId, ReadStore};
 use ringmaster_fileserver::simulation::{
-    Confirmed, CopyOnDisk, Erased, InventoryRound, LossReported, SegmentUnlinked, Stored,
+    Confirmed, CopyOnDisk, Erased, FileReliedOn, InventoryRound, LossReported, SegmentUnlinked, Stored,
 };
 
 /// The counters of the checks that a long run must reach.
@@ -52,6 +52,7 @@ pub(crate) const EXPECTED: &[&str] = &[
     "erasure of an unrecorded copy",
     "segment unlinked",
     "receipt is durable",
+    "file is synced before use",
     "disk keeps its copies",
     "copies survive a restart",
     "inherited copies are durable",
@@ -121,6 +122,8 @@ pub(crate) fn observe(event: &dyn Any) {
             durability::stored(truth, &machine, stored);
         } else if let Some(confirmed) = event.downcast_ref::<Confirmed>() {
             durability::confirmed(truth, &machine, confirmed);
+        } else if let Some(file) = event.downcast_ref::<FileReliedOn>() {
+            durability::file_relied_on(&machine, file);
         } else if let Some(erased) = event.downcast_ref::<Erased>() {
             erasures::erased(truth, &machine, erased);
         } else if let Some(unlinked) = event.downcast_ref::<SegmentUnlinked>() {

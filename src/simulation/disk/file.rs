@@ -66,6 +66,17 @@ impl File {
         self.unsynced.is_empty() && !self.has_forgotten_writes
     }
 
+    pub(super) fn is_synced(&self) -> bool {
+        self.unsynced.is_empty()
+    }
+
+    /// Writes the same bytes again, so that they need a sync.
+    pub(super) fn rewrite(&mut self) {
+        let mut bytes = vec![0; self.len() as usize];
+        self.read(&mut bytes, 0);
+        self.write(&bytes, 0);
+    }
+
     pub(super) fn read(&self, buffer: &mut [u8], offset: u64) -> usize {
         self.cached.read(buffer, offset)
     }

@@ -91,6 +91,19 @@ impl Disk {
         Ok(tree.with_file(tree.find(path)?, |file| file.corrupt(offset, mask))?)
     }
 
+    /// Leaves a file unsynced, as if it had just been copied there. Its bytes survive a power cut all the same.
+    pub(crate) fn rewrite(&self, path: &Path) -> io::Result<()> {
+        let tree = &mut self.0.state().tree;
+        Ok(tree.with_file(tree.find(path)?, file::File::rewrite)?)
+    }
+
+    /// Whether a file exists, and its name and all writes to it have been synced.
+    pub(crate) fn is_synced(&self, path: &Path) -> bool {
+        let durable = self.durable_copy().0.state().tree.find(path);
+        let tree = &self.0.state().tree;
+        durable.is_ok_and(|ino| tree.find(path) == Ok(ino) && tree.file(ino).is_ok_and(file::File::is_synced))
+    }
+
     /// What a power cut could leave now. The disk itself is unaffected.
     pub(crate) fn image(&self) -> Image {
         let state = &mut *self.0.state();

@@ -106,13 +106,16 @@ impl Faults {
         let is_redundant =
             |path: &PathBuf| checks::may_destroy(&server.machine, Some(&blobs_in(&copies, std::slice::from_ref(path))));
         paths.retain(|path| includes_last_copies || is_redundant(path));
+        // Without its newest record a copy is gone for the index, but the ledger would count the older one, which compaction
+        // is free to unlink. Only a rebuilt index falls back to that.
+        let loses_index = random.bool();
+        paths.retain(|path| loses_index || !copies.iter().any(|copy| copy.path == *path && copy.has_older_record));
         paths.first()?;
         let excused = if includes_last_copies { blobs_in(&copies, &paths) } else { Vec::new() };
         self.cluster.excuses.make_unreadable(&excused);
         let name = if includes_last_copies { Special::AbsentCopies.name() } else { Kind::AbsentFiles.name() };
         self.begin_damage(name, server, &paths);
         let aside = |path: &Path| Path::new(ASIDE).join(path.file_name().unwrap_or_default());
-        let loses_index = random.bool();
         let hidden = disk.inspect(|| {
             if loses_index {
                 remove_index();
@@ -130,6 +133,12 @@ impl Faults {
         // A file that has taken the name meanwhile is a repaired copy, or a new segment.
         let is_back = |path: &&PathBuf| !fs::exists(path) && fs::rename(aside(path), path).is_ok();
         let replaced: Vec<_> = disk.inspect(|| paths.iter().filter(|path| !is_back(path)).cloned().collect());
+        for path in paths.iter().filter(|path| !replaced.contains(path)) {
+            // Only segments are synced by the server that finds them.
+            if copies.iter().any(|copy| copy.is_packed && copy.path == *path) {
+                disk.rewrite(path).expect("the file was just put back");
+            }
+        }
         if includes_last_copies {
             let packed: Vec<_> = copies.iter().filter(|copy| copy.is_packed).cloned().collect();
             self.cluster.excuses.lose(&blobs_in(&packed, &replaced));

@@ -22,7 +22,7 @@ pub struct CopyOnDisk {
     pub is_packed: bool,
     /// Whether all checksums match.
     pub is_intact: bool,
-    /// Whether an earlier intact record of the same copy exists too, as after a compaction.
+    /// Whether an earlier intact record of the blob exists too, as after a compaction or a replacement.
     pub has_older_record: bool,
 }
 
@@ -61,8 +61,7 @@ pub(in super::super) fn packed_copies(
                         copies.remove(&blob_id);
                     }
                 } else if is_intact || earlier.is_none_or(|earlier| !earlier.is_intact) {
-                    let has_older_record =
-                        earlier.is_some_and(|earlier| earlier.is_intact && earlier.copy_id == copy_id);
+                    let has_older_record = earlier.is_some_and(|earlier| earlier.is_intact);
                     let start = u64::from(place.offset) + HEAD as u64;
                     let (path, range) = (path.clone(), start..start + size);
                     copies.insert(

@@ -18,7 +18,7 @@ use super::Packs;
 use super::index::{Coverage, Live, Row, records_per_write};
 use super::record::{Kind, Place};
 use super::segments::{FileState, parse_number, parse_salt, step_bytes};
-use crate::hooks::{Bug, RarePath, SegmentUnlinked, tuned_count};
+use crate::hooks::{Bug, FileReliedOn, RarePath, SegmentUnlinked, tuned_count};
 use ringmaster_platform::fs;
 use ringmaster_types::simulation::observe;
 use ringmaster_types::{BlobId, CopyId};
@@ -235,6 +235,7 @@ impl Packs {
             // The index takes its records for durable, and a file that was just put back may not be.
             let file = self.segments.open_one(segment)?.ok_or(StoreError::Missing)?;
             self.segments.sync(&file, segment)?;
+            observe(|| FileReliedOn(self.segments.path(segment)));
             records.chunks(records_per_write()).try_for_each(|records| self.index.take_in(&self.segments, records))?;
             RarePath::RecordsRecovered.reached();
             let file = self.segments.path(segment);
