@@ -173,9 +173,11 @@ fn rows(golden: &mut Golden) {
     golden.add("row.grant.waits", &GrantRow { permission: Permission::Write, waits: true });
     golden.add("row.policy", &old_policy());
     golden.add("row.policy.rebalance", &Policy { extent_bytes: 0, part_min_bytes: 0, ..Policy::default() });
-    let sweep = Sweep { since: ClusterTime(5), through: Some(place()), short: true, resting: true, again: false };
+    let sweep =
+        Sweep { since: ClusterTime(5), through: Some(place()), short: true, resting: true, again: false, mixed: false };
     golden.add("row.sweep", &sweep);
     golden.add("row.sweep.again", &Sweep { again: true, ..sweep });
+    golden.add("row.sweep.mixed", &Sweep { mixed: true, ..sweep });
     golden.add("row.replica.damaged", &Replica { damaged: true, ..extent().replicas[0] });
     golden.add("row.cluster", &ClusterInfo { cluster_id: ClusterId(1 << 127), name: "local".to_owned() });
     golden.add("row.user", &accounts::ada());

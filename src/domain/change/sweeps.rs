@@ -2,7 +2,7 @@
 
 use super::Change;
 use crate::rows::{Sweep, SweepKind};
-use crate::{Fault, tables};
+use crate::{Fault, Schema, tables};
 
 impl Change<'_> {
     /// Has a walk over all files begin. One that is under way is not begun anew, or none would come to an end where servers
@@ -18,8 +18,19 @@ impl Change<'_> {
     pub(crate) fn first_step(&mut self, kind: SweepKind) -> Result<(), Fault> {
         // Its beginning names a walk, so no other may begin at the same time; and cluster time may stand still.
         tables::put_cluster_time(self.store, self.now.plus_ms(1))?;
-        let sweep = Sweep { since: self.now, through: None, short: false, resting: false, again: false };
+        let mixed = tables::sweep(self.store, kind)?.is_some_and(|sweep| sweep.mixed);
+        let sweep = Sweep { since: self.now, through: None, short: false, resting: false, again: false, mixed };
         tables::put_sweep(self.store, kind, &sweep)
+    }
+
+    /// Begins the sweep that follows a change of `copies`.
+    pub(crate) fn copies_changed(&mut self) -> Result<(), Fault> {
+        if let Some(unfinished) = tables::sweep(self.store, SweepKind::Copies)?
+            && tables::schema(self.store)? >= Some(Schema::SECOND)
+        {
+            tables::put_sweep(self.store, SweepKind::Copies, &Sweep { mixed: true, ..unfinished })?;
+        }
+        self.begin_sweep(SweepKind::Copies)
     }
 
     /// What rests for want of servers may go on when one has joined, or has room again. A walk that is under way is followed

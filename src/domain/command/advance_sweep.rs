@@ -49,7 +49,7 @@ impl Act for AdvanceSweep {
         } else if sweep.again {
             change.first_step(self.kind)?;
         } else if sweep.short {
-            tables::put_sweep(change.store, self.kind, &Sweep { resting: true, ..sweep })?;
+            tables::put_sweep(change.store, self.kind, &Sweep { resting: true, mixed: false, ..sweep })?;
         } else {
             tables::delete_sweep(change.store, self.kind)?;
         }

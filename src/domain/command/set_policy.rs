@@ -1,7 +1,6 @@
 use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::transparent;
-use crate::rows::SweepKind;
 use crate::stop::Stop;
 use crate::terms::Policy;
 use crate::{Outcome, rules, tables};
@@ -30,7 +29,7 @@ pub(super) fn replace_policy(change: &mut Change<'_>, policy: &Policy) -> Result
     rules::check_policy(policy)?;
     tables::put_policy(change.store, policy)?;
     if policy.copies != change.policy.copies {
-        change.begin_sweep(SweepKind::Copies)?;
+        change.copies_changed()?;
     }
     if policy.required_machines() > change.policy.required_machines() {
         // Uploads that were checked against the lower value must be checked again before they finish.

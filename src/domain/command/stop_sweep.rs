@@ -22,7 +22,7 @@ impl Act for StopSweep {
     const BY_KEY: bool = false;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let sweep = Sweep { since: change.now, through: None, short: false, resting: true, again: false };
+        let sweep = Sweep { since: change.now, through: None, short: false, resting: true, again: false, mixed: false };
         tables::put_sweep(change.store, self.kind, &sweep)?;
         Ok(Outcome::Done)
     }

@@ -143,7 +143,9 @@ pub fn upkeep(store: &dyn ReadStore) -> Result<Maintenance, Fault> {
     let policy = tables::policy(store)?;
     if let Some(sweep) = tables::sweep(store, SweepKind::Copies)?.filter(|sweep| !sweep.resting) {
         let lacking = extents.saturating_mul(policy.copies.into()).saturating_sub(copies).min(extents);
-        upkeep.to_raise = lacking.saturating_sub(upkeep.by_copies.iter().sum());
+        // Surplus copies of some files can hide from the counters that others lack one.
+        let least = u64::from(sweep.mixed).min(extents);
+        upkeep.to_raise = lacking.max(least).saturating_sub(upkeep.by_copies.iter().sum());
         if upkeep.to_raise > 0 {
             upkeep.is_owed_since(sweep.since);
         }

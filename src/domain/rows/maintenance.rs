@@ -64,6 +64,8 @@ record! {
         pub resting: bool = 4,
         /// It was asked for again after it had begun: another one follows.
         pub again: bool = 5 since Schema::FIRST,
+        /// `copies` changed before an earlier change was complete, so some files may have too many copies and others too few.
+        pub mixed: bool = 6 since Schema::SECOND,
     }
 }
 

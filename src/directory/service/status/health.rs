@@ -235,7 +235,8 @@ mod tests {
     #[test]
     fn copies_that_no_server_can_take_are_not_reported_as_present() {
         let mut facts = cluster(2, &["a", "b"]);
-        let sweep = Sweep { since: ClusterTime(0), through: None, short: true, resting: true, again: false };
+        let sweep =
+            Sweep { since: ClusterTime(0), through: None, short: true, resting: true, again: false, mixed: false };
         facts.maintenance.sweeps.push((SweepKind::Copies, sweep));
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
         facts.ring.servers.iter_mut().for_each(|server| server.backups = 1);

@@ -98,6 +98,27 @@ fn files_lack_copies_from_the_moment_the_policy_rises() {
 }
 
 #[test]
+fn surplus_copies_do_not_hide_missing_ones() {
+    let set_copies = |cluster: &mut Cluster, copies| {
+        cluster.must(command::SetPolicy(ringmaster_domain::terms::Policy { copies, ..Default::default() }).into());
+    };
+    let mut cluster = Cluster::new();
+    cluster.raise_to_second_schema();
+    cluster.server(3);
+    cluster.write("/three");
+    set_copies(&mut cluster, 3);
+    settle(&mut cluster, LevelBy::Files);
+    set_copies(&mut cluster, 1);
+    cluster.write("/one");
+    set_copies(&mut cluster, 2);
+    let pending = |cluster: &Cluster| query::upkeep(&cluster.store).expect("no fault in memory").pending();
+    assert_eq!(copies(&cluster).iter().sum::<u64>(), 4);
+    assert_eq!(pending(&cluster), 1);
+    settle(&mut cluster, LevelBy::Files);
+    assert_eq!(pending(&cluster), 0);
+}
+
+#[test]
 fn sole_copies_move_to_a_new_server_only_on_request() {
     let mut cluster = Cluster::new();
     cluster.must(command::SetPolicy(ringmaster_domain::terms::Policy { copies: 1, ..Default::default() }).into());
