@@ -94,9 +94,12 @@ pub(super) fn named(truth: &mut Truth, copy: CopyOn) {
         world::count(Group::Check, "copy without a receipt named");
         let machine = truth.machine(copy.host);
         let restarted = machine.as_ref().map(|machine| disks::after_power_cut(machine, [copy.blob]));
-        if restarted.is_some_and(|found| found.is_ok_and(|found| found.get(&copy.blob) == Some(&copy.copy))) {
+        let found = restarted.and_then(|found| found.ok()?.get(&copy.blob).copied());
+        // A fault can bring an erased copy back, and a repair can replace it between its verification and this commit.
+        let is_replaced = found.is_some() && truth.changed_disks.contains(&copy.host);
+        if found == Some(copy.copy) {
             truth.ledger.set(copy, Condition::Intact);
-        } else if condition == Some(Condition::Erased) && !truth.was_released_before_rewind(copy) {
+        } else if condition == Some(Condition::Erased) && !is_replaced && !truth.was_released_before_rewind(copy) {
             world::fail("erased copy recorded", format_args!("entry {:?} names {copy}", truth.committed.index()));
         } else if condition.is_none() && machine.is_some() && !truth.changed_disks.contains(&copy.host) {
             world::fail(

@@ -29,7 +29,8 @@ struct Declared {
     is_rewind_accepted: bool,
     /// The machine from whose node rows were removed, and when.
     divergence: Option<(String, Duration)>,
-    unreadable: BTreeSet<BlobId>,
+    /// A blob is listed once for each fault that hides copies of it.
+    unreadable: Vec<BlobId>,
     lost: BTreeSet<BlobId>,
 }
 
@@ -109,7 +110,11 @@ impl Excuses {
     }
 
     pub(crate) fn make_readable(&self, blobs: &[BlobId]) {
-        lock(&self.0).unreadable.retain(|blob| !blobs.contains(blob));
+        let unreadable = &mut lock(&self.0).unreadable;
+        for blob in blobs {
+            let position = unreadable.iter().position(|listed| listed == blob);
+            unreadable.swap_remove(position.expect("the same fault has listed it"));
+        }
     }
 
     pub(crate) fn lose(&self, blobs: &[BlobId]) {
