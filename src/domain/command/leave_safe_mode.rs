@@ -1,6 +1,7 @@
 use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::record;
+use crate::rows::SweepKind;
 use crate::safe_mode::{self, Evidence, SafeModeReason};
 use crate::stop::{Stop, reject};
 use crate::tables::keys;
@@ -36,6 +37,10 @@ impl Act for LeaveSafeMode {
         let Evidence { mut era, highest_era_seen, .. } = safe_mode::evidence(change.store)?;
         if causes.iter().any(|cause| cause.reason.is_rewind()) {
             era = era.max(highest_era_seen).saturating_add(1);
+        }
+        if causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree) {
+            // A leader that had lost rows may have finished a sweep without seeing every file.
+            change.begin_sweep(SweepKind::Copies)?;
         }
         safe_mode::put_evidence(change.store, &Evidence { era, accepted_at: change.now, ..Evidence::default() })?;
         change.store.delete(Table::Meta, keys::meta::SAFE_MODE)?;

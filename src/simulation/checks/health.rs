@@ -13,6 +13,7 @@ use crate::machine::Machine;
 use crate::world::{self, Group};
 use ringmaster_consensus::simulation as consensus;
 use ringmaster_directory::simulation as directory;
+use ringmaster_domain::rows::Extent;
 use ringmaster_fileserver::simulation::InventoryRound;
 use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
 
@@ -47,7 +48,11 @@ fn contradiction(truth: &Truth, report: &ClusterHealth) -> Option<String> {
     let promised = if is_healthy { truth.committed.copies() } else { 0 };
     let promised = promised.max(report.tolerated_machine_failures as usize + 1);
     let servers = truth.committed.servers();
-    truth.committed.live_extents().into_iter().find_map(|(blob, extent)| {
+    // A leader that has lost rows can skip files when `copies` is raised. They are found after safe mode has ended.
+    let has_diverged = truth.cluster.excuses.divergence().is_some();
+    let is_skipped =
+        |extent: &Extent| has_diverged && extent.owed.is_none() && extent.replicas.len() < truth.committed.copies();
+    truth.committed.live_extents().into_iter().filter(|(_, extent)| !is_skipped(extent)).find_map(|(blob, extent)| {
         let counted = extent.replicas.iter().filter(|replica| servers[&replica.server_id].counts(replica));
         let machines = counted.map(|replica| truth.committed.host(replica.server_id)).collect::<BTreeSet<_>>().len();
         (machines < promised).then(|| format!("blob {blob} has copies on {machines} machines"))

@@ -30,6 +30,16 @@ fn erased(cluster: &Cluster, pressed: bool) -> usize {
 }
 
 #[test]
+fn every_file_is_examined_after_a_disagreement() {
+    for (reason, sweeps) in [(SafeModeReason::Operator, 0), (SafeModeReason::ReplicasDisagree, 1)] {
+        let mut cluster = Cluster::new();
+        cluster.must(command::SetSafeMode::on(reason, "").into());
+        leave(&mut cluster);
+        assert_eq!(ringmaster_domain::query::upkeep(&cluster.store).unwrap().sweeps.len(), sweeps);
+    }
+}
+
+#[test]
 fn an_orphan_is_kept_for_seven_days_unless_its_own_server_is_full() {
     let mut cluster = Cluster::new();
     cluster.must(quarantine(500..501, 10));
