@@ -174,7 +174,7 @@ fn repairs_are_done(truth: &Truth, outlook: &Outlook) -> anyhow::Result<()> {
             let server = &servers[&replica.server_id];
             server.counts(replica) && server.state == ServerState::Up
         });
-        let good = fit.map(|replica| truth.locate_replica(extent, replica)).filter(|copy| truth.is_good(*copy));
+        let good = fit.map(|replica| truth.locate_replica(extent, replica)).filter(|copy| is_in_place(truth, *copy));
         let machines = good.map(|copy| copy.host).collect::<BTreeSet<_>>().len();
         if machines < outlook.copies || (outlook.can_finish && extent.replicas.len() > outlook.copies) {
             let fates: Vec<_> = truth.ledger.of_blob(*blob).map(|(copy, fate)| format!("{copy}: {fate:?}")).collect();
@@ -185,6 +185,14 @@ fn repairs_are_done(truth: &Truth, outlook: &Outlook) -> anyhow::Result<()> {
     let is_idle = work.pending() == 0 && work.to_move == 0 && work.sweeps.iter().all(|(_, sweep)| sweep.resting);
     ensure!(is_idle || !outlook.can_finish || outlook.is_held, "work is pending: {work:?}");
     Ok(())
+}
+
+/// Whether a copy is good, or is still on its disk because its replacement has failed.
+fn is_in_place(truth: &Truth, copy: CopyOn) -> bool {
+    let is_being_replaced = truth.ledger.condition(copy) == Some(Condition::BeingReplaced);
+    let Some(machine) = truth.machine(copy.host).filter(|_| is_being_replaced) else { return truth.is_good(copy) };
+    let found = disks::current(&machine, Some(copy.blob)).copies;
+    found.iter().any(|found| found.is_intact && found.copy_id == Some(copy.copy))
 }
 
 fn garbage_rows_are_gone(truth: &Truth, awaited: Awaited) -> anyhow::Result<()> {
