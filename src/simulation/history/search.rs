@@ -114,7 +114,7 @@ impl Search<'_> {
         let due = self.by_return[rank];
         let invoked = self.operations.partition_point(|it| it.invoked < self.operations[due].returned);
         let concurrent: Vec<usize> = (0..invoked).filter(|it| !self.placed[*it] && *it != due).collect();
-        let mut untried = self.related(due, &concurrent);
+        let mut untried = self.related(&state, due, &concurrent);
         if self.order.iter().rev().take_while(|it| !is_known(self.operations[**it])).count() >= self.most_in_a_row {
             untried.retain(|it| is_known(self.operations[*it]));
         }
@@ -130,12 +130,16 @@ impl Search<'_> {
     }
 
     /// Those of `concurrent` that may have to take effect before `due`.
-    fn related(&self, due: usize, concurrent: &[usize]) -> Vec<usize> {
+    fn related(&self, state: &State, due: usize, concurrent: &[usize]) -> Vec<usize> {
+        // A response can prove that a lock has expired, which affects all the files that it covers.
+        let now = self.operations[due].returned.time;
+        let expiring = || state.tree.locks().filter(|(_, lock)| lock.lasts_until <= now).map(|(at, _)| files_of(at));
         let mut paths = footprint(self.operations[due].call);
         loop {
             let footprints = concurrent.iter().map(|it| (*it, footprint(self.operations[*it].call)));
             let related = footprints.filter(|(_, other)| other & paths != 0);
             let all = related.clone().fold(paths, |all, (_, other)| all | other);
+            let all = expiring().filter(|covered| covered & paths != 0).fold(all, |all, covered| all | covered);
             if all == paths {
                 return related.map(|(index, _)| index).collect();
             }
@@ -153,16 +157,19 @@ fn is_observation(operation: &Operation) -> bool {
     !operation.call.is_change() || matches!(operation.outcome, Outcome::Refused(_))
 }
 
-/// The files that a call reads or changes, as bits. Calls with disjoint footprints commute.
+/// The files at or below a path, as bits.
+fn files_of(path: Path) -> u64 {
+    let first = path.folder.map_or(0, |folder| (usize::from(folder) + 1) * FILES.len());
+    match path.file {
+        Some(file) => 1 << (first + usize::from(file)),
+        None if path == Path::BASE => u64::MAX,
+        None => ((1 << FILES.len()) - 1) << first,
+    }
+}
+
+/// The files that a call reads or changes. Calls with disjoint footprints commute, unless a lock covers both.
 fn footprint(call: Call) -> u64 {
-    let of = |path: Path| {
-        let first = path.folder.map_or(0, |folder| (usize::from(folder) + 1) * FILES.len());
-        match path.file {
-            Some(file) => 1 << (first + usize::from(file)),
-            None if path == Path::BASE => u64::MAX,
-            None => ((1 << FILES.len()) - 1) << first,
-        }
-    };
+    let of = files_of;
     // A new file may create its folder, which decides the locks that its siblings must pass.
     let of_new = |path: Path| of(path.parent().filter(|parent| *parent != Path::BASE).unwrap_or(path));
     /// Orders the calls that raise the fence.

@@ -125,6 +125,13 @@ fn a_lock_lasts_for_its_period_and_its_token_not_longer() {
 }
 
 #[test]
+fn a_refusal_may_precede_the_expiry_that_another_file_proves() {
+    let prefix =
+        [at(2, 3, lock(Path::BASE), Outcome::Success(Reply::Fence(1))), at(200, 201, write(A, 2), file(A, 2, 2))];
+    check(A, &prefix, &[at(4, 300, write(D_A, 3), LOCKED)], &[at(202, 300, write(D_A, 3), LOCKED)]);
+}
+
+#[test]
 fn the_token_of_an_ended_lock_creates_no_file() {
     let prefix = [at(2, 3, lock(A), Outcome::Success(Reply::Fence(1))), at(4, 5, Call::Unlock(Token(1)), DONE)];
     let create = |outcome| [at(6, 7, Call::Write(with_token(B), Mode::Create, Content(2)), outcome)];
