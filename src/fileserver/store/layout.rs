@@ -4,7 +4,7 @@
 //! blobs/ab/c/abcd…            the bytes, then a trailer       (32 hexadecimal digits: the blob id)
 //! tmp/BLOB.COPY.NONCE         the same while it is being written
 //! packs/SALT/00000001         small blobs, see `packs/`
-//! packs/index/
+//! packs/index/, packs/newest
 //! blobs.used, packs.used      empty files that say that the folder has been used, see `mounts.rs`
 //! ```
 //!

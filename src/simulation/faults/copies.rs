@@ -130,7 +130,7 @@ impl Faults {
         self.wait(millis(random, 200..=4000).min(self.cluster.scenario.duration / 3)).await;
         let _off = if random.bool() { self.switch_off(&member, random).await } else { None };
         note!(server.machine.name, "gets its files back");
-        // A file that has taken the name meanwhile is a repaired copy, or a new segment.
+        // A file that has taken the name meanwhile is a repaired copy, or a new segment after a failed write of `packs/newest`.
         let is_back = |path: &&PathBuf| !fs::exists(path) && fs::rename(aside(path), path).is_ok();
         let replaced: Vec<_> = disk.inspect(|| paths.iter().filter(|path| !is_back(path)).cloned().collect());
         for path in paths.iter().filter(|path| !replaced.contains(path)) {

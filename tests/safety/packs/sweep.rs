@@ -24,7 +24,7 @@ enum Damage {
 }
 
 /// A path below the data directory, in which `*` stands for any text; or `segment` or `blob`.
-const KINDS: [&str; 18] = [
+const KINDS: [&str; 19] = [
     "segment",
     "blob",
     "server.json",
@@ -34,6 +34,7 @@ const KINDS: [&str; 18] = [
     "blobs.used",
     "packs.used",
     "packs/reserve",
+    "packs/newest",
     // First, because a rebuilt index has no such file yet.
     "packs/index/*.sst",
     "packs/index/CURRENT",

@@ -21,6 +21,7 @@ mod contents;
 mod examination;
 mod index;
 mod neighbours;
+mod newest;
 mod queue;
 mod record;
 mod reserve;
@@ -95,7 +96,7 @@ impl Packs {
         let index = Index::open(dir.join("index"), &segments)?;
         // Also behind those that somebody has taken away: what lies before the last known place is taken for finished.
         let numbers = segments.numbers()?;
-        let newest = numbers.last().copied().unwrap_or(0).max(index.through());
+        let newest = numbers.last().copied().unwrap_or(0).max(index.through()).max(newest::read(dir));
         let packs = Self {
             segments,
             index,
@@ -202,6 +203,11 @@ impl Packs {
         if !files.is_empty() {
             self.index.know_files(files);
         }
+    }
+
+    /// See [`Index::resume_writes`].
+    pub(super) fn resume_index_writes(&self) {
+        self.index.resume_writes(&self.segments);
     }
 
     /// The bytes of all such copies, where the last process has ended in good order.

@@ -12,9 +12,9 @@ use std::{io, mem};
 use tokio::time::Instant;
 
 use super::super::StoreError;
-use super::Packs;
 use super::record::{Head, Place};
 use super::segments::{Segments, segment_bytes};
+use super::{Packs, newest};
 use ringmaster_platform::fs::File;
 use ringmaster_types::BlobId;
 
@@ -202,6 +202,7 @@ impl Queue {
                     segment += 1;
                 }
                 let file = Arc::new(segments.create(segment)?);
+                newest::record(segments.packs(), segment);
                 self.newest = segment;
                 Current { file, end: Place { segment, offset: 0 }, filled: 0 }
             }

@@ -237,3 +237,37 @@ fn the_newest_segment_counts_again_when_it_is_put_back_after_the_index_was_rebui
     clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
     holds(&packs, &both(&first, &second));
 }
+
+#[test]
+fn the_index_takes_writes_again_without_a_small_copy() {
+    let root = TempDir::new().expect("a temporary directory");
+    let packs = open(&packs_in(&root));
+    packs.index.refuse_writes();
+    packs.know_files(&[(BlobId(1), None)]);
+    assert_eq!(packs.losses(), 1);
+    packs.resume_index_writes();
+    packs.know_files(&[(BlobId(1), None)]);
+    assert_eq!(packs.losses(), 1);
+}
+
+#[test]
+fn segments_that_were_absent_together_with_the_index_do_not_overrule_newer_copies() {
+    let (root, _, first, mut second) = two_segments();
+    let absent = segments(&packs_in(&root));
+    let contents: Vec<_> = absent.iter().map(|segment| fs::read(segment).expect("read")).collect();
+    absent.iter().for_each(|segment| fs::remove_file(segment).expect("removed"));
+    let packs = open_without_index(&root);
+    put_as(&packs, 100, 777, b"repaired");
+    second.insert(100, b"repaired".to_vec());
+    absent.iter().zip(contents).for_each(|(segment, bytes)| fs::write(segment, bytes).expect("restored"));
+    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
+    holds(&packs, &both(&first, &second));
+}
+
+#[test]
+fn a_damaged_record_of_the_newest_segment_is_ignored() {
+    let (root, ..) = two_segments();
+    assert_eq!(newest::read(&packs_in(&root)), 2);
+    flip(&packs_in(&root).join("newest"), 0);
+    assert_eq!(newest::read(&packs_in(&root)), 0);
+}

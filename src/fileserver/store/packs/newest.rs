@@ -1,0 +1,39 @@
+//! `packs/newest`: the highest segment number that was ever used, followed by its complement as a check.
+//!
+//! The segments and the index tell that too, but a server may start without either, as during an unfinished restore. If it then
+//! reused numbers, the restored segments would overwrite or overrule newer records. The file matters only then, so a failure
+//! to read or write it stops nothing.
+
+use std::io;
+use std::path::Path;
+
+use ringmaster_platform::fs;
+
+const FILE: &str = "newest";
+
+/// 0 if the file is missing or damaged.
+pub(super) fn read(packs: &Path) -> u32 {
+    let bytes = fs::read(packs.join(FILE)).unwrap_or_default();
+    let number = bytes.first_chunk().map_or(0, |number| u32::from_be_bytes(*number));
+    if bytes.starts_with(&encode(number)) { number } else { 0 }
+}
+
+/// To be called before a record is written to `segment`.
+pub(super) fn record(packs: &Path, segment: u32) {
+    let path = packs.join(FILE);
+    let write = || -> io::Result<()> {
+        let file = fs::private().create(true).truncate(false).open(&path)?;
+        let is_new = file.metadata()?.len() == 0;
+        // In place, so that it needs no space on a full disk.
+        file.write_all_at(&encode(segment), 0)?;
+        file.sync_data()?;
+        if is_new { fs::sync_folder(packs) } else { Ok(()) }
+    };
+    if let Err(error) = write() {
+        tracing::warn!(file = %path.display(), %error, "cannot record the number of the newest pack segment");
+    }
+}
+
+fn encode(number: u32) -> [u8; 8] {
+    (u64::from(number) << 32 | u64::from(!number)).to_be_bytes()
+}
