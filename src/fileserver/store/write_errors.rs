@@ -209,7 +209,10 @@ impl Store {
         let result = self.try_to_write();
         drop(running);
         match result {
-            Ok(()) => self.refusals.accept(),
+            Ok(()) => {
+                self.refusals.accept();
+                self.packs.resume_index_writes();
+            }
             Err(error) if disk::is_full(&error) => match disk::space(&self.layout.blobs) {
                 Ok(space) if space.free > CERTAINLY_FREE => {
                     self.refusals.refuse(&format!("it shows free space and says: {error}"));

@@ -18,7 +18,7 @@ mod simulated;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 use self::database::{Access, Caching, Database, DatabaseError};
@@ -64,6 +64,8 @@ pub(super) struct Index {
     making: Mutex<()>,
     /// How often something that it knew, or was to know, was lost.
     losses: AtomicU64,
+    /// An optional write has failed, so the database may refuse all writes until it is reopened.
+    has_failed_write: AtomicBool,
     /// The opening of the database whose counts were found to match its rows.
     verified: AtomicU64,
 }
@@ -79,6 +81,7 @@ impl Index {
             writing: Mutex::default(),
             making: Mutex::default(),
             losses: AtomicU64::new(0),
+            has_failed_write: AtomicBool::new(false),
             verified: AtomicU64::new(0),
         };
         match index.reopen(segments, 0, false) {
@@ -323,6 +326,14 @@ impl Index {
     pub(super) fn force_reopen(&self, segments: &Segments) -> Result<(), StoreError> {
         let openings = self.open.read().unwrap_or_else(PoisonError::into_inner).openings;
         self.reopen(segments, openings, false)
+    }
+
+    /// Makes writes fail until the database is reopened, as a failed write does.
+    #[cfg(test)]
+    pub(super) fn refuse_writes(&self) {
+        let mut open = self.open.write().unwrap_or_else(PoisonError::into_inner);
+        open.db = None;
+        open.db = open_database(&self.dir, Access::ReadOnly).ok();
     }
 
     /// Overwrites the stored row of a segment.

@@ -68,6 +68,18 @@ impl Index {
         let kept = self.note(|db| db.write(files.iter().map(change).collect()));
         if kept.is_none() {
             self.losses.fetch_add(1, Ordering::Relaxed);
+            self.has_failed_write.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Reopens the database if it still refuses writes since [`Self::know_files`] failed. Nothing else would on a server that
+    /// stores no small copies. To be called when the disk has just taken a write.
+    pub(in super::super) fn resume_writes(&self, segments: &Segments) {
+        // The row is absent while the store is open, so this write changes nothing.
+        if self.has_failed_write.swap(false, Ordering::Relaxed)
+            && self.ask(segments, |db| db.write(vec![(BYTES.into(), None)])).is_err()
+        {
+            self.has_failed_write.store(true, Ordering::Relaxed);
         }
     }
 
