@@ -66,6 +66,8 @@ fn meaning(node: &Url, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> 
             let code = problem.as_ref().and_then(|problem| Code::parse(&problem.code));
             Failure::NotNow { cause, code, retry_after: retry_after(headers) }
         }
+        // The body did not reach the node completely, which says nothing about the request or its earlier attempts.
+        StatusCode::BAD_REQUEST if retry_after(headers).is_some() => Failure::BrokeOff { cause },
         // 502 comes from a proxy, which knows no more than we do.
         StatusCode::GATEWAY_TIMEOUT | StatusCode::BAD_GATEWAY => Failure::Unknown { cause, silent: false },
         _ => Failure::Final(ClientError::refused(problem.unwrap_or_else(|| unexplained(node, status, headers)))),

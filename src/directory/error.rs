@@ -17,7 +17,7 @@ pub struct ApiError {
     pub code: Code,
     pub detail: String,
     pub cause: Option<String>,
-    /// When to try again, where that is not soon.
+    /// When to try again, where that is not soon or the code does not imply a retry.
     pub after: Option<Duration>,
 }
 
@@ -30,6 +30,11 @@ impl ApiError {
 
     pub fn invalid(detail: impl Into<String>) -> Self {
         Self::new(Code::InvalidRequest, detail)
+    }
+
+    /// A body that was interrupted or has stalled. `Retry-After` tells a client that the request itself may be valid.
+    pub fn incomplete_body(detail: &str) -> Self {
+        Self::invalid(detail).after(Duration::ZERO)
     }
 
     pub fn internal(cause: impl ToString) -> Self {

@@ -188,7 +188,7 @@ fn problem_response(error: &ApiError, status: StatusCode, id: &str) -> Response 
     let mut response = (status, body).into_response();
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
-    if matches!(problem.status, 429 | 503 | 504) {
+    if matches!(problem.status, 429 | 503 | 504) || error.after.is_some() {
         let after = error.after.map_or(RETRY_AFTER, |after| after.as_secs() + 1);
         headers.insert(header::RETRY_AFTER, after.into());
     }

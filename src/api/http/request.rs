@@ -84,7 +84,8 @@ pub(crate) async fn read_bounded(node: &App, request: Request, most: usize) -> A
     let read = async {
         while let Some(piece) = rest.next().await {
             let piece = piece.map_err(|error| {
-                ApiError::invalid("the body was interrupted: send it again, with the correct length").because(error)
+                ApiError::incomplete_body("the body was interrupted: send it again, with the correct length")
+                    .because(error)
             })?;
             let length = held.bytes().len() + piece.len();
             if length > most {
@@ -106,7 +107,7 @@ pub(crate) async fn read_bounded(node: &App, request: Request, most: usize) -> A
     let refused = match outcome {
         Ok(Ok(())) => return Ok(held),
         Ok(Err(error)) => error,
-        Err(_) => ApiError::invalid("the body did not arrive in time: send it again"),
+        Err(_) => ApiError::incomplete_body("the body did not arrive in time: send it again"),
     };
     linger(Body::from_stream(rest), &parts.headers);
     Err(refused)

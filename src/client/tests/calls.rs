@@ -78,6 +78,18 @@ async fn a_refusal_is_final() {
     }
 }
 
+#[tokio::test]
+async fn a_body_that_did_not_arrive_is_sent_again() {
+    let node = Node::start(|number, _| match number {
+        0 => Play::problem_after(Code::InvalidRequest, Some(1)),
+        _ => made(),
+    })
+    .await;
+    directory(&[&node.url]).mkdir(&mkdir()).await.expect("made");
+    let seen = node.seen();
+    assert_eq!((seen.len(), seen[0].key() == seen[1].key()), (2, true));
+}
+
 /// As the reference says: wait for Retry-After, send it again. Another node need not be as busy.
 #[tokio::test]
 async fn too_many_requests_are_sent_again() {

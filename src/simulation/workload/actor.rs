@@ -218,7 +218,7 @@ impl Actor {
             (504, _) if excuses.has_faults() => Attempt::Unknown,
             (507, _) if excuses.has_faults() => Attempt::Unavailable,
             (500, _) if has_bad_disk => Attempt::Unknown,
-            (400, _) if (manner.cut.is_some() || excuses.has_faults()) && was_interrupted(response) => {
+            (400, _) if (manner.cut.is_some() || excuses.has_faults()) && response.header("retry-after").is_some() => {
                 Attempt::Unavailable
             }
             (400..500, Some(code)) => Attempt::Refused(code),
@@ -246,11 +246,6 @@ impl Actor {
 /// Whether the client has caused the error, by breaking its request off or by impatience.
 fn is_own_fault(error: ErrorKind, manner: Manner) -> bool {
     manner.cut.is_some() || error == ErrorKind::TimedOut && manner.timeout < FULL_TIMEOUT
-}
-
-/// Whether a 400 is about an interrupted body, which has no code of its own.
-fn was_interrupted(response: &Response) -> bool {
-    response.json::<Problem>().is_some_and(|problem| problem.detail.contains("body was interrupted"))
 }
 
 fn describe(request: &Request, manner: Manner) -> String {

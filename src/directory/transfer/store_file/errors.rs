@@ -35,7 +35,7 @@ pub(crate) fn over_quota(room: u64) -> ApiError {
 
 pub(crate) fn upload_error(error: UploadError, max_bytes: u64) -> ApiError {
     match error {
-        UploadError::ClientBroke(cause) => ApiError::invalid(
+        UploadError::ClientBroke(cause) => ApiError::incomplete_body(
             "the request body was interrupted or does not match its declared length, and nothing was stored: try again",
         )
         .because(cause),
