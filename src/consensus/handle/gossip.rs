@@ -314,6 +314,10 @@ impl Maintenance {
         }
         let keep = if self.disk == Room::Ample { node.settings.tuning.keep_log } else { KeepLog::NOTHING };
         let outlived = node.storage.log.outlived(keep);
+        if self.disk == Room::Ample && node.has_open_disagreement() {
+            // A follower that lacks purged entries gets the leader's snapshot, which may replace the last correct state.
+            return;
+        }
         let upto = outlived.min(snapshot.map(|id| id.index));
         if let Some(upto) = upto.filter(|_| upto > node.storage.log.purged_index()) {
             // As above.

@@ -15,7 +15,7 @@ use super::comparison::{Comparison, Rebuild};
 use super::node::Node;
 use super::verdicts::{Own, Report, Verdicts, Want};
 use ringmaster_domain::command::{CheckState, SetSafeMode};
-use ringmaster_domain::safe_mode::SafeModeReason;
+use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::{ClusterTime, Command, NodeId, Proposal, Schema};
 use ringmaster_types::simulation::tuned;
 
@@ -97,6 +97,15 @@ impl Node {
         let unreadable = verification.result.is_some_and(|result| result.digest.is_none());
         let disputed = comparison.alarm.is_some() || comparison.verdicts.is_disputed(self.id().0, &voters);
         !(db.is_damaged() || unverified || unreadable || disputed) || Bug::NoReplicaComparison.is_injected()
+    }
+
+    /// Whether two states are known to differ, or did and the operator has not left safe mode since.
+    pub(super) fn has_open_disagreement(&self) -> bool {
+        let (db, comparison) = self.comparison();
+        let causes = safe_mode::causes(&db.changing()).unwrap_or_default();
+        comparison.alarm.is_some()
+            || comparison.verdicts.any_mismatch()
+            || causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree)
     }
 
     /// Why this node serves no requests, while its state is damaged.

@@ -1,8 +1,9 @@
 //! Nodes with the real state machine: a state that is fetched from another node, and when its node is a witness.
 
 use super::*;
-use ringmaster_domain::command::CheckState;
-use ringmaster_domain::{Proposal, Schema};
+use ringmaster_domain::command::{CheckState, SetSafeMode};
+use ringmaster_domain::safe_mode::SafeModeReason;
+use ringmaster_domain::{Command, Proposal, Schema};
 use ringmaster_platform::clock::Clock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -51,6 +52,29 @@ async fn a_fetched_state_is_no_witness_until_a_full_check_has_matched_a_third_no
     start(&mut cluster, 3).await;
     until(|| cluster.running().all(Handle::is_witness).then_some(())).await;
     assert!(cluster.running().all(|node| node.metrics().disagreements == 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_is_not_purged_after_a_disagreement() {
+    let mut cluster = Cluster::of(1, Tuning { snapshot_after: 5, keep_log: KeepLog::NOTHING, ..Tuning::default() });
+    start(&mut cluster, 1).await;
+    let node = cluster.node(1);
+    until(|| (node.metrics().is_leader && node.schema() >= Schema::SECOND).then_some(())).await;
+    let commit = async |command: Command| {
+        assert!(node.propose(Proposal { operation: None, key: None, session: None, command }).await.unwrap().is_ok());
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    };
+    while node.metrics().purged_index == 0 {
+        commit(CheckState {}.into()).await;
+    }
+    commit(SetSafeMode::on(SafeModeReason::ReplicasDisagree, "a test").into()).await;
+    let disagreed_at = node.metrics().last_log_index;
+    while node.metrics().snapshot_index <= disagreed_at {
+        commit(CheckState {}.into()).await;
+    }
+    // Two rounds of maintenance, in which the purge would happen.
+    tokio::time::sleep(Duration::from_millis(2_500)).await;
+    assert!(node.metrics().purged_index <= disagreed_at);
 }
 
 /// The system's clock, whose monotonic time is ahead by a number of hours.

@@ -27,6 +27,7 @@ pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries
         truth.uncompared.insert(node.address);
         if truth.cluster.excuses.divergence().is_some() {
             truth.tainted.insert(node.address);
+            follow_damage(truth, node, state);
         }
     }
     let index = entries.last().map(|entry| entry.index).or_else(|| state.applied_index());
@@ -58,6 +59,22 @@ pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries
         && let Some(difference) = difference(truth, state)
     {
         world::fail("replicas differ", format_args!("{}: {difference}", node.name));
+    }
+}
+
+/// Ends the run once snapshots have carried the damage to every node: no comparison can reveal it any more.
+fn follow_damage(truth: &mut Truth, node: &Machine, state: &State) {
+    if state.applied_index().is_none() {
+        return;
+    }
+    let is_wrong = difference(truth, state).is_some();
+    truth.opened_wrong.insert(node.address, is_wrong);
+    let is_damaged = |machine: &Machine| {
+        let was_hit = truth.cluster.excuses.diverged(&machine.name).is_some();
+        truth.opened_wrong.get(&machine.address).copied().unwrap_or(was_hit)
+    };
+    if truth.cluster.nodes().iter().all(|node| is_damaged(&node.machine)) {
+        world::abandon("every node has inherited a damaged state");
     }
 }
 

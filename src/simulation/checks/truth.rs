@@ -29,6 +29,8 @@ pub(super) struct Truth {
     pub uncompared: BTreeSet<IpAddr>,
     /// Nodes that may have received a snapshot from a corrupted one.
     pub tainted: BTreeSet<IpAddr>,
+    /// After a divergence: whether the state that each node has last opened or installed was wrong.
+    pub opened_wrong: BTreeMap<IpAddr, bool>,
     /// The process that has erased each copy. Unless it has ended, the erasure is durable.
     pub erasers: BTreeMap<CopyOn, Weak<Process>>,
     /// The same for segments, by machine and number.
@@ -102,6 +104,7 @@ impl Truth {
             changed_disks: BTreeSet::new(),
             uncompared: BTreeSet::new(),
             tainted: BTreeSet::new(),
+            opened_wrong: BTreeMap::new(),
             erasers: BTreeMap::new(),
             unlinkers: BTreeMap::new(),
             inventoried: BTreeMap::new(),
