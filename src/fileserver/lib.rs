@@ -27,6 +27,7 @@ mod scrub;
 mod settings;
 #[doc(hidden)]
 pub mod simulation;
+mod stock;
 mod store;
 mod transfer;
 mod view;
@@ -284,7 +285,7 @@ async fn supervise(
     let _stop_when_dropped = stop.clone().drop_guard();
     let Background { joining, certified, membership, scrubber, reporting } = background;
     let identity = membership.identity();
-    let counting = take_stock(Arc::clone(&store), context.view.clone(), stop.clone());
+    let counting = stock::take(Arc::clone(&store), context.view.clone(), stop.clone());
     let service = TowerToHyperService::new(http::router(context));
     let tls = joining.tls();
     let closed = CancellationToken::new();
@@ -333,23 +334,6 @@ async fn supervise(
     }
     // Nobody may be left to hear it.
     let _ = report.send(Some(joined.map_err(Arc::new)));
-}
-
-/// Counts what is on the disk, then migrates what an earlier release has left.
-async fn take_stock(store: Arc<Store>, mut view: watch::Receiver<View>, stop: CancellationToken) {
-    let (counted, stops) = (Arc::clone(&store), stop.clone());
-    let counting = async { anyhow::Ok(transfer::blocking(move || counted.count(|| stops.is_cancelled())).await??) };
-    if let Err(error) = counting.await {
-        tracing::error!(%error, "cannot count the stored blobs: the reported totals are too low");
-    }
-    // The admission writes down which packs were the last before a power cut. New ones would be taken for those.
-    let admitted = async { view.wait_for(|view| view.epoch.is_some()).await.is_ok() };
-    if stop.run_until_cancelled(admitted).await != Some(true) {
-        return;
-    }
-    if let Err(error) = transfer::blocking(move || store.migrate(|| stop.is_cancelled())).await {
-        tracing::error!(%error, "the migration failed: it resumes at the next start");
-    }
 }
 
 impl FileServer {

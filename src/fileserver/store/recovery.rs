@@ -32,7 +32,7 @@ impl Store {
         self.packs.finish_recovery()
     }
 
-    /// As [`Self::count_all`]. Where that fails the totals stay too low, and count all the same.
+    /// As [`Self::count_all`]. Where that fails the totals are too low until it is called again, and count all the same.
     ///
     /// # Errors
     /// `Io`.
@@ -50,11 +50,14 @@ impl Store {
     /// # Errors
     /// `Io`.
     fn count_all(&self, stop: impl Fn() -> bool) -> Result<(), StoreError> {
+        // One unreadable directory must not keep the others from being counted.
+        let mut outcome = Ok(());
         for shard_number in shards() {
-            if !disk::exists(&self.layout.shard(shard_number))? {
+            let is_absent = || matches!(disk::exists(&self.layout.shard(shard_number)), Ok(false));
+            if is_absent() {
                 let mut shard = self.shard(shard_number);
                 // Looked at again under the lock: a commit may have made it meanwhile.
-                if !disk::exists(&self.layout.shard(shard_number))? {
+                if is_absent() {
                     shard.counted = [true; MAX_LEAVES];
                     leaves().for_each(|leaf| self.old.note((shard_number, leaf), &[]));
                     continue;
@@ -64,10 +67,10 @@ impl Store {
                 if stop() {
                     return Ok(());
                 }
-                self.count_leaf(&mut self.shard(shard_number), shard_number, leaf_number)?;
+                outcome = outcome.and(self.count_leaf(&mut self.shard(shard_number), shard_number, leaf_number));
             }
         }
-        Ok(())
+        outcome
     }
 
     fn count_leaf(&self, shard: &mut Shard, shard_number: u8, leaf_number: u8) -> Result<(), StoreError> {

@@ -1,0 +1,80 @@
+//! The work that follows a start while the server is already serving: counting the stored copies, and migrating them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::store::Store;
+use super::transfer::blocking;
+use super::view::View;
+use crate::hooks::tuned_delay;
+
+fn retry_delay() -> Duration {
+    tuned_delay("count retry delay", 10_000, 500..=5_000)
+}
+
+/// Returns when both are done, or at `stop`. A count that keeps failing does not hold up the migration.
+pub(super) async fn take(store: Arc<Store>, view: watch::Receiver<View>, stop: CancellationToken) {
+    let counted = count(&store, &stop).await;
+    let recounting = async {
+        let Err(error) = counted else { return };
+        tracing::error!(%error, "cannot count the stored blobs, so the reported totals are too low; retrying");
+        while stop.run_until_cancelled(tokio::time::sleep(retry_delay())).await.is_some() {
+            if count(&store, &stop).await.is_ok() && !stop.is_cancelled() {
+                return tracing::info!("all stored blobs are counted");
+            }
+        }
+    };
+    tokio::join!(recounting, migrate(Arc::clone(&store), view, stop.clone()));
+}
+
+async fn count(store: &Arc<Store>, stop: &CancellationToken) -> anyhow::Result<()> {
+    let (store, stop) = (Arc::clone(store), stop.clone());
+    Ok(blocking(move || store.count(|| stop.is_cancelled())).await??)
+}
+
+async fn migrate(store: Arc<Store>, mut view: watch::Receiver<View>, stop: CancellationToken) {
+    // The admission writes down which packs were the last before a power cut. New ones would be taken for those.
+    let admitted = async { view.wait_for(|view| view.epoch.is_some()).await.is_ok() };
+    if stop.run_until_cancelled(admitted).await != Some(true) {
+        return;
+    }
+    if let Err(error) = blocking(move || store.migrate(|| stop.is_cancelled())).await {
+        tracing::error!(%error, "the migration failed: it resumes at the next start");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::store::{NewCopy, Room};
+    use ringmaster_platform::clock::SharedClock;
+    use ringmaster_types::{BlobId, CopyId};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failed_count_skips_only_the_unreadable_directory_and_is_retried() {
+        let dir = tempfile::TempDir::new().expect("a temporary directory");
+        let room = Room { capacity: None, pack_below: 0 };
+        let store = Store::open(dir.path(), room, SharedClock::system()).expect("opened");
+        for blob_id in [BlobId(1), BlobId(u128::MAX)] {
+            let new = NewCopy { blob_id, copy_id: CopyId(1), length: None, replaces: None };
+            store
+                .begin(new)
+                .and_then(|mut writer| writer.write(b"bytes").and_then(|()| writer.commit()))
+                .expect("stored");
+        }
+        let (leaf, aside) = (dir.path().join("blobs/00/0"), dir.path().join("aside"));
+        fs::rename(&leaf, &aside).and_then(|()| fs::write(&leaf, "no directory")).expect("replaced");
+        let (_, view) = watch::channel(View::new(None));
+        let taking = tokio::spawn(take(Arc::clone(&store), view, CancellationToken::new()));
+        tokio::time::sleep(retry_delay() / 2).await;
+        assert_eq!(store.totals(), (5, 1));
+        fs::remove_file(&leaf).and_then(|()| fs::rename(&aside, &leaf)).expect("put back");
+        taking.await.expect("no panic");
+        assert_eq!(store.totals(), (10, 2));
+    }
+}
