@@ -33,7 +33,7 @@ impl ApiError {
     }
 
     /// A body that was interrupted or has stalled. `Retry-After` tells a client that the request itself may be valid.
-    pub fn incomplete_body(detail: &str) -> Self {
+    pub fn incomplete_body(detail: impl Into<String>) -> Self {
         Self::invalid(detail).after(Duration::ZERO)
     }
 

@@ -97,7 +97,7 @@ where
         return Ok(Received { offset, finished: Some(sending.finish(None, last()).await?) });
     }
     match broke {
-        Some(cause) => Err(ApiError::invalid(format!(
+        Some(cause) => Err(ApiError::incomplete_body(format!(
             "the request body was interrupted, and the data received so far is kept: check the upload's offset \
              (currently byte {offset}), and resume from there"
         ))
