@@ -129,12 +129,19 @@ impl File {
         self.has_forgotten_writes = false;
     }
 
-    /// Inverts bits on the medium and in the cache.
+    /// Inverts bits on the medium, in the cache and in the unsynced writes, so that a power cut does not repair them.
     pub(super) fn corrupt(&mut self, offset: u64, mask: u8) {
         for content in [&mut self.cached, &mut self.durable] {
             let mut byte = [0];
             if content.read(&mut byte, offset) == 1 {
                 content.write(&[byte[0] ^ mask], offset);
+            }
+        }
+        for change in &mut self.unsynced {
+            if let Change::Write { offset: start, bytes } = change
+                && (*start..*start + bytes.len() as u64).contains(&offset)
+            {
+                Arc::make_mut(bytes)[(offset - *start) as usize] ^= mask;
             }
         }
     }
