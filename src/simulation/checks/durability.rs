@@ -134,12 +134,23 @@ pub(super) fn segment_unlinked(truth: &mut Truth, server: &Machine, unlinked: &S
     truth
         .unlinkers
         .extend(server.process().map(|process| ((server.address, unlinked.segment), Arc::downgrade(&process))));
+    let durable = disks::durable(server, None);
+    let path = durable.segments.iter().find(|segment| segment.number == unlinked.segment).map(|segment| &segment.path);
     let mut sole = unlinked.copies.iter().map(|&(blob, copy)| CopyOn { blob, host: server.address, copy });
+    for copy in sole.clone() {
+        // A copy that was stored while this segment was unreadable replaces the one in it without an event. If the server
+        // crashed before the receipt, the ledger has not heard of it.
+        let successor = intact(&durable, copy.blob).filter(|new| new.is_packed && Some(&new.path) != path);
+        let is_unheard_of = |new: CopyOn| truth.ledger.condition(new).is_none();
+        if truth.ledger.condition(copy) == Some(Condition::Intact)
+            && successor.and_then(|new| locate(server, new)).is_some_and(is_unheard_of)
+        {
+            truth.ledger.set(copy, Condition::BeingReplaced);
+        }
+    }
     let is_intact = |copy: &CopyOn| truth.ledger.condition(*copy) == Some(Condition::Intact);
     let lost = sole.find(is_intact).or_else(|| {
-        let durable = disks::durable(server, None);
-        let segment = durable.segments.iter().find(|segment| segment.number == unlinked.segment)?;
-        let inside = durable.copies.iter().filter(|copy| copy.path == segment.path);
+        let inside = durable.copies.iter().filter(|copy| Some(&copy.path) == path);
         inside.filter_map(|copy| locate(server, copy)).find(is_intact)
     });
     if let Some(copy) = lost {
