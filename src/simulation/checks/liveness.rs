@@ -187,10 +187,11 @@ fn repairs_are_done(truth: &Truth, outlook: &Outlook) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether a copy is good, or is still on its disk because its replacement has failed.
+/// Whether a copy is good, or is on its disk although a replacement had begun: that failed, or was erased before the older
+/// copy's segment became readable again.
 fn is_in_place(truth: &Truth, copy: CopyOn) -> bool {
-    let is_being_replaced = truth.ledger.condition(copy) == Some(Condition::BeingReplaced);
-    let Some(machine) = truth.machine(copy.host).filter(|_| is_being_replaced) else { return truth.is_good(copy) };
+    let was_replaced = matches!(truth.ledger.condition(copy), Some(Condition::BeingReplaced | Condition::Missing));
+    let Some(machine) = truth.machine(copy.host).filter(|_| was_replaced) else { return truth.is_good(copy) };
     let found = disks::current(&machine, Some(copy.blob)).copies;
     found.iter().any(|found| found.is_intact && found.copy_id == Some(copy.copy))
 }
