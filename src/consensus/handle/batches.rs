@@ -20,7 +20,7 @@ use super::node::Node;
 use super::propose::MAX_PROPOSAL_BYTES;
 use super::submission::{ProposeOutcome, Submission};
 use ringmaster_domain::proposal::MAX_ROWS;
-use ringmaster_domain::{ClusterTime, Schema, WallTime};
+use ringmaster_domain::{Schema, WallTime};
 
 /// For how long one entry without an answer keeps back the next. Several at once would hold less each, and all that an entry costs
 /// three nodes is paid for each. But what takes longer waits for a disk, and does nothing meanwhile.
@@ -134,7 +134,6 @@ impl Places {
 /// Stamps and submits for as long as the node runs.
 pub(super) async fn submit_all(node: Arc<Node>, raft: RaftNode, queue: mpsc::Receiver<Submission>) {
     let mut waiting = Waiting { queue, first: None };
-    let mut last = ClusterTime(0);
     // What an earlier leadership has under way may have no answer for long.
     let mut places: Option<(LeaderId, Places)> = None;
     while waiting.arrives().await {
@@ -158,10 +157,12 @@ pub(super) async fn submit_all(node: Arc<Node>, raft: RaftNode, queue: mpsc::Rec
             continue;
         }
         node.board.batches.observe(proposals.len() as f64);
-        last = last.max(leadership.time(node.environment.clock.monotonic()));
+        // Stamps of this node's earlier leaderships must not count. One that was never committed can be ahead of the cluster's
+        // time, and a jump to it would end the locks that another leader has just granted.
+        let at = leadership.time(node.environment.clock.monotonic());
         let wall = WallTime(node.environment.clock.agreed_ms());
         let mut bytes = proposals.iter().map(|submission| &submission.proposal[..]);
-        let entry = match node.machine.stamp(last, wall, &mut bytes, schema) {
+        let entry = match node.machine.stamp(at, wall, &mut bytes, schema) {
             Ok(entry) => entry,
             Err(fault) => {
                 tell_all(answers, &ProposeOutcome::Refused(fault.0));

@@ -42,6 +42,9 @@ impl Machine for Registers {
     ) -> Result<Vec<u8>, Fault> {
         let mut entry = [at.0.to_be_bytes(), wall.0.to_be_bytes()].concat();
         for proposal in proposals {
+            if proposal.starts_with(b"unstampable=") {
+                return Err(Fault("this proposal does not reach the log".to_owned()));
+            }
             entry.extend((proposal.len() as u64).to_be_bytes());
             entry.extend(proposal);
         }

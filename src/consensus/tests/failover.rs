@@ -100,6 +100,23 @@ async fn cluster_time_goes_on_across_leaders() {
     }
 }
 
+/// A jump would end the locks that the leader in between has granted.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_returns_does_not_jump_to_a_time_that_it_never_committed() {
+    let cluster = Cluster::started(2, Tuning::default()).await;
+    let first = cluster.leader().await;
+    let node = cluster.node(first);
+    set(node, "a", "1").await.unwrap();
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let uncommitted = node.cluster_time();
+    set(node, "unstampable", "1").await.unwrap_err();
+    for _ in 0..2 {
+        cluster.node(cluster.leader().await).transfer_leadership().await.unwrap();
+    }
+    set(node, "a", "2").await.unwrap();
+    assert!(node.cluster_time() < uncommitted);
+}
+
 /// An hour without a change is one in which a follower applies nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_know_the_time_while_nobody_writes() {
