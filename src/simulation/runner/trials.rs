@@ -37,8 +37,8 @@ const TRIALS: &[(&str, &[&str])] = &[
 
 /// Enough seeds to reach every sync.
 const DISCOVERY_SEEDS: u64 = 500;
-/// The syncs in these folders are removed in turn.
-const SYNC_FOLDERS: &[&str] = &["src/consensus/log/", "src/fileserver/store/"];
+/// The syncs in the files whose paths start with these are removed in turn.
+const SYNC_PATHS: &[&str] = &["src/consensus/log/", "src/fileserver/store/", "src/fileserver/identity.rs"];
 /// The name of a trial without a sync starts with this.
 const NO_SYNC: &str = "no sync at ";
 
@@ -69,7 +69,7 @@ fn sync_sites(batch: &Batch) -> anyhow::Result<BTreeSet<String>> {
     let mut sites = BTreeSet::new();
     Batch { seeds: batch.seeds.min(DISCOVERY_SEEDS), ..batch.clone() }
         .run(|outcome| sites.extend(outcome.sync_sites))?;
-    sites.retain(|site| SYNC_FOLDERS.iter().any(|folder| site.starts_with(folder)));
+    sites.retain(|site| SYNC_PATHS.iter().any(|path| site.starts_with(path)));
     Ok(sites)
 }
 
