@@ -100,7 +100,10 @@ pub(super) fn check_drained(truth: &Truth, server: &Machine) {
     world::count(Group::Check, "drained report");
     for (blob, extent) in truth.committed.live_extents() {
         let is_recorded_here = truth.recorded(&extent).any(|copy| copy.host == server.address);
-        let is_good_elsewhere = truth.good_copies(&extent).iter().any(|copy| copy.host != server.address);
+        // A new leader may replace a copy just before its predecessor's commit names it. The replacement is read in its
+        // place, is never condemned, and is adopted after the next inventory.
+        let mut on_holders = truth.recorded(&extent).filter_map(|copy| truth.ledger.promised(blob, copy.host));
+        let is_good_elsewhere = on_holders.any(|copy| copy.host != server.address && truth.is_good(copy));
         let is_good_here = truth.ledger.promised(blob, server.address).is_some();
         if is_recorded_here || (is_good_here && !is_good_elsewhere && !truth.may_be_lost(blob)) {
             world::fail("false drained report", format_args!("blob {blob} still needs {}", server.name));
