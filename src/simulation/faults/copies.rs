@@ -209,6 +209,10 @@ impl Faults {
         };
         let mut copies: Vec<_> = self.cluster.servers().into_iter().flat_map(on).collect();
         copies.retain(|(_, copy)| copy.is_intact && !copy.range.is_empty());
+        // The ledger would count the superseded record of a copy that was just moved.
+        let moved: BTreeSet<BlobId> =
+            copies.iter().filter(|(_, copy)| copy.has_older_record).map(|(_, copy)| copy.blob_id).collect();
+        copies.retain(|(_, copy)| !moved.contains(&copy.blob_id));
         random.shuffle(&mut copies);
         let blob = copies.iter().map(|(_, copy)| copy).max_by_key(|copy| copy.size > CHUNK_BYTES)?.blob_id;
         self.cluster.excuses.lose(&[blob]);
