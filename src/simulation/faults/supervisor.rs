@@ -110,8 +110,9 @@ impl Supervisor {
         hold
     }
 
-    /// Accepts an exit whose message contains `text`, or again none.
+    /// Accepts an exit whose message contains `text`, or again none. An earlier exit is judged by the earlier expectation.
     pub(crate) fn expect_failure(&self, member: &Member, text: Option<&'static str>) {
+        self.examine_exit(member);
         self.unit(member, |unit| (unit.expected, unit.has_failed_as_expected) = (text, false));
     }
 
