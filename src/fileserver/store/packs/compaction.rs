@@ -69,7 +69,7 @@ impl Packs {
         for segment in numbers.into_iter().filter(|segment| *segment < through) {
             let live = self.index.live(segment);
             if live.copies > 0
-                && (live.length < worth_it || self.is_released(segment))
+                && (live.length < worth_it || self.must_be_emptied(segment))
                 && emptiest.is_none_or(|(_, least)| live.length < least.length)
                 && (fits_in_reserve(&live) || live.length + left_alone < space.free)
                 && self.stuck().get(&segment) != Some(&live)

@@ -40,8 +40,8 @@ pub(super) struct Findings {
     due: BTreeSet<u32>,
     /// Segments with live copies whose file is missing or too short, with the length that is left.
     short: BTreeMap<u32, u64>,
-    /// Released segments that still have live copies.
-    releasing: BTreeSet<u32>,
+    /// Segments whose live copies are moved however many they are: released ones, and those with recovered records.
+    to_empty: BTreeSet<u32>,
 }
 
 impl Packs {
@@ -55,9 +55,9 @@ impl Packs {
         findings.retained.keys().chain(findings.short.keys()).collect::<BTreeSet<_>>().len() as u64
     }
 
-    /// Whether the operator has released the segment, so that its live copies have to be moved.
-    pub(super) fn is_released(&self, segment: u32) -> bool {
-        self.findings().releasing.contains(&segment)
+    /// Whether the segment's live copies have to be moved even if that frees little space.
+    pub(super) fn must_be_emptied(&self, segment: u32) -> bool {
+        self.findings().to_empty.contains(&segment)
     }
 
     /// Checks that every segment with live copies exists and is long enough. It reads no file.
@@ -238,6 +238,9 @@ impl Packs {
             observe(|| FileReliedOn(self.segments.path(segment)));
             records.chunks(records_per_write()).try_for_each(|records| self.index.take_in(&self.segments, records))?;
             RarePath::RecordsRecovered.reached();
+            // A later segment may record the deletion of a recovered copy. The directory can adopt that copy, and a rebuilt
+            // index would lose it unless it is written again.
+            self.findings().to_empty.insert(segment);
             let file = self.segments.path(segment);
             tracing::warn!(file = %file.display(), records = records.len(), "records of a pack segment were recovered");
         }
@@ -272,12 +275,12 @@ impl Packs {
             let is_retained = self.findings().retained.contains_key(&segment);
             if is_retained && self.index.live(segment).copies > 0 {
                 // Compaction moves the readable ones, and the directory replaces the others.
-                is_changed |= self.findings().releasing.insert(segment);
+                is_changed |= self.findings().to_empty.insert(segment);
                 continue;
             }
             // The request goes first, so that it can never apply to a file that is put back later.
             disk::remove(&request.path())?;
-            self.findings().releasing.remove(&segment);
+            self.findings().to_empty.remove(&segment);
             if is_retained && !self.examine(segment) && self.index.live(segment).copies == 0 {
                 self.unlink(&[segment])?;
                 tracing::warn!(file = %file.display(), "a retained pack segment was released and deleted");

@@ -271,3 +271,23 @@ fn a_damaged_record_of_the_newest_segment_is_ignored() {
     flip(&packs_in(&root).join("newest"), 0);
     assert_eq!(newest::read(&packs_in(&root)), 0);
 }
+
+#[test]
+fn a_deleted_copy_that_came_back_with_its_segment_survives_a_rebuild_of_the_index() {
+    let root = TempDir::new().expect("a temporary directory");
+    let packs = open(&packs_in(&root));
+    // Too full to be compacted for its space.
+    (1..=300).for_each(|number| put(&packs, number, &content(number, 60_000)));
+    drop(packs);
+    assert!(delete(&open(&packs_in(&root)), 1));
+    let (segment, aside) = (segments(&packs_in(&root)).remove(0), root.path().join("aside"));
+    fs::rename(&segment, &aside).expect("moved");
+    let packs = open_without_index(&root);
+    fs::rename(&aside, &segment).expect("moved back");
+    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
+    assert!(read(&packs, 1).is_some());
+    drop(packs);
+    let packs = open_without_index(&root);
+    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
+    assert!(read(&packs, 1).is_some());
+}
