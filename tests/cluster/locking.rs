@@ -187,6 +187,10 @@ async fn the_token_of_an_ended_lock_creates_no_file() {
         assert_eq!(cluster.put(admin, 0, call, "two", &header).await.0, 423, "{call}");
     }
     assert_eq!(cluster.post(admin, 0, "/uploads/parts", &begin).await.0, 423);
+    for (to, status) in [("/d/b", 423), ("/d", 409)] {
+        let moved = json!({"from": "/d/a", "to": to, "lock_token": token});
+        assert_eq!(cluster.post(admin, 0, "/move", &moved).await.0, status, "{to}");
+    }
     let (complete, mut body) =
         (format!("{upload}/complete"), json!({"parts": [{"part": 1, "sha256": part["sha256"]}]}));
     assert_eq!(cluster.post(admin, 0, &complete, &body).await.0, 423);

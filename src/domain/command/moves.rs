@@ -76,7 +76,7 @@ impl Act for Move {
         )?;
         rules::check_handed_over(change.store, &reached)?;
         rules::check_precondition(&entry, self.precondition.as_ref())?;
-        change.check_held(self.user)?;
+        rules::check_held(change.store, self.user, change.tokens(self.lock.as_ref()))?;
         if let Some(replace) = &self.replace {
             match rules::look(change.store, self.user, &self.to)? {
                 Found::Nothing(_) => rules::check_absent(replace)?,
