@@ -141,9 +141,10 @@ impl Caller {
         let (attributes, purpose) =
             (attributes.and_then(Attributes::kept), target.map(|target| target.purpose(self.shown_locks())));
         let last = || {
-            // The commit takes effect once by itself. It needs an operation only to say that new parent folders stay.
+            // The commit takes effect once by itself. It needs an operation only for lock tokens, and to say that new
+            // parent folders stay.
             let last = self.finishing(&self.fresh_name(), actor.user, upload_id, None);
-            Last { operation: last.operation.filter(|operation| operation.keeps_parents), ..last }
+            Last { operation: last.operation.filter(|it| it.keeps_parents || !it.shown.is_empty()), ..last }
         };
         complete_parts(self.node(), actor, upload_id, list, attributes, purpose, &last).await
     }

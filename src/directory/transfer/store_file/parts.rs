@@ -26,7 +26,7 @@ use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{self, Judged};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::PartDigest;
-use ringmaster_domain::terms::{MAX_PIECES_ADDED, Purpose};
+use ringmaster_domain::terms::{MAX_PIECES_ADDED, Operation, Purpose};
 use ringmaster_domain::{Command, ContentId, Outcome, Rejection, RejectionKind, Sha256, command};
 use ringmaster_platform::hashing::Hasher;
 use ringmaster_protocol::problem::Code;
@@ -196,8 +196,8 @@ impl Completion<'_> {
         Ok(self.node.handle().read(move |store| query::upload_in_parts(store, user, id)).await?.is_err())
     }
 
-    async fn propose(&self, command: Command) -> ApiResult<Result<Outcome, Rejection>> {
-        Ok(self.node.handle().propose(self.actor.proposal(None, command)).await?)
+    async fn propose(&self, operation: Option<Operation>, command: Command) -> ApiResult<Result<Outcome, Rejection>> {
+        Ok(self.node.handle().propose(self.actor.proposal(operation, command)).await?)
     }
 
     /// Nothing where the list has to be judged anew.
@@ -212,7 +212,9 @@ impl Completion<'_> {
             purpose: self.purpose.clone(),
             attributes: self.attributes.clone(),
         };
-        match self.propose(command.into()).await? {
+        // The command checks locks, and only an operation can carry the request's tokens.
+        let operation = (self.last)().operation.filter(|operation| !operation.shown.is_empty());
+        match self.propose(operation, command.into()).await? {
             Ok(_) => Ok(Some(())),
             Err(rejection) if rejection.kind == RejectionKind::StaleState => Ok(None),
             Err(rejection) => self.unless_ended(rejection).await,
@@ -225,7 +227,7 @@ impl Completion<'_> {
         loop {
             let next = &left[..left.len().min(tuned_count("parts added at once", MAX_PIECES_ADDED, 1..=4))];
             let (user, upload_id, digest, pieces) = (self.actor.user, self.upload_id, self.digest, next.to_vec());
-            match self.propose(command::AddPieces { user, upload_id, digest, pieces }.into()).await? {
+            match self.propose(None, command::AddPieces { user, upload_id, digest, pieces }.into()).await? {
                 Ok(Outcome::Progress { more: false, .. }) => return Ok(Some(())),
                 Ok(Outcome::Progress { rows: through, .. }) => {
                     left = &left[left.partition_point(|piece| piece.number <= through)..];
