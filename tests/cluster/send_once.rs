@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::{Command, Output};
+use std::time::Duration;
 
 use reqwest::StatusCode;
 
@@ -126,7 +127,15 @@ async fn who_is_redirected() {
                     let leader = cluster.leader().await;
                     tries += 1;
                     let request = http.put(format!("{}/write?path=/{name}/{at}-{size}-{tries}", cluster.url(at)));
-                    let request = request.bearer_auth(&cluster.admin.token).body(bytes.clone());
+                    let request = request.bearer_auth(&cluster.admin.token);
+                    // reqwest ignores `Expect`. A node that redirects a waiting client closes the connection, so a body
+                    // that is sent at once can fail before the response is read.
+                    let must_wait = redirected && at != leader && headers.iter().any(|(name, _)| *name == "Expect");
+                    let request = if must_wait && size > 0 {
+                        request.header("Content-Length", size).body(held_back(bytes.clone()))
+                    } else {
+                        request.body(bytes.clone())
+                    };
                     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
                     let answer = request.send().await.expect("an answer");
                     if cluster.leader().await == leader {
@@ -144,6 +153,14 @@ async fn who_is_redirected() {
             }
         }
     }
+}
+
+/// A body that is sent only if no response has come for a while, as curl does after `Expect: 100-continue`.
+fn held_back(bytes: Vec<u8>) -> reqwest::Body {
+    reqwest::Body::wrap_stream(futures_util::stream::once(async move {
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        Ok::<_, std::io::Error>(bytes)
+    }))
 }
 
 /// Runs a client at every node with files of all sizes, and reads back what it stored.
