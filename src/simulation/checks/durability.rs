@@ -138,12 +138,12 @@ pub(super) fn segment_unlinked(truth: &mut Truth, server: &Machine, unlinked: &S
     let path = durable.segments.iter().find(|segment| segment.number == unlinked.segment).map(|segment| &segment.path);
     let mut sole = unlinked.copies.iter().map(|&(blob, copy)| CopyOn { blob, host: server.address, copy });
     for copy in sole.clone() {
-        // While this segment was unreadable, another copy of the blob may have taken the place of the one in it without an
-        // event: a new one whose receipt a crash prevented, or an old one that came back and was compacted.
+        // A copy that was stored while this segment was unreadable replaces the one in it without an event. If the server
+        // crashed before the receipt, the ledger has not heard of it.
         let successor = intact(&durable, copy.blob).filter(|new| new.is_packed && Some(&new.path) != path);
-        let is_other = |new: CopyOn| new != copy && truth.cluster.excuses.has_disk_faults();
+        let is_unheard_of = |new: CopyOn| truth.ledger.condition(new).is_none();
         if truth.ledger.condition(copy) == Some(Condition::Intact)
-            && successor.and_then(|new| locate(server, new)).is_some_and(is_other)
+            && successor.and_then(|new| locate(server, new)).is_some_and(is_unheard_of)
         {
             truth.ledger.set(copy, Condition::BeingReplaced);
         }

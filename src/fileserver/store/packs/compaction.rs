@@ -58,7 +58,11 @@ impl Packs {
         let has_removed = self.remove_empty(&self.segments.numbers()?)?;
         let numbers = self.segments.numbers()?;
         let has_examined = self.examine_segments(&numbers, &mut damaged)?;
-        let eighths = if space.free < space.total / SCARCE { WORTH_IT_IF_SHORT } else { WORTH_IT };
+        let is_scarce = space.free < space.total / SCARCE;
+        let eighths = if is_scarce { WORTH_IT_IF_SHORT } else { WORTH_IT };
+        // A copy that is moved past an unread record would overrule it, although that may be a newer copy of its blob. A
+        // retained segment may never become readable, so it holds up compaction only until it is released or space is scarce.
+        let unread = self.newest_unread(&numbers, !is_scarce);
         let worth_it = segment_bytes() / 8 * eighths;
         // What deletions may need is taken only for a move that comes to its end with it.
         let reserve = reserve::share(space);
@@ -68,8 +72,9 @@ impl Packs {
         let through = self.index.through();
         for segment in numbers.into_iter().filter(|segment| *segment < through) {
             let live = self.index.live(segment);
+            let is_wanted = live.length < worth_it || self.must_be_emptied(segment);
             if live.copies > 0
-                && (live.length < worth_it || self.must_be_emptied(segment))
+                && ((is_wanted && Some(segment) > unread) || self.is_released(segment))
                 && emptiest.is_none_or(|(_, least)| live.length < least.length)
                 && (fits_in_reserve(&live) || live.length + left_alone < space.free)
                 && self.stuck().get(&segment) != Some(&live)

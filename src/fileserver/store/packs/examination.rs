@@ -40,7 +40,9 @@ pub(super) struct Findings {
     due: BTreeSet<u32>,
     /// Segments with live copies whose file is missing or too short, with the length that is left.
     short: BTreeMap<u32, u64>,
-    /// Segments whose live copies are moved however many they are: released ones, and those with recovered records.
+    /// Released segments that still have live copies.
+    releasing: BTreeSet<u32>,
+    /// Segments with recovered records, whose live copies are moved however many they are.
     to_empty: BTreeSet<u32>,
 }
 
@@ -55,9 +57,23 @@ impl Packs {
         findings.retained.keys().chain(findings.short.keys()).collect::<BTreeSet<_>>().len() as u64
     }
 
+    /// Whether the operator has released the segment, so that its live copies have to be moved now.
+    pub(super) fn is_released(&self, segment: u32) -> bool {
+        self.findings().releasing.contains(&segment)
+    }
+
     /// Whether the segment's live copies have to be moved even if that frees little space.
     pub(super) fn must_be_emptied(&self, segment: u32) -> bool {
         self.findings().to_empty.contains(&segment)
+    }
+
+    /// The newest segment that may hold records which the index lacks. Retained ones count only `with_retained`.
+    pub(super) fn newest_unread(&self, numbers: &[u32], with_retained: bool) -> Option<u32> {
+        let is_retained = |segment: &u32| self.findings().retained.contains_key(segment);
+        numbers
+            .iter()
+            .copied()
+            .rfind(|segment| if is_retained(segment) { with_retained } else { self.is_due(*segment) })
     }
 
     /// Checks that every segment with live copies exists and is long enough. It reads no file.
@@ -275,12 +291,12 @@ impl Packs {
             let is_retained = self.findings().retained.contains_key(&segment);
             if is_retained && self.index.live(segment).copies > 0 {
                 // Compaction moves the readable ones, and the directory replaces the others.
-                is_changed |= self.findings().to_empty.insert(segment);
+                is_changed |= self.findings().releasing.insert(segment);
                 continue;
             }
             // The request goes first, so that it can never apply to a file that is put back later.
             disk::remove(&request.path())?;
-            self.findings().to_empty.remove(&segment);
+            self.findings().releasing.remove(&segment);
             if is_retained && !self.examine(segment) && self.index.live(segment).copies == 0 {
                 self.unlink(&[segment])?;
                 tracing::warn!(file = %file.display(), "a retained pack segment was released and deleted");
@@ -303,6 +319,7 @@ impl Packs {
             self.index.forget(&self.segments, *segment)?;
             self.stuck().remove(segment);
             self.findings().retained.remove(segment);
+            self.findings().to_empty.remove(segment);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! `packs/newest`: the highest segment number that was ever used, followed by its complement as a check.
+//! `packs/newest`: a format byte, the highest segment number that was ever used, and its complement as a check.
 //!
 //! The segments and the index tell that too, but a server may start without either, as during an unfinished restore. If it then
 //! reused numbers, the restored segments would overwrite or overrule newer records. The file matters only then, so a failure
@@ -10,11 +10,12 @@ use std::path::Path;
 use ringmaster_platform::fs;
 
 const FILE: &str = "newest";
+const FORMAT: u8 = 1;
 
-/// 0 if the file is missing or damaged.
+/// 0 if the file is missing, damaged or of another format.
 pub(super) fn read(packs: &Path) -> u32 {
     let bytes = fs::read(packs.join(FILE)).unwrap_or_default();
-    let number = bytes.first_chunk().map_or(0, |number| u32::from_be_bytes(*number));
+    let number = bytes.get(1..).and_then(<[u8]>::first_chunk::<4>).map_or(0, |number| u32::from_be_bytes(*number));
     if bytes.starts_with(&encode(number)) { number } else { 0 }
 }
 
@@ -34,6 +35,6 @@ pub(super) fn record(packs: &Path, segment: u32) {
     }
 }
 
-fn encode(number: u32) -> [u8; 8] {
-    (u64::from(number) << 32 | u64::from(!number)).to_be_bytes()
+fn encode(number: u32) -> Vec<u8> {
+    [&[FORMAT][..], &number.to_be_bytes(), &(!number).to_be_bytes()].concat()
 }

@@ -268,7 +268,7 @@ fn segments_that_were_absent_together_with_the_index_do_not_overrule_newer_copie
 fn a_damaged_record_of_the_newest_segment_is_ignored() {
     let (root, ..) = two_segments();
     assert_eq!(newest::read(&packs_in(&root)), 2);
-    flip(&packs_in(&root).join("newest"), 0);
+    flip(&packs_in(&root).join("newest"), 1);
     assert_eq!(newest::read(&packs_in(&root)), 0);
 }
 
@@ -290,4 +290,33 @@ fn a_deleted_copy_that_came_back_with_its_segment_survives_a_rebuild_of_the_inde
     let packs = open_without_index(&root);
     clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
     assert!(read(&packs, 1).is_some());
+}
+
+/// Blob 5 has an old copy in segment 1 and a newer one in segment 2, which is unreadable while the index is rebuilt.
+fn newer_copy_unreadable() -> (TempDir, Packs, Unreadable) {
+    let root = TempDir::new().expect("a temporary directory");
+    put_as(&open(&packs_in(&root)), 5, 1, b"old");
+    put_as(&open(&packs_in(&root)), 5, 2, b"new");
+    let fault = Unreadable::new(&segments(&packs_in(&root))[1], 0..u64::MAX);
+    let packs = open_without_index(&root);
+    put(&packs, 6, b"in segment 3");
+    (root, packs, fault)
+}
+
+#[test]
+fn compaction_moves_no_copy_past_an_unreadable_segment() {
+    let (_root, packs, fault) = newer_copy_unreadable();
+    clear_up(&packs, |_| {});
+    drop(fault);
+    packs.check_segments().expect("checked");
+    clear_up(&packs, |_| {});
+    assert_eq!(read(&packs, 5), Some(Ok(b"new".to_vec())));
+}
+
+#[test]
+fn an_unreadable_segment_does_not_hold_up_compaction_when_space_is_scarce() {
+    let (root, packs, _fault) = newer_copy_unreadable();
+    let oldest = segments(&packs_in(&root)).remove(0);
+    while packs.clear_up(&disk_with(DISK / 20), |_| (), |_| {}).expect("cleared up") {}
+    assert!(!oldest.exists());
 }
