@@ -78,7 +78,7 @@ impl Store {
         }
         self.clear_old(blob_id, &names)?;
         let path = self.layout.data(blob_id);
-        let replaced_bytes = (is_replacing && fs::exists(&path)).then(|| self.data_bytes(blob_id));
+        let replaced_bytes = if is_replacing { self.data_bytes(blob_id) } else { None };
         file.rename(&path)?;
         self.packs.know_files(&[(blob_id, file_row(&file.data, record))]);
         if shard.counted[usize::from(leaf_number)] {
@@ -285,7 +285,7 @@ impl Store {
             return Ok(());
         }
         let names = disk::Names::of(&leaf)?;
-        let bytes = self.data_bytes(blob_id);
+        let bytes = self.data_bytes(blob_id).unwrap_or(0);
         if disk::remove(&data)? && shard.counted[usize::from(leaf_number)] {
             lower(&self.used, bytes);
             lower(&self.blobs, 1);

@@ -117,7 +117,7 @@ impl Store {
         match self.head(damage.blob_id) {
             Ok(record) => Ok((Some(record.copy_id) == damage.copy_id).then_some(record.size)),
             Err(StoreError::Missing) => Ok(None),
-            Err(StoreError::Damaged { .. }) => Ok(Some(self.data_bytes(damage.blob_id))),
+            Err(StoreError::Damaged { .. }) => Ok(Some(self.data_bytes(damage.blob_id).unwrap_or(0))),
             Err(error) => Err(error),
         }
     }

@@ -94,7 +94,7 @@ impl Store {
             Ok(record) => Ok(Some(Listed { blob_id, size: record.size, record: Some(record) })),
             Err(StoreError::Missing) => Ok(None),
             Err(StoreError::Damaged { .. }) => {
-                Ok(Some(Listed { blob_id, size: self.data_bytes(blob_id), record: None }))
+                Ok(Some(Listed { blob_id, size: self.data_bytes(blob_id).unwrap_or(0), record: None }))
             }
             Err(error) => Err(error),
         }

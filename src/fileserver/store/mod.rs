@@ -367,13 +367,16 @@ impl Store {
         self.damaged.load(Ordering::Relaxed)
     }
 
-    /// The size of the blob in a file, which may be damaged; 0 where it is gone. The index is asked first, as the count does, so
+    /// The size of the blob in a file, which may be damaged; `None` if it is gone. The index is asked first, as the count does, so
     /// that a file that was cut since takes from the totals what it has added to them.
-    fn data_bytes(&self, blob_id: BlobId) -> u64 {
-        let Ok(file) = fs::metadata(self.layout.data(blob_id)) else { return 0 };
-        match self.packs.files(&(blob_id.0..=blob_id.0)).as_deref() {
-            Ok([(_, row)]) if row.inode == file.ino() => row.size,
-            _ => self.size_in(blob_id, file.len()),
+    fn data_bytes(&self, blob_id: BlobId) -> Option<u64> {
+        let row = self.packs.files(&(blob_id.0..=blob_id.0)).ok().and_then(|mut rows| rows.pop()).map(|(_, row)| row);
+        match (fs::metadata(self.layout.data(blob_id)), row) {
+            (Ok(file), Some(row)) if row.inode == file.ino() => Some(row.size),
+            (Ok(file), _) => Some(self.size_in(blob_id, file.len())),
+            (Err(error), _) if error.kind() == ErrorKind::NotFound => None,
+            // A file that cannot be examined may still be unlinked.
+            (Err(_), row) => row.map(|row| row.size),
         }
     }
 

@@ -27,7 +27,7 @@ impl Store {
             }
             let listed = self.ids_of((shard, leaf), (true, false), None);
             let mut small = listed.map_err(|error| failure = Some(error)).unwrap_or_default();
-            small.retain(|blob_id| self.is_packed(self.data_bytes(*blob_id)));
+            small.retain(|blob_id| self.is_packed(self.data_bytes(*blob_id).unwrap_or(0)));
             for some in small.chunks(AT_ONCE).take_while(|_| !stop()) {
                 match self.writing_anew(|| self.repack(some)) {
                     Ok(()) => {}

@@ -130,3 +130,15 @@ fn a_copy_that_was_found_in_place_is_synced_before_its_receipt() {
     let (shard, leaf) = position(BLOB);
     assert_eq!(disk::SYNCED.take(), [store.layout.leaf(shard, leaf)]);
 }
+
+#[test]
+fn a_file_that_cannot_be_examined_leaves_the_totals_when_it_is_removed() {
+    let (_dir, store) = fresh();
+    store.count(|| false).expect("counted");
+    put(&store, BLOB, COPY, b"bytes").expect("stored");
+    let path = store.layout.data(BLOB);
+    // A link to itself makes `stat` fail.
+    fs::remove_file(&path).and_then(|()| std::os::unix::fs::symlink(&path, &path)).expect("replaced");
+    store.remove_file(&mut store.shard(position(BLOB).0), BLOB).expect("removed");
+    assert_eq!(store.totals(), (0, 0));
+}
