@@ -1,7 +1,7 @@
 //! A lock that has ended stays ended, and its token creates nothing.
 
 use ringmaster_domain::rows::Identity;
-use ringmaster_domain::terms::{FileRef, LockProof, NewLock, Operation, Replace};
+use ringmaster_domain::terms::{FileRef, LockProof, NewLock, Operation, Policy, Replace};
 use ringmaster_domain::{
     Command, FileId, Outcome, Permission, Proposal, RejectionKind, Sha256, UserId, command, query,
 };
@@ -42,6 +42,7 @@ fn show(cluster: &mut Cluster, token: LockProof, command: Command) -> Result<(),
 #[test]
 fn the_token_of_an_ended_lock_creates_nothing() {
     let mut cluster = cluster();
+    cluster.must(command::SetPolicy(Policy::default()).into());
     let (deleted, other) = (cluster.write("/a").file_id, cluster.write("/other").file_id);
     cluster.write("/source");
     cluster.write("/existing");
