@@ -241,6 +241,7 @@ async fn start_on(
         latest_servers: ServerListCache::default(),
         reads,
         doubts: Suspects::new(),
+        recent_blockers: std::sync::Mutex::default(),
         adoptions: Arc::new(tokio::sync::Semaphore::new(repair::adoption::AT_ONCE)),
         clocks: Clocks::default(),
         passwords: Passwords::start(&metrics)?,

@@ -1,11 +1,12 @@
 //! What every request to a directory node has in hand.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use super::error::ApiResult;
 use super::health::clocks::Clocks;
@@ -75,6 +76,8 @@ pub struct Node {
     pub(super) latest_servers: ServerListCache,
     pub(super) reads: Reads,
     pub(super) doubts: Suspects,
+    /// Why empty file servers could not be reported as drained, and when that was found.
+    pub(super) recent_blockers: Mutex<BTreeMap<ServerId, (Instant, &'static str)>>,
     /// Bounds the stray copies that are verified at once.
     pub(super) adoptions: Arc<Semaphore>,
     pub(super) clocks: Clocks,

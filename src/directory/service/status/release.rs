@@ -4,6 +4,10 @@
 //! evidence as an erasure.
 
 use std::collections::BTreeMap;
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
 
 use crate::error::ApiResult;
 use crate::node::Node;
@@ -14,8 +18,37 @@ use ringmaster_domain::{ServerId, query};
 const BACKUP: &str = "a running backup may still read from the file server: wait until it has finished";
 const UNCONFIRMED: &str = "no quorum of directory nodes has confirmed that the file server is empty: if this lasts, run \
     `ringmaster cluster check`";
+/// How long a status report waits for a confirmation.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long status reports repeat a blocker without checking it again.
+const BLOCKER_LIFETIME: Duration = Duration::from_secs(1);
 
 impl Node {
+    /// [`Self::release_blockers`] at a bounded cost, for a report that any user can request. Only blockers are remembered, so
+    /// a server may be reported as drained a little late, but never without a new confirmation.
+    pub(super) async fn reported_blockers(&self, empty: Vec<ServerId>) -> ApiResult<BTreeMap<ServerId, &'static str>> {
+        let (mut blockers, mut unknown) = (BTreeMap::new(), Vec::new());
+        for id in empty {
+            let known = self.recent_blockers.lock().unwrap_or_else(PoisonError::into_inner).get(&id).copied();
+            if let Some((_, why)) = known.filter(|(since, _)| since.elapsed() < BLOCKER_LIFETIME) {
+                blockers.insert(id, why);
+            } else {
+                unknown.push(id);
+            }
+        }
+        let found = match timeout(REPORT_TIMEOUT, self.release_blockers(unknown.clone())).await {
+            Ok(found) => found?,
+            Err(_) => unknown.into_iter().map(|id| (id, UNCONFIRMED)).collect(),
+        };
+        let mut recent = self.recent_blockers.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.retain(|_, (since, _)| since.elapsed() < BLOCKER_LIFETIME);
+        for (id, why) in found {
+            recent.insert(id, (Instant::now(), why));
+            blockers.insert(id, why);
+        }
+        Ok(blockers)
+    }
+
     /// Those of the `empty` servers that must be kept, each with the reason. `empty` comes from a linearizable read.
     pub(crate) async fn release_blockers(&self, empty: Vec<ServerId>) -> ApiResult<BTreeMap<ServerId, &'static str>> {
         if empty.is_empty() {

@@ -40,7 +40,7 @@ impl Node {
     /// Describes the file servers. Other nodes are asked only if one of them is drained.
     pub(crate) async fn server_infos(&self, ring: &query::Ring) -> ApiResult<Vec<ServerInfo>> {
         let drained = ring.servers.iter().filter(|server| is_drained(server));
-        let blockers = self.release_blockers(drained.map(|server| server.server_id).collect()).await?;
+        let blockers = self.reported_blockers(drained.map(|server| server.server_id).collect()).await?;
         let describe = |server: &Server| self.server_info(ring, server, blockers.get(&server.server_id).copied());
         Ok(ring.servers.iter().map(describe).collect())
     }
