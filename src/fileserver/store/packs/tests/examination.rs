@@ -109,6 +109,8 @@ fn a_retained_segment_is_deleted_only_when_it_is_released() {
     clear_up(&packs, |_| {});
     assert!(segment.exists() && packs.damaged_segments() == 1);
 
+    // The segment that is being written to is never compacted, so only a release could remove it.
+    first.extend(some(&packs, 200..201));
     let sound = segments(&packs_in(&root)).pop().expect("the newest");
     for file in [&segment, &sound] {
         release_segment(file, true).expect("requested");
