@@ -99,12 +99,13 @@ impl Node {
         !(db.is_damaged() || unverified || unreadable || disputed) || Bug::NoReplicaComparison.is_injected()
     }
 
-    /// Whether two states are known to differ, or did and the operator has not left safe mode since.
+    /// Whether this node's state is disputed, or any two states have differed and safe mode has not been left since.
     pub(super) fn has_open_disagreement(&self) -> bool {
+        let (voters, _) = self.electorate();
         let (db, comparison) = self.comparison();
         let causes = safe_mode::causes(&db.changing()).unwrap_or_default();
         comparison.alarm.is_some()
-            || comparison.verdicts.any_mismatch()
+            || comparison.verdicts.is_disputed(self.id().0, &voters)
             || causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree)
     }
 

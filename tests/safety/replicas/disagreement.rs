@@ -132,6 +132,24 @@ async fn a_full_check_finds_a_row_that_vanished_from_the_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_quorum_purges_its_log_again_although_the_node_that_disagreed_stays_off() {
+    let setup = Setup::new(3, 2).with("RINGMASTER__RAFT__SNAPSHOT_AFTER", 20).with("RINGMASTER__RAFT__KEEP_LOG", 0);
+    let (mut cluster, mut files) = with_files(setup).await;
+    lose_a_row(&mut cluster, 2).await;
+    cluster.insist(&cluster.admin, 0, "/admin/check", &serde_json::json!({})).await;
+    until("the disagreement is detected", async || cluster.metric(0, DISAGREEMENTS).await > 0).await;
+    cluster.nodes[2].kill();
+    let disagreed_at = cluster.metric(0, "ringmaster_raft_applied_index").await;
+    until("the log is purged", async || {
+        // The other node may report the disagreement later, which turns safe mode on again.
+        cluster.post(&cluster.admin, 0, "/admin/safe-mode", &serde_json::json!({"on": false})).await;
+        files.add(&cluster, 0).await;
+        cluster.metric(0, "ringmaster_raft_purged_index").await > disagreed_at
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_that_disagree_keep_their_states_until_the_operator_decides() {
     let (mut cluster, files) = with_files(Setup::new(2, 2)).await;
     lose_a_row(&mut cluster, 1).await;
