@@ -9,8 +9,8 @@ use crate::{Depth, Fault, Fence, FileId, RejectionKind, UserId, tables};
 
 /// Shared locks on one entry. They are stored in one row, which every change of the entry reads.
 const MAX_SHARED_LOCKS: usize = 16;
-/// Locked entries of one tree that are examined before permissions there grow: as many as four users can hold.
-const MAX_EXAMINED_LOCKS: usize = 4 * rules::MAX_LOCKS;
+/// Void locks that one command deletes: all that one user can hold. Each has up to five rows.
+const MAX_REVOKED_LOCKS: usize = rules::MAX_LOCKS;
 
 impl Change<'_> {
     /// The tokens of a change that relies on this lock, where it does on any.
@@ -175,31 +175,29 @@ impl Change<'_> {
     /// give a permission calls this or [`Self::revoke_locks_of`] first. Otherwise it would revive a lock although the files may have
     /// changed in between.
     pub(crate) fn revoke_locks_in(&mut self, tree: UserId) -> Result<(), Stop> {
-        let locked = tables::locked_in_tree(self.store, tree, MAX_EXAMINED_LOCKS + 1)?;
-        require(
-            locked.len() <= MAX_EXAMINED_LOCKS || !rules::has_strict_locks(self.store)?,
-            RejectionKind::TooManyRequests,
-            "more than 4,000 items are locked in this tree: try again when some locks have ended",
-        )?;
-        Ok(self.revoke_locks(locked)?)
-    }
-
-    /// The same for the entries that one user has locked, in any tree.
-    pub(crate) fn revoke_locks_of(&mut self, user: UserId) -> Result<(), Fault> {
-        let held = tables::locks_of(self.store, user, Fence(0), rules::MAX_LOCKS)?;
-        self.revoke_locks(held.into_iter().map(|(_, id)| id).collect())
-    }
-
-    fn revoke_locks(&mut self, locked: Vec<FileId>) -> Result<(), Fault> {
-        if locked.is_empty() || !rules::has_strict_locks(self.store)? {
+        if !rules::has_strict_locks(self.store)? {
             return Ok(());
         }
-        for id in locked {
-            let Some(entry) = tables::entry(self.store, id)? else { continue };
-            for lock in tables::locks(self.store, id)? {
-                if !rules::may_still_write(self.store, &lock, &entry)? {
-                    tables::delete_lock(self.store, id, &lock)?;
-                }
+        let found = rules::tree_locks(self.store, tree)?.filter(|found| found.void.len() <= MAX_REVOKED_LOCKS);
+        let detail = "this tree has too many locks to check: try again when some have expired";
+        for (id, lock) in found.ok_or_else(|| reject(RejectionKind::TooManyRequests, detail))?.void {
+            tables::delete_lock(self.store, id, &lock)?;
+        }
+        Ok(())
+    }
+
+    /// The same for the locks of one user, in any tree.
+    pub(crate) fn revoke_locks_of(&mut self, user: UserId) -> Result<(), Fault> {
+        let held = tables::locks_of(self.store, user, Fence(0), MAX_REVOKED_LOCKS)?;
+        if held.is_empty() || !rules::has_strict_locks(self.store)? {
+            return Ok(());
+        }
+        for (fence, id) in held {
+            if let Some(entry) = tables::entry(self.store, id)?
+                && let Some(lock) = tables::lock(self.store, id, fence)?
+                && !rules::may_still_write(self.store, &lock, &entry)?
+            {
+                tables::delete_lock(self.store, id, &lock)?;
             }
         }
         Ok(())

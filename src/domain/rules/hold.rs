@@ -14,6 +14,8 @@ use crate::{Depth, Fault, Fence, FileId, ReadStore, RejectionKind, Schema, Scope
 
 /// Locks of one tree that a change of a directory looks at: each may be four rows that go.
 const MAX_LOCKS_IN_TREE: usize = 256;
+/// Locks of one tree, void or not, that a command reads: as many as four users can hold.
+const MAX_EXAMINED_LOCKS: usize = 4000;
 const MAX_NOTE_BYTES: usize = 1024;
 /// Tokens that one request may show.
 const MAX_SHOWN: usize = 64;
@@ -163,9 +165,49 @@ pub(crate) fn check_lock(
     InTheWay::of(store, reached)?.pass(store, user, tokens)
 }
 
+/// The locks in one tree.
+#[derive(Debug, Default)]
+pub(crate) struct TreeLocks {
+    /// The entries that have a lock in force.
+    pub(crate) locked: Vec<FileId>,
+    /// The locks whose holders have lost write permission.
+    pub(crate) void: Vec<(FileId, Lock)>,
+}
+
+/// `None` if the tree has too many locks to examine.
+pub(crate) fn tree_locks(store: &dyn ReadStore, tree: UserId) -> Result<Option<TreeLocks>, Fault> {
+    let ids = tables::locked_in_tree(store, tree, MAX_EXAMINED_LOCKS + 1)?;
+    if ids.len() > MAX_EXAMINED_LOCKS {
+        return Ok(None);
+    }
+    let (mut found, mut examined) = (TreeLocks::default(), 0);
+    for id in ids {
+        let Some(entry) = tables::entry(store, id)? else { continue };
+        for lock in tables::locks(store, id)? {
+            examined += 1;
+            if examined > MAX_EXAMINED_LOCKS {
+                return Ok(None);
+            }
+            if !may_still_write(store, &lock, &entry)? {
+                found.void.push((id, lock));
+            } else if found.locked.last() != Some(&id) {
+                found.locked.push(id);
+            }
+        }
+    }
+    Ok(Some(found))
+}
+
 /// What is locked below a directory, by its way from there.
 pub(crate) fn locks_below(store: &dyn ReadStore, directory: &Entry) -> Result<Vec<(FileId, String, Lock)>, Stop> {
-    let locked = tables::locked_in_tree(store, directory.owner, MAX_LOCKS_IN_TREE + 1)?;
+    let mut locked = tables::locked_in_tree(store, directory.owner, MAX_LOCKS_IN_TREE + 1)?;
+    // Void locks do not count: nobody can release or break them.
+    if locked.len() > MAX_LOCKS_IN_TREE
+        && has_strict_locks(store)?
+        && let Some(found) = tree_locks(store, directory.owner)?
+    {
+        locked = found.locked;
+    }
     let too_many = "this tree has too many locked files to check: try again later, or use the option to break locks";
     require(locked.len() <= MAX_LOCKS_IN_TREE, RejectionKind::Locked, too_many)?;
     let mut found = Vec::new();

@@ -35,6 +35,7 @@ pub(crate) use groups::{
 pub(crate) use hold::{
     InTheWay, Tokens, check_held, check_lock, check_lock_ttl, check_may_lock, check_new_lock, check_precondition,
     check_shown, has_strict_locks, held_lock, is_held, locks_below, may_be_locked, may_still_write, standing_locks,
+    tree_locks,
 };
 pub(crate) use identity_claims::{HeardGroups, admin_by_issuer, groups_by_issuer};
 pub(crate) use limits::{

@@ -150,3 +150,40 @@ fn the_most_locks_that_a_user_can_hold_all_end() {
         cluster.sound();
     }
 }
+
+/// Has a user lock this many new files in `/d`.
+fn lock_many(cluster: &mut Cluster, user: UserId, count: usize) {
+    for number in 0..count {
+        let id = cluster.write(&format!("/d/{}-{number}", user.0)).file_id;
+        lock(cluster, user, id);
+    }
+}
+
+#[test]
+fn ended_locks_do_not_block_changes_of_folders() {
+    let mut cluster = with_team();
+    cluster.mkdir("/other");
+    lock_many(&mut cluster, BOB, 300);
+    assert_eq!(cluster.delete("/other").map(drop).map_err(|no| no.kind), LOCKED, "too many locks are in force");
+    cluster.must(unshare("team"));
+    cluster.delete("/other").expect("nothing is locked");
+    cluster.relocate("/d", "/e").expect("nothing is locked");
+    cluster.sound();
+}
+
+#[test]
+fn one_command_deletes_at_most_a_thousand_ended_locks() {
+    let mut cluster = with_team();
+    cluster.signup("cyd");
+    cluster.must(share("/d", "cyd"));
+    lock_many(&mut cluster, BOB, 1000);
+    lock_many(&mut cluster, UserId(3), 1);
+    cluster.must(unshare("team"));
+    cluster.must(unshare("cyd"));
+    let refused = cluster.run(share("/d", "team")).expect_err("1,001 locks would have to be deleted");
+    assert_eq!(refused.kind, RejectionKind::TooManyRequests);
+    cluster.must(share("/d", "cyd"));
+    cluster.must(share("/d", "team"));
+    assert_eq!(locks_of_bob(&cluster), 0);
+    cluster.sound();
+}
