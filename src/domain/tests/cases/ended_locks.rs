@@ -177,7 +177,8 @@ fn one_command_deletes_at_most_a_thousand_ended_locks() {
     cluster.signup("cyd");
     cluster.must(share("/d", "cyd"));
     lock_many(&mut cluster, BOB, 1000);
-    lock_many(&mut cluster, UserId(3), 1);
+    // The group has taken the id 3.
+    lock_many(&mut cluster, UserId(4), 1);
     cluster.must(unshare("team"));
     cluster.must(unshare("cyd"));
     let refused = cluster.run(share("/d", "team")).expect_err("1,001 locks would have to be deleted");
