@@ -271,7 +271,8 @@ impl Reading {
                 DownloadError::NoReplica
             })?;
         }
-        let places = self.ahead.front().ok_or(DownloadError::NoReplica)?;
+        // A missing row leaves a gap, and the next extent must not be served in its place.
+        let places = self.ahead.front().filter(|places| places.offset <= start).ok_or(DownloadError::NoReplica)?;
         places.open(&self.node, &self.left).await
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use rocksdb::{DB, IteratorMode, Options};
 
 use super::{Files, generation, make_leader, with_quick_garbage};
-use ringmaster_harness::{Cluster, Setup, until, within};
+use ringmaster_harness::{Cluster, Setup, noise, until, within};
 
 const DISAGREEMENTS: &str = "ringmaster_replica_disagreements_total";
 const REBUILT: &str = "was rebuilt from a snapshot of node";
@@ -202,4 +202,30 @@ async fn a_leader_with_an_undetected_loss_cannot_remove_a_file_server_in_use() {
     make_leader(&cluster, 1).await;
     let (status, body) = cluster.post(&cluster.admin, 1, "/admin/remove", &serde_json::json!({"server_id": 1})).await;
     assert_ne!(status, 204, "{body}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_stops_at_a_lost_extent_row() {
+    const EXTENT: usize = 4 << 20;
+    let mut cluster = Cluster::set_up(Setup::new(1, 2)).await;
+    let policy = serde_json::json!({"extent_bytes": EXTENT});
+    assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
+    let bytes = noise(1, 3 * EXTENT);
+    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/large", &bytes).await.0, 201);
+    cluster.nodes[0].kill();
+    let db = open_state(&cluster.nodes[0].data);
+    let extents = db.cf_handle("extents").unwrap();
+    let (second, _) = db.iterator_cf(extents, IteratorMode::Start).nth(1).expect("three extents").unwrap();
+    db.delete_cf(extents, second).unwrap();
+    drop(db);
+    cluster.nodes[0].start();
+    cluster.wait_ready().await;
+
+    let request = cluster.http.get(format!("{}/read?path=/large", cluster.url(0))).bearer_auth(&cluster.admin.token);
+    let (mut response, mut received) = (request.send().await.unwrap(), Vec::new());
+    assert_eq!(response.status(), 200);
+    while let Ok(Some(chunk)) = response.chunk().await {
+        received.extend_from_slice(&chunk);
+    }
+    assert!(received.len() <= EXTENT && bytes.starts_with(&received), "{} bytes were served", received.len());
 }
