@@ -103,7 +103,8 @@ impl Node {
     pub(super) fn has_open_disagreement(&self) -> bool {
         let (voters, _) = self.electorate();
         let (db, comparison) = self.comparison();
-        let causes = safe_mode::causes(&db.changing()).unwrap_or_default();
+        // A state that cannot be read is no proof of agreement.
+        let Ok(causes) = safe_mode::causes(&db.changing()) else { return true };
         comparison.alarm.is_some()
             || comparison.verdicts.is_disputed(self.id().0, &voters)
             || causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree)
