@@ -118,10 +118,13 @@ impl Operator<'_> {
                 }
                 if checks % CHECKS_BEFORE_INTERVENTION == 0 {
                     // A snapshot can have passed the damage on. The checks stand in for `ringmaster verify`.
-                    let faulty = self.cluster.nodes().into_iter().find(|node| has_wrong_state(node));
-                    let faulty = faulty.unwrap_or_else(|| Arc::clone(node));
-                    lock(&suspects).insert(faulty.id, Arc::clone(&faulty));
-                    self.move_state_aside(&faulty).await;
+                    let mut faulty = self.cluster.nodes();
+                    faulty.retain(|node| has_wrong_state(node));
+                    if faulty.is_empty() {
+                        faulty.push(Arc::clone(node));
+                    }
+                    lock(&suspects).extend(faulty.iter().map(|node| (node.id, Arc::clone(node))));
+                    self.move_states_aside(&faulty).await;
                 }
                 sleep(POLL).await;
             }
@@ -131,7 +134,7 @@ impl Operator<'_> {
                 sleep(POLL).await;
                 for node in all_suspects() {
                     if self.faults.supervisor.has_failed_as_expected(&Member::from(&node)) {
-                        self.move_state_aside(&node).await;
+                        self.move_states_aside(&[node]).await;
                     }
                 }
             }
@@ -146,9 +149,18 @@ impl Operator<'_> {
         Some(())
     }
 
-    async fn move_state_aside(&self, node: &Arc<Node>) {
-        let member = Member::from(node);
-        let _off = self.faults.supervisor.stop(&member).await;
+    /// None of the nodes starts again before all have stopped.
+    async fn move_states_aside(&self, nodes: &[Arc<Node>]) {
+        let mut off = Vec::new();
+        for node in nodes {
+            off.push(self.faults.supervisor.stop(&Member::from(node)).await);
+        }
+        for node in nodes {
+            self.move_state_aside(node);
+        }
+    }
+
+    fn move_state_aside(&self, node: &Arc<Node>) {
         note!("operator", "moves the state of node {} aside", node.id);
         let (data, suffix) = (Path::new(DATA_DIR), world::now().as_millis());
         node.machine.disk.inspect(|| {
@@ -157,7 +169,7 @@ impl Operator<'_> {
                 let _ = fs::rename(data.join(folder), data.join(format!("{folder}.{suffix}")));
             }
         });
-        self.faults.supervisor.expect_failure(&member, Some(""));
+        self.faults.supervisor.expect_failure(&Member::from(node), Some(""));
     }
 }
 
