@@ -105,6 +105,21 @@ async fn requests() {
     assert_eq!(cluster.read(admin, 1, "/fine").await, Ok(b"fine".to_vec()));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_resumable_upload_is_marked_as_retryable() {
+    let cluster = Cluster::start(1, 2).await;
+    let token = &cluster.admin.token;
+    let create = cluster.http.post(format!("{}/uploads?path=/resumed", cluster.url(0))).bearer_auth(token);
+    let created = create.header("Tus-Resumable", "1.0.0").header("Upload-Length", 100).send().await.unwrap();
+    let location = created.headers()["location"].to_str().unwrap();
+    let request = format!(
+        "PATCH {location} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {token}\r\nTus-Resumable: 1.0.0\r\n\
+         Upload-Offset: 0\r\nContent-Type: application/offset+octet-stream\r\nContent-Length: 100\r\n\r\ntoo short"
+    );
+    let response = raw(&cluster, 0, &request).to_lowercase();
+    assert!(response.starts_with("http/1.1 400") && response.contains("\r\nretry-after: "), "{response}");
+}
+
 /// Sends the text, closes the sending side, and reads what comes back.
 fn raw(cluster: &Cluster, node: usize, text: &str) -> String {
     let address = cluster.url(node).trim_start_matches("http://").to_owned();
