@@ -19,7 +19,7 @@ pub(crate) enum Size {
 }
 
 impl Size {
-    pub(crate) fn choose(random: &mut Rng) -> Self {
+    fn choose(random: &mut Rng) -> Self {
         match random.u32(0..100) {
             0..70 => Self::Tiny,
             70..92 => Self::Small,
@@ -39,7 +39,7 @@ impl Size {
 }
 
 /// A fault that goes beyond what the cluster survives. It must then stop or fail without deleting anything.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Disaster {
     /// All directory nodes but one are lost, and the operator recovers the survivor.
     LostQuorum,
@@ -55,16 +55,20 @@ pub(crate) enum Disaster {
 
 impl Disaster {
     fn choose(random: &mut Rng, size: Size, nodes: u64) -> Option<Self> {
-        // The disasters of the directory take ten seconds or more.
-        let has_time = size != Size::Tiny;
-        match random.u32(..100) {
-            0..7 if has_time && nodes > 1 => Some(Self::LostQuorum),
-            7..14 if has_time => Some(Self::DirectoryRollback),
-            14..21 if has_time && nodes > 2 => Some(Self::Divergence),
-            21..27 => Some(Self::AbsentCopies),
-            27..29 => Some(Self::RottenCopies),
-            _ => None,
-        }
+        let disaster = match random.u32(..100) {
+            0..7 if nodes > 1 => Self::LostQuorum,
+            7..14 => Self::DirectoryRollback,
+            14..21 if nodes > 2 => Self::Divergence,
+            21..27 => Self::AbsentCopies,
+            27..29 => Self::RottenCopies,
+            _ => return None,
+        };
+        disaster.fits(size).then_some(disaster)
+    }
+
+    /// The disasters of the directory take ten seconds or more.
+    pub(crate) fn fits(self, size: Size) -> bool {
+        size != Size::Tiny || matches!(self, Self::AbsentCopies | Self::RottenCopies)
     }
 }
 
@@ -134,7 +138,18 @@ pub(crate) fn one_of<T: Copy, const N: usize>(random: &mut Rng, values: [T; N]) 
 }
 
 impl Scenario {
-    pub(crate) fn choose(random: &mut Rng, size: Size, has_faults: bool) -> Self {
+    /// Draws scenarios until one has `disaster`, if that is given. The size must allow it.
+    pub(crate) fn choose(random: &mut Rng, size: Option<Size>, disaster: Option<Disaster>, has_faults: bool) -> Self {
+        loop {
+            let drawn = Size::choose(random);
+            let scenario = Self::of_size(random, size.unwrap_or(drawn), has_faults);
+            if disaster.is_none() || scenario.disaster == disaster {
+                return scenario;
+            }
+        }
+    }
+
+    fn of_size(random: &mut Rng, size: Size, has_faults: bool) -> Self {
         let (nodes, servers, clients, operations, milliseconds) = match size {
             Size::Tiny => (one_of(random, [1, 1, 3]), 2..=random.u64(2..=3), 2..=2, 6..=12, 800..=2000),
             Size::Small => (one_of(random, [1, 3, 3]), 1..=3, 2..=3, 10..=40, 2000..=6000),

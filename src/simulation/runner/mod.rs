@@ -84,6 +84,9 @@ fn execute(arguments: Arguments) -> anyhow::Result<bool> {
         let known = hooks::bug_names();
         ensure!(known.contains(&bug.as_str()), "unknown bug \"{bug}\": the valid names are {}", known.join(", "));
     }
+    if let (Some(disaster), Some(size)) = (variation.disaster, variation.size) {
+        ensure!(disaster.fits(size), "this disaster does not fit into a {} run: choose a larger --size", size.name());
+    }
     if let Some(seed) = arguments.seed {
         return replay(seed, &arguments);
     }

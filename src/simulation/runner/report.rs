@@ -96,7 +96,8 @@ impl Report {
 
     /// Returns whether the batch passed.
     pub(super) fn print(&self, with_counters: bool) -> bool {
-        let is_long = self.seeds >= LONG_RUN_SEEDS && self.variation.size.is_none() && !self.variation.no_faults;
+        let Variation { size, disaster, no_faults, .. } = self.variation;
+        let is_long = self.seeds >= LONG_RUN_SEEDS && size.is_none() && disaster.is_none() && !no_faults;
         if with_counters || is_long {
             self.print_counters();
         }

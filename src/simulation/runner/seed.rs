@@ -5,12 +5,13 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use clap::ValueEnum as _;
 use fastrand::Rng;
 use futures_util::FutureExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::hooks;
-use crate::scenario::{Scenario, Size};
+use crate::scenario::{Disaster, Scenario, Size};
 use crate::world::{self, Detail, Failure, Group};
 use crate::{disk, run};
 
@@ -29,6 +30,9 @@ pub(super) struct Variation {
     /// Use this size for every seed
     #[arg(long)]
     pub size: Option<Size>,
+    /// Let this disaster happen in every seed
+    #[arg(long, conflicts_with = "no_faults")]
+    pub disaster: Option<Disaster>,
     /// Run the workload without faults and administration
     #[arg(long)]
     pub no_faults: bool,
@@ -45,6 +49,8 @@ impl Variation {
     pub(super) fn arguments(&self, seed: u64) -> Vec<String> {
         let mut arguments = vec![format!("--seed={seed}")];
         arguments.extend(self.size.map(|size| format!("--size={}", size.name())));
+        let disaster = self.disaster.and_then(|disaster| disaster.to_possible_value());
+        arguments.extend(disaster.map(|value| format!("--disaster={}", value.get_name())));
         arguments.extend(self.no_faults.then(|| "--no-faults".to_owned()));
         arguments.extend(self.bugs.iter().map(|bug| format!("--bug={bug}")));
         arguments.extend(self.without_sync.iter().map(|site| format!("--without-sync={site}")));
@@ -104,8 +110,7 @@ fn simulate(seed: u64, variation: &Variation, detail: Detail, reports: &Sender<O
     let outcome = runtime.block_on(async {
         world::begin(detail);
         let mut random = Rng::with_seed(seed);
-        let size = Size::choose(&mut random);
-        let scenario = Scenario::choose(&mut random, variation.size.unwrap_or(size), !variation.no_faults);
+        let scenario = Scenario::choose(&mut random, variation.size, variation.disaster, !variation.no_faults);
         world::count(Group::Scenario, scenario.size.name());
         note!("run", "{scenario:?}");
         let progress = async {

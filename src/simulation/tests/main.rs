@@ -73,3 +73,11 @@ fn rejects_unknown_bugs_and_trials() {
     let (code, text) = simulate(&["--trials=no such trial", "--seeds=1"]);
     assert!(code == 2 && text.contains("no trial has"), "{text}");
 }
+
+#[test]
+fn a_chosen_disaster_happens_or_is_rejected() {
+    let text = passes(&["--seed=1", "--size=tiny", "--disaster=absent-copies"]);
+    assert!(text.contains("disaster: Some(AbsentCopies)"), "{text}");
+    let (code, text) = simulate(&["--size=tiny", "--disaster=lost-quorum"]);
+    assert!(code == 2 && text.contains("choose a larger --size"), "{text}");
+}
