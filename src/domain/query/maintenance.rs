@@ -143,8 +143,8 @@ pub fn upkeep(store: &dyn ReadStore) -> Result<Maintenance, Fault> {
     let policy = tables::policy(store)?;
     if let Some(sweep) = tables::sweep(store, SweepKind::Copies)?.filter(|sweep| !sweep.resting) {
         let lacking = extents.saturating_mul(policy.copies.into()).saturating_sub(copies).min(extents);
-        // Surplus copies of some files can hide from the counters that others lack one.
-        let least = u64::from(sweep.mixed).min(extents);
+        // The counters can hide a missing copy behind another file's surplus, or behind a first copy that is tallied as stale.
+        let least = u64::from((sweep.mixed && extents > 0) || servers.iter().any(|server| server.stale > 0));
         upkeep.to_raise = lacking.max(least).saturating_sub(upkeep.by_copies.iter().sum());
         if upkeep.to_raise > 0 {
             upkeep.is_owed_since(sweep.since);

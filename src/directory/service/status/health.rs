@@ -144,7 +144,9 @@ fn is_raise_blocked(facts: &Facts) -> bool {
     let Facts { ring, maintenance, .. } = facts;
     let is_resting = maintenance.sweeps.iter().any(|(kind, sweep)| *kind == SweepKind::Copies && sweep.resting);
     let sum = |count: fn(&Server) -> u64| ring.servers.iter().map(count).fold(0, u64::saturating_add);
-    is_resting && sum(Server::named) < sum(|server| server.primaries).saturating_mul(ring.copies.into())
+    // Any stale copy may be the first one of its extent.
+    let most_extents = sum(|server| server.primaries.saturating_add(server.stale));
+    is_resting && sum(Server::named) < most_extents.saturating_mul(ring.copies.into())
 }
 
 /// A lower bound for the number of working machines that hold any one file.
@@ -241,6 +243,19 @@ mod tests {
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
         facts.ring.servers.iter_mut().for_each(|server| server.backups = 1);
         assert_eq!(tolerated(&facts), (HealthLevel::Healthy, 1, 1));
+    }
+
+    #[test]
+    fn a_stale_first_copy_does_not_hide_a_copy_that_no_server_can_take() {
+        let mut facts = cluster(3, &["a", "b", "c"]);
+        let sweep =
+            Sweep { since: ClusterTime(0), through: None, short: true, resting: true, again: false, mixed: false };
+        facts.maintenance.sweeps.push((SweepKind::Copies, sweep));
+        let servers = &mut facts.ring.servers;
+        servers.iter_mut().for_each(|server| server.primaries = 0);
+        (servers[0].state, servers[0].stale, servers[1].backups) = (ServerState::Down, 1, 1);
+        facts.maintenance.to_replace = 1;
+        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
     }
 
     #[test]

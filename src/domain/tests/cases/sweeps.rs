@@ -119,6 +119,20 @@ fn surplus_copies_do_not_hide_missing_ones() {
 }
 
 #[test]
+fn a_stale_first_copy_does_not_hide_a_missing_one() {
+    let down = |epoch| command::ServerDown { server_id: ServerId(1), epoch: Epoch(epoch), incarnation: None }.into();
+    let mut cluster = Cluster::new();
+    cluster.server(3);
+    cluster.write("/file");
+    cluster.must(down(1));
+    cluster.server(1);
+    cluster.must(down(2));
+    cluster.must(command::SetPolicy(ringmaster_domain::terms::Policy { copies: 3, ..Default::default() }).into());
+    let upkeep = query::upkeep(&cluster.store).unwrap();
+    assert_eq!((upkeep.to_replace, upkeep.to_raise), (1, 1));
+}
+
+#[test]
 fn sole_copies_move_to_a_new_server_only_on_request() {
     let mut cluster = Cluster::new();
     cluster.must(command::SetPolicy(ringmaster_domain::terms::Policy { copies: 1, ..Default::default() }).into());
