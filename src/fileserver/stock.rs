@@ -15,19 +15,23 @@ fn retry_delay() -> Duration {
     tuned_delay("count retry delay", 10_000, 500..=5_000)
 }
 
+/// The delay between attempts to migrate doubles up to this, because each one lists many directories.
+const LONGEST_DELAY: Duration = Duration::from_secs(3600);
+
 /// Returns when both are done, or at `stop`. A count that keeps failing does not hold up the migration.
 pub(super) async fn take(store: Arc<Store>, view: watch::Receiver<View>, stop: CancellationToken) {
-    let counted = count(&store, &stop).await;
+    let Err(error) = count(&store, &stop).await else { return migrate(&store, view, &stop).await };
+    tracing::error!(%error, "cannot count the stored blobs, so the reported totals are too low; retrying");
     let recounting = async {
-        let Err(error) = counted else { return };
-        tracing::error!(%error, "cannot count the stored blobs, so the reported totals are too low; retrying");
         while stop.run_until_cancelled(tokio::time::sleep(retry_delay())).await.is_some() {
             if count(&store, &stop).await.is_ok() && !stop.is_cancelled() {
                 return tracing::info!("all stored blobs are counted");
             }
         }
     };
-    tokio::join!(recounting, migrate(Arc::clone(&store), view, stop.clone()));
+    tokio::join!(recounting, migrate(&store, view.clone(), &stop));
+    // For the directories that were counted late.
+    migrate(&store, view, &stop).await;
 }
 
 async fn count(store: &Arc<Store>, stop: &CancellationToken) -> anyhow::Result<()> {
@@ -35,14 +39,21 @@ async fn count(store: &Arc<Store>, stop: &CancellationToken) -> anyhow::Result<(
     Ok(blocking(move || store.count(|| stop.is_cancelled())).await??)
 }
 
-async fn migrate(store: Arc<Store>, mut view: watch::Receiver<View>, stop: CancellationToken) {
+async fn migrate(store: &Arc<Store>, mut view: watch::Receiver<View>, stop: &CancellationToken) {
     // The admission writes down which packs were the last before a power cut. New ones would be taken for those.
     let admitted = async { view.wait_for(|view| view.epoch.is_some()).await.is_ok() };
     if stop.run_until_cancelled(admitted).await != Some(true) {
         return;
     }
-    if let Err(error) = blocking(move || store.migrate(|| stop.is_cancelled())).await {
-        tracing::error!(%error, "the migration failed: it resumes at the next start");
+    let mut delay = retry_delay();
+    while !stop.is_cancelled() {
+        let (store, cancelled) = (Arc::clone(store), stop.clone());
+        match blocking(move || store.migrate(|| cancelled.is_cancelled())).await {
+            Ok(true) => return,
+            Ok(false) => _ = stop.run_until_cancelled(tokio::time::sleep(delay)).await,
+            Err(error) => return tracing::error!(%error, "the migration failed: it resumes at the next start"),
+        }
+        delay = LONGEST_DELAY.min(delay * 2);
     }
 }
 
@@ -76,5 +87,27 @@ mod tests {
         fs::remove_file(&leaf).and_then(|()| fs::rename(&aside, &leaf)).expect("put back");
         taking.await.expect("no panic");
         assert_eq!(store.totals(), (10, 2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn packing_is_retried_without_a_restart() {
+        let dir = tempfile::TempDir::new().unwrap();
+        let open = |pack_below| Store::open(dir.path(), Room { capacity: None, pack_below }, SharedClock::system());
+        let store = open(0).unwrap();
+        let new = NewCopy { blob_id: BlobId(1), copy_id: CopyId(1), length: None, replaces: None };
+        store.begin(new).and_then(|mut writer| writer.write(b"bytes").and_then(|()| writer.commit())).unwrap();
+        store.close();
+        let store = open(100).unwrap();
+        store.count(|| false).unwrap();
+        let (leaf, aside) = (dir.path().join("blobs/00/0"), dir.path().join("aside"));
+        fs::rename(&leaf, &aside).and_then(|()| fs::write(&leaf, "no directory")).unwrap();
+        let mut admitted = View::new(None);
+        admitted.epoch = Some(ringmaster_types::Epoch(1));
+        let taking = tokio::spawn(take(Arc::clone(&store), watch::channel(admitted).1, CancellationToken::new()));
+        tokio::time::sleep(retry_delay() / 2).await;
+        assert!(!taking.is_finished());
+        fs::remove_file(&leaf).and_then(|()| fs::rename(&aside, &leaf)).unwrap();
+        taking.await.unwrap();
+        assert_eq!((fs::read_dir(&leaf).unwrap().count(), store.totals()), (0, (5, 1)));
     }
 }

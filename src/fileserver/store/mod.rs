@@ -125,7 +125,7 @@ struct Shard {
     durable: bool,
     /// Whether the blobs of a leaf directory are in the totals.
     counted: [bool; MAX_LEAVES],
-    /// Whether some of them were small enough for a pack then.
+    /// Whether some of them were small enough for a pack then, or may be in one already.
     has_small: [bool; MAX_LEAVES],
 }
 

@@ -93,7 +93,8 @@ impl Store {
                     self.size_in(blob_id, file.len())
                 }
             };
-            shard.has_small[usize::from(leaf_number)] |= self.is_packed(size);
+            let may_be_packed = || !matches!(self.packs.head(blob_id), Ok(None));
+            shard.has_small[usize::from(leaf_number)] |= self.is_packed(size) || may_be_packed();
             used += size;
             blobs += 1;
         }

@@ -22,17 +22,14 @@ use super::Store;
 pub(super) use self::sidecars::OldLeaves;
 
 impl Store {
-    /// Does the steps that run while the server is at work, until `stop` says so. After [`Self::count`].
-    pub(crate) fn migrate(self: &Arc<Self>, stop: impl Fn() -> bool) {
-        match self.migrate_small(&stop) {
+    /// Does the steps that run while the server is at work, until `stop` says so. After [`Self::count`]. Returns false if
+    /// packing has failed, which may leave a copy here twice until it is tried again.
+    pub(crate) fn migrate(self: &Arc<Self>, stop: impl Fn() -> bool) -> bool {
+        let packed = self.migrate_small(&stop);
+        match &packed {
             Ok(0) => {}
             Ok(copies) => tracing::info!(copies, "migrated small copies from individual files to pack segments"),
-            Err(error) => {
-                tracing::warn!(
-                    %error,
-                    "some small copies are still served from individual files: the next start packs them"
-                );
-            }
+            Err(error) => tracing::warn!(%error, "some small copies are still served from individual files; retrying"),
         }
         match self.migrate_large(&stop) {
             Ok(0) => {}
@@ -42,5 +39,6 @@ impl Store {
                 "some copies are still served from two files: the next start retries their migration"
             ),
         }
+        packed.is_ok()
     }
 }

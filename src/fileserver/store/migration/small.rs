@@ -27,7 +27,7 @@ impl Store {
             }
             let listed = self.ids_of((shard, leaf), (true, false), None);
             let mut small = listed.map_err(|error| failure = Some(error)).unwrap_or_default();
-            small.retain(|blob_id| self.is_packed(self.data_bytes(*blob_id).unwrap_or(0)));
+            small.retain(|blob_id| self.belongs_in_pack(*blob_id).map_err(|error| failure = Some(error)) == Ok(true));
             for some in small.chunks(AT_ONCE).take_while(|_| !stop()) {
                 match self.writing_anew(|| self.repack(some)) {
                     Ok(()) => {}
@@ -39,6 +39,15 @@ impl Store {
             }
         }
         failure.map_or(Ok(self.repacked.load(Ordering::SeqCst)), Err)
+    }
+
+    /// An interrupted move is finished even if `store.pack_below` was lowered since, or the copy would stay here twice.
+    fn belongs_in_pack(&self, blob_id: BlobId) -> Result<bool, StoreError> {
+        if self.is_packed(self.data_bytes(blob_id).unwrap_or(0)) {
+            return Ok(true);
+        }
+        let Some(packed) = self.packs.head(blob_id)? else { return Ok(false) };
+        Ok(self.open_file(blob_id).is_ok_and(|file| file.trailer.record == packed))
     }
 
     /// Of one shard. Each is seen to its end whatever becomes of the others, because a packed copy hides its files.
@@ -188,6 +197,21 @@ mod tests {
         flip(&segment.expect("there is one"), 500, 0);
         store.migrate_small(|| false).expect("packed");
         assert_eq!(store.read_file(id(9)).and_then(|reader| reader.all()).expect("the file is kept"), content(9));
+    }
+
+    #[test]
+    fn an_interrupted_move_is_finished_after_packing_was_disabled() {
+        let dir = in_files();
+        let store = counted(dir.path());
+        let before = store.totals();
+        let written = store.copy_to_pack(&mut store.shard(1), id(9)).expect("written").expect("it is sound");
+        store.packs.settle(&written).expect("synced");
+        store.close();
+        let store = open_packing(dir.path(), 0);
+        store.count(|| false).expect("counted");
+        assert_eq!(store.migrate_small(|| false).expect("packed"), 1);
+        assert_eq!(store.totals(), before);
+        expect_all(&store);
     }
 
     #[test]
