@@ -159,6 +159,9 @@ fn fewest_machines(facts: &Facts) -> usize {
     if maintenance.pending() > maintenance.to_replace || (has_shared && is_sweeping) || is_raise_blocked(facts) {
         return 1;
     }
+    if ring.servers.iter().any(|server| server.recount.is_some()) {
+        return 1;
+    }
     let down = ring.servers.iter().filter(|server| server.state == ServerState::Down && server.named() > 0).count();
     let machines = ring.machines(if has_shared { Server::is_eligible } else { Server::is_serving });
     copies.min(machines + down).saturating_sub(down + facts.silent_servers)
@@ -255,6 +258,14 @@ mod tests {
         servers.iter_mut().for_each(|server| server.primaries = 0);
         (servers[0].state, servers[0].stale, servers[1].backups) = (ServerState::Down, 1, 1);
         facts.maintenance.to_replace = 1;
+        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
+    }
+
+    #[test]
+    fn counters_that_are_being_recounted_promise_nothing() {
+        let mut facts = cluster(2, &["a", "b", "c"]);
+        let server = &mut facts.ring.servers[0];
+        (server.state, server.primaries, server.recount) = (ServerState::Down, 0, Some(Default::default()));
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
     }
 
