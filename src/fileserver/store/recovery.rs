@@ -93,8 +93,8 @@ impl Store {
                     self.size_in(blob_id, file.len())
                 }
             };
-            let may_be_packed = || !matches!(self.packs.head(blob_id), Ok(None));
-            shard.has_small[usize::from(leaf_number)] |= self.is_packed(size) || may_be_packed();
+            let has_small = &mut shard.has_small[usize::from(leaf_number)];
+            *has_small = *has_small || self.is_packed(size) || !matches!(self.packs.head(blob_id), Ok(None));
             used += size;
             blobs += 1;
         }

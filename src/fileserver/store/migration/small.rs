@@ -26,8 +26,19 @@ impl Store {
                 continue;
             }
             let listed = self.ids_of((shard, leaf), (true, false), None);
-            let mut small = listed.map_err(|error| failure = Some(error)).unwrap_or_default();
-            small.retain(|blob_id| self.belongs_in_pack(*blob_id).map_err(|error| failure = Some(error)) == Ok(true));
+            let mut small = Vec::new();
+            for blob_id in listed.map_err(|error| failure = Some(error)).unwrap_or_default() {
+                if self.is_packed(self.data_bytes(blob_id).unwrap_or(0)) {
+                    small.push(blob_id);
+                } else if let Some(packed) = self.packs.head(blob_id)? {
+                    // An interrupted move is finished even if `pack_below` was lowered, or the copy would stay here twice.
+                    match self.open_file(blob_id) {
+                        Ok(file) if file.trailer.record == packed => small.push(blob_id),
+                        Err(error @ StoreError::Io { .. }) => failure = Some(error),
+                        _ => {}
+                    }
+                }
+            }
             for some in small.chunks(AT_ONCE).take_while(|_| !stop()) {
                 match self.writing_anew(|| self.repack(some)) {
                     Ok(()) => {}
@@ -39,15 +50,6 @@ impl Store {
             }
         }
         failure.map_or(Ok(self.repacked.load(Ordering::SeqCst)), Err)
-    }
-
-    /// An interrupted move is finished even if `store.pack_below` was lowered since, or the copy would stay here twice.
-    fn belongs_in_pack(&self, blob_id: BlobId) -> Result<bool, StoreError> {
-        if self.is_packed(self.data_bytes(blob_id).unwrap_or(0)) {
-            return Ok(true);
-        }
-        let Some(packed) = self.packs.head(blob_id)? else { return Ok(false) };
-        Ok(self.open_file(blob_id).is_ok_and(|file| file.trailer.record == packed))
     }
 
     /// Of one shard. Each is seen to its end whatever becomes of the others, because a packed copy hides its files.
