@@ -11,7 +11,7 @@ use crate::detection::{Traffic, signal, sum};
 use crate::large::from_environment;
 use crate::repair::{admin_post, brisk, fill};
 
-use ringmaster_harness::{Cluster, files_below, noise, packed_below, until};
+use ringmaster_harness::{Cluster, Setup, files_below, noise, packed_below, until};
 
 /// Nothing was copied, nothing read.
 pub(crate) async fn expect_nothing_moved(cluster: &Cluster) {
@@ -76,6 +76,20 @@ async fn a_rolling_restart_of_all_file_servers_moves_nothing_and_fails_no_reques
     })
     .await;
     assert_eq!(told(&cluster, 0, "ringmaster_fileserver_inventory_listed_total").await, Some(0));
+}
+
+/// A node that lags behind would agree with a file server that has lost its newest copies.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_quorum_confirms_no_inventory() {
+    let mut cluster = Cluster::set_up(Setup::new(3, 1).with("RINGMASTER__GARBAGE__INVENTORY", "2s")).await;
+    let earlier = cluster.servers[0].log_text().lines().count();
+    cluster.nodes[1].kill();
+    cluster.nodes[2].kill();
+    let is_refusal = |line: &str| line.contains("the inventory was not accepted") && line.contains("no leader");
+    until("the remaining node refuses to compare", async || {
+        cluster.servers[0].log_text().lines().skip(earlier).any(is_refusal)
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

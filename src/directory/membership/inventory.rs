@@ -32,16 +32,16 @@ const ASKED_AT_ONCE: usize = 16;
 const STRAY_BUDGET: Duration = Duration::from_secs(10);
 
 impl FileServer {
-    /// Compares the sum of what the server holds in a range with that of the records. This node may lag behind: then they differ,
-    /// and the range is listed.
+    /// Compares the sum of what the server holds in a range with that of the records. The read is linearizable, because a
+    /// node that lags behind would agree with a server that has lost its newest copies.
     ///
     /// # Errors
-    /// When the server is not known.
+    /// When the server is not known, or there is no leader.
     pub async fn compare(&self, sum: InventorySum) -> ApiResult<InventoryAgreement> {
         let reporter = Reporter { server_id: sum.server_id, epoch: sum.epoch };
         let range = BlobRange { after: sum.after, through: sum.through };
         let held = CopySum { copies: sum.copies, sum: sum.sum };
-        let compared = self.node.handle().read_local_as(QueryKind::Listing, move |store| {
+        let compared = self.node.handle().read_as(QueryKind::Listing, move |store| {
             let server = query::server(store, reporter.server_id)?;
             Ok((server, query::agrees(store, reporter, range, held)?))
         });

@@ -226,7 +226,7 @@ pub(super) fn book_fault(truth: &mut Truth, server: &Machine, loss: Condition) {
             detail!(server.name, "has lost {copy}");
             truth.ledger.set(copy, loss);
             if loss == Condition::Missing {
-                truth.vanished.insert(copy, Vanished { index: truth.committed.index(), is_due: false });
+                truth.vanished.insert(copy, Vanished { is_due: false });
             }
         }
     }

@@ -65,13 +65,10 @@ pub(super) fn inventory(truth: &mut Truth, server: &Machine, round: InventoryRou
         return;
     }
     if matches!(round, InventoryRound::Began) {
-        // Any node may compare the sums, with its local state.
-        let nodes = truth.cluster.nodes();
-        let slowest = nodes.iter().map(|node| truth.applied.get(&node.machine.address).copied()).min().flatten();
         let is_recorded = |copy: &CopyOn| truth.is_recorded(*copy);
         let recorded: BTreeSet<CopyOn> = truth.vanished.keys().copied().filter(is_recorded).collect();
         for (copy, vanished) in truth.vanished.iter_mut().filter(|(copy, _)| copy.host == server.address) {
-            vanished.is_due = slowest >= vanished.index && recorded.contains(copy);
+            vanished.is_due = recorded.contains(copy);
         }
         return;
     }

@@ -30,9 +30,7 @@ pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries
             follow_damage(truth, node, state);
         }
     }
-    let index = entries.last().map(|entry| entry.index).or_else(|| state.applied_index());
-    truth.applied.insert(node.address, index.unwrap_or(0));
-    let Some(index) = index else { return };
+    let Some(index) = entries.last().map(|entry| entry.index).or_else(|| state.applied_index()) else { return };
     if truth.abandoned.is_some() {
         let generation = state.read(recovery::generation_counter).unwrap_or_default();
         if truth.committed.index().is_some() && generation < truth.committed.generation() {

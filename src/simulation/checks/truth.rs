@@ -37,15 +37,11 @@ pub(super) struct Truth {
     pub unlinkers: BTreeMap<(IpAddr, u32), Weak<Process>>,
     /// The process on each machine whose first inventory has been checked.
     pub inventoried: BTreeMap<IpAddr, Weak<Process>>,
-    /// The entry that each node has applied last.
-    pub applied: BTreeMap<IpAddr, u64>,
     /// The copies that a fault has removed, until an inventory has finished without them.
     pub vanished: BTreeMap<CopyOn, Vanished>,
 }
 
 pub(super) struct Vanished {
-    /// The last committed entry at that time.
-    pub index: Option<u64>,
     /// Whether the inventory that is under way must notice.
     pub is_due: bool,
 }
@@ -108,7 +104,6 @@ impl Truth {
             erasers: BTreeMap::new(),
             unlinkers: BTreeMap::new(),
             inventoried: BTreeMap::new(),
-            applied: BTreeMap::new(),
             vanished: BTreeMap::new(),
         }
     }
