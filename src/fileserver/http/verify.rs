@@ -34,7 +34,14 @@ pub(super) async fn verify(
     let mut pace = bytes_per_second.map(Pace::new);
     let record = check(&context.store, blob_id, Some(copy_id), pace.as_mut()).await?;
     let store = Arc::clone(&context.store);
-    blocking(move || store.confirm(blob_id)).await??;
+    let confirm = move || {
+        // A disk that takes no writes must still vouch for what may be the last copy.
+        if let Err(error) = store.reaffirm(&record) {
+            tracing::warn!(%blob_id, %error, "cannot rewrite a copy that precedes unreadable pack records");
+        }
+        store.confirm(blob_id)
+    };
+    blocking(confirm).await??;
     Ok(Json(receipt(&granted, &record)?).into_response())
 }
 

@@ -162,6 +162,24 @@ impl Store {
         Ok(record)
     }
 
+    /// Writes a packed copy again if an unread record may delete it, because the directory is about to count on it.
+    ///
+    /// # Errors
+    /// `Full`, `Refused`, `Unready` or `Io`.
+    pub(crate) fn reaffirm(&self, record: &CopyRecord) -> Result<(), StoreError> {
+        let blob_id = record.blob_id;
+        if !self.packs.may_be_overruled(blob_id)? {
+            return Ok(());
+        }
+        let _shard = self.shard(position(blob_id).0);
+        self.packs.rest(blob_id);
+        let found = if self.packs.head(blob_id)? == Some(*record) { self.packs.find(blob_id)? } else { None };
+        let Some(Ok(bytes)) = found.map(|packed| packed.read(false)) else { return Ok(()) };
+        self.writing_anew(|| self.packs.settle(&self.packs.put(record, &bytes)?))?;
+        observe(|| hooks::Stored { blob_id, copy_id: record.copy_id });
+        Ok(())
+    }
+
     /// Makes the name of a copy durable that was found in its place: a process that was killed may have put it there, and not
     /// synced the directory. Packed ones are synced when the index takes them in.
     fn sync_name(&self, blob_id: BlobId) -> Result<(), StoreError> {

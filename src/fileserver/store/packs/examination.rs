@@ -67,6 +67,14 @@ impl Packs {
         self.findings().to_empty.contains(&segment)
     }
 
+    /// Whether a record that the index has not applied, such as a deletion, may follow the blob's copy. It would win once it
+    /// is read.
+    pub(in super::super) fn may_be_overruled(&self, blob_id: BlobId) -> Result<bool, StoreError> {
+        let Some(row) = self.index.get(&self.segments, blob_id)? else { return Ok(false) };
+        let (segment, findings) = (row.place.segment, self.findings());
+        Ok(findings.to_empty.contains(&segment) || findings.retained.range(segment..).next().is_some())
+    }
+
     /// The newest segment that may hold records which the index lacks. Retained ones count only `with_retained`.
     pub(super) fn newest_unread(&self, numbers: &[u32], with_retained: bool) -> Option<u32> {
         let is_retained = |segment: &u32| self.findings().retained.contains_key(segment);

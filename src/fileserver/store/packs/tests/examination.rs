@@ -322,3 +322,30 @@ fn an_unreadable_segment_does_not_hold_up_compaction_when_space_is_scarce() {
     while packs.clear_up(&disk_with(DISK / 20), |_| (), |_| {}).expect("cleared up") {}
     assert!(!oldest.exists());
 }
+
+#[test]
+fn a_verified_copy_outlives_a_deletion_that_was_unreadable() {
+    use crate::store::tests::{open_packing, put};
+    let root = TempDir::new().unwrap();
+    let (blob, copy, packs) = (BlobId(5), ringmaster_types::CopyId(1), packs_in(&root));
+    // Creates the folder of the segments under the name that `segments` expects.
+    drop(open(&packs));
+    let store = open_packing(root.path(), 100);
+    put(&store, blob, copy, b"revived").unwrap();
+    store.close();
+    let store = open_packing(root.path(), 100);
+    assert!(store.delete(blob, copy).unwrap());
+    store.close();
+    let without_index = || {
+        fs::remove_dir_all(packs.join("index")).unwrap();
+        let store = open_packing(root.path(), 100);
+        store.finish_recovery().unwrap();
+        store
+    };
+    let fault = Unreadable::new(segments(&packs).last().unwrap(), 0..u64::MAX);
+    let store = without_index();
+    store.reaffirm(&store.head(blob).unwrap()).unwrap();
+    store.close();
+    drop(fault);
+    assert_eq!(without_index().read(blob).unwrap().all().unwrap(), &b"revived"[..]);
+}
