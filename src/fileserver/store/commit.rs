@@ -171,11 +171,13 @@ impl Store {
         if !self.packs.may_be_overruled(blob_id)? {
             return Ok(());
         }
+        // Before the lock, which a write that hangs may be holding.
+        self.refusal().map_or(Ok(()), |why| Err(StoreError::Refused(why)))?;
         let _shard = self.shard(position(blob_id).0);
         self.packs.rest(blob_id);
         let found = if self.packs.head(blob_id)? == Some(*record) { self.packs.find(blob_id)? } else { None };
         let Some(Ok(bytes)) = found.map(|packed| packed.read(false)) else { return Ok(()) };
-        self.writing_anew(|| self.packs.settle(&self.packs.put(record, &bytes)?))?;
+        self.writing(|| self.packs.settle(&self.packs.put_again(record, &bytes)?))?;
         observe(|| hooks::Stored { blob_id, copy_id: record.copy_id });
         Ok(())
     }

@@ -132,6 +132,11 @@ impl Packs {
         self.add(&Head { kind: Kind::Stored, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
     }
 
+    /// As [`Self::put`], for the copy that is already here. A start on a full disk can do without such a record.
+    pub(super) fn put_again(&self, copy: &CopyRecord, bytes: &[u8]) -> Result<Outcome, StoreError> {
+        self.add(&Head { kind: Kind::Moved, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
+    }
+
     /// Deletes a copy, which is gone from [`Self::settle`] on; nothing where there is none.
     pub(super) fn delete(&self, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
         let Some(row) = self.index.get(&self.segments, blob_id)? else { return Ok(None) };
