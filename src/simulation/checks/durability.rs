@@ -149,7 +149,12 @@ pub(super) fn segment_unlinked(truth: &mut Truth, server: &Machine, unlinked: &S
         }
     }
     let is_intact = |copy: &CopyOn| truth.ledger.condition(*copy) == Some(Condition::Intact);
-    let lost = sole.find(is_intact).or_else(|| {
+    // The index does not know of a copy's newer record while that segment is unreadable.
+    let is_in_unread_segment = |copy: &CopyOn| {
+        let found = intact(&durable, copy.blob).filter(|found| found.is_packed && Some(&found.path) != path);
+        truth.cluster.excuses.has_disk_faults() && found.is_some_and(|found| found.copy_id == Some(copy.copy))
+    };
+    let lost = sole.find(|copy| is_intact(copy) && !is_in_unread_segment(copy)).or_else(|| {
         let inside = durable.copies.iter().filter(|copy| Some(&copy.path) == path);
         inside.filter_map(|copy| locate(server, copy)).find(is_intact)
     });
