@@ -284,11 +284,16 @@ impl Store {
         Ok(row.filter(|row| inode.is_none_or(|inode| inode == row.inode)).map(|row| row.copy_id))
     }
 
-    /// A copy may be in a pack and in files, see `migration`.
+    /// A copy may be in a pack and in a file, see `migration`. But a restored segment can also hide a file with another copy,
+    /// which stays because it may be the recorded one.
     fn take_away(&self, shard: &mut Shard, blob_id: BlobId) -> Result<(), StoreError> {
         let has_files = fs::exists(self.layout.data(blob_id));
+        let is_in_file = |packed: CopyRecord| {
+            self.open_file(blob_id).is_ok_and(|file| file.trailer.record.copy_id == packed.copy_id)
+        };
+        let is_here_twice = has_files && self.packs.head(blob_id).is_ok_and(|packed| packed.is_some_and(is_in_file));
         match self.packs.delete(blob_id) {
-            Ok(Some(outcome)) if has_files => self.packs.settle(&outcome)?,
+            Ok(Some(outcome)) if is_here_twice => self.packs.settle(&outcome)?,
             Ok(Some(outcome)) => return self.packs.settle(&outcome),
             Ok(None) => {}
             // Whatever is the matter with the packs, unless it is known to be there too.

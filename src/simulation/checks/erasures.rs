@@ -22,6 +22,8 @@ pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
     let copy = erased.copy_id.or(promised.map(|copy| copy.copy)).unwrap_or(CopyId(0));
     let copy = CopyOn { blob, host, copy };
     detail!(server.name, "erases {copy}");
+    let hidden = promised.filter(|other| *other != copy && is_in_file(server, *other));
+    let hidden = hidden.and_then(|other| Some((other, truth.ledger.condition(other)?)));
     if !truth.was_released_before_rewind(copy) {
         let was_named = truth.ledger.get(copy).is_some_and(|fate| fate.was_named);
         world::count(
@@ -33,6 +35,8 @@ pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
         }
     }
     truth.ledger.set(copy, Condition::Erased);
+    // The file that a packed copy has hidden must stay.
+    hidden.into_iter().for_each(|(other, condition)| truth.ledger.set(other, condition));
     truth.erasers.extend(server.process().map(|process| (copy, Arc::downgrade(&process))));
 }
 
@@ -59,8 +63,14 @@ fn violation(truth: &Truth, server: &Machine, copy: CopyOn, was_named: bool) -> 
     }
 }
 
+fn is_in_file(server: &Machine, copy: CopyOn) -> bool {
+    let found = disks::current(server, Some(copy.blob)).copies;
+    found.iter().any(|found| !found.is_packed && found.is_intact && found.copy_id == Some(copy.copy))
+}
+
 fn is_last_good_copy(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {
-    let is_good_elsewhere = |other: CopyOn| other.host != copy.host && truth.is_good(other);
+    let is_apart = |other: CopyOn| other.host != copy.host || (other != copy && is_in_file(server, other));
+    let is_good_elsewhere = |other: CopyOn| truth.is_good(other) && is_apart(other);
     if truth.ledger.of_blob(copy.blob).any(|(other, _)| is_good_elsewhere(other))
         || truth.committed.record(copy.blob).is_none()
         || truth.may_be_lost(copy.blob)

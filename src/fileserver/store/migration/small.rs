@@ -55,7 +55,7 @@ impl Store {
     /// Of one shard. Each is seen to its end whatever becomes of the others, because a packed copy hides its files.
     fn repack(self: &Arc<Self>, blobs: &[BlobId]) -> Result<(), StoreError> {
         let mut shard = self.shard(position(blobs[0]).0);
-        let begun: Vec<_> = blobs.iter().map(|blob_id| self.copy_to_pack(&mut shard, *blob_id)).collect();
+        let begun: Vec<_> = blobs.iter().map(|blob_id| self.copy_to_pack(*blob_id)).collect();
         let end = |(blob_id, begun): (&BlobId, Result<Option<Outcome>, StoreError>)| {
             begun?.map_or(Ok(()), |written| self.keep_one(&mut shard, *blob_id, &written))
         };
@@ -63,16 +63,12 @@ impl Store {
         ended.into_iter().collect()
     }
 
-    /// Nothing where there is no sound copy to be packed.
-    fn copy_to_pack(self: &Arc<Self>, shard: &mut Shard, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
+    /// Returns `None` if there is no sound copy to pack. The caller holds the shard's lock.
+    fn copy_to_pack(self: &Arc<Self>, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
         self.packs.rest(blob_id);
         match self.read_file(blob_id).and_then(|reader| Ok((reader.record(), reader.all()?))) {
-            // A deletion has missed the file, and another copy has come since. The file goes only if that copy is sound.
-            Ok((record, _)) if self.packs.head(blob_id)?.is_some_and(|packed| packed.copy_id != record.copy_id) => {
-                if matches!(self.packs.find(blob_id), Ok(Some(packed)) if packed.read(true).is_ok()) {
-                    self.remove_file(shard, blob_id)?;
-                }
-            }
+            // Either copy may be the recorded one. The directory erases the other.
+            Ok((record, _)) if self.packs.head(blob_id)?.is_some_and(|packed| packed.copy_id != record.copy_id) => {}
             // Also where it is packed already: nobody knows whether that one was read back.
             Ok((record, bytes)) if sha256(&bytes) == record.sha256 => return self.packs.put(&record, &bytes).map(Some),
             Ok((record, _)) => _ = self.damage(blob_id, Some(record.copy_id), String::new()),
@@ -179,7 +175,7 @@ mod tests {
     fn a_copy_that_its_pack_does_not_give_back_stays_in_its_files() {
         let dir = in_files();
         let store = counted(dir.path());
-        let written = store.copy_to_pack(&mut store.shard(1), id(9)).expect("written").expect("it is sound");
+        let written = store.copy_to_pack(id(9)).expect("written").expect("it is sound");
         let segments = files_of(&store.layout.packs).expect("listed");
         let segment = segments.iter().map(|dir| dir.path().join("00000001")).find(|path| path.exists());
         flip(&segment.expect("there is one"), 500, 0);
@@ -202,11 +198,22 @@ mod tests {
     }
 
     #[test]
+    fn a_file_survives_the_deletion_of_another_copy_that_hides_it() {
+        let dir = in_files();
+        let store = counted(dir.path());
+        let other = crate::store::CopyRecord { copy_id: CopyId(999), ..store.head(id(9)).unwrap() };
+        store.packs.settle(&store.packs.put(&other, &content(9)).unwrap()).unwrap();
+        store.migrate_small(|| false).unwrap();
+        assert!(store.delete(id(9), CopyId(999)).unwrap());
+        expect_all(&store);
+    }
+
+    #[test]
     fn an_interrupted_move_is_finished_after_packing_was_disabled() {
         let dir = in_files();
         let store = counted(dir.path());
         let before = store.totals();
-        let written = store.copy_to_pack(&mut store.shard(1), id(9)).expect("written").expect("it is sound");
+        let written = store.copy_to_pack(id(9)).expect("written").expect("it is sound");
         store.packs.settle(&written).expect("synced");
         store.close();
         let store = open_packing(dir.path(), 0);
