@@ -164,6 +164,7 @@ fn is_queue(table: Table) -> bool {
             | Table::Expiries
             | Table::Holds
             | Table::Bare
+            | Table::DeletedNames
     )
 }
 

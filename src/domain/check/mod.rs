@@ -5,8 +5,10 @@
 //! is found whichever it is.
 
 mod audit;
+mod buckets;
 mod contents;
 mod groups;
+mod history;
 mod parts;
 mod people;
 mod properties;
@@ -48,6 +50,7 @@ pub fn check(store: &dyn ReadStore) -> Result<Vec<Violation>, Fault> {
     groups::check(&mut report)?;
     audit::check(&mut report)?;
     retention::check(&mut report)?;
+    buckets::check(&mut report)?;
     properties::check(&mut report)?;
     time::check(&mut report)?;
     Ok(report.violations)

@@ -50,6 +50,7 @@ impl Act for Share {
         }
         change.keep(&mut reached.entry)?;
         tables::put_grant(change.store, &Grant { user: grantee.id, file_id, permission, waits })?;
+        change.publish_shared(&reached.entry)?;
         Ok(Outcome::Granted { file_id, username: grantee.name, permission, group: grantee.is_group })
     }
 }

@@ -1,0 +1,37 @@
+//! Reads of the bucket settings that cannot be set here. Tools such as Terraform and `mc stat` read every setting, and expect
+//! the response that Amazon gives for one that is not set.
+
+use http::StatusCode;
+use s3s::S3Result;
+use s3s::dto::*;
+
+use super::error::custom;
+use super::session::S3Session;
+use super::settings::summary;
+
+/// For logging, notifications and transfer acceleration.
+pub(super) async fn empty<T: Default>(door: &S3Session, bucket: String) -> S3Result<T> {
+    summary(door, &bucket).await.map(|_| T::default())
+}
+
+async fn not_found<T>(door: &S3Session, bucket: String, code: &'static str) -> S3Result<T> {
+    summary(door, &bucket).await?;
+    Err(custom(code, StatusCode::NOT_FOUND, "the bucket has no such configuration"))
+}
+
+pub(super) async fn encryption(door: &S3Session, bucket: String) -> S3Result<GetBucketEncryptionOutput> {
+    not_found(door, bucket, "ServerSideEncryptionConfigurationNotFoundError").await
+}
+
+pub(super) async fn replication(door: &S3Session, bucket: String) -> S3Result<GetBucketReplicationOutput> {
+    not_found(door, bucket, "ReplicationConfigurationNotFoundError").await
+}
+
+pub(super) async fn website(door: &S3Session, bucket: String) -> S3Result<GetBucketWebsiteOutput> {
+    not_found(door, bucket, "NoSuchWebsiteConfiguration").await
+}
+
+pub(super) async fn request_payment(door: &S3Session, bucket: String) -> S3Result<GetBucketRequestPaymentOutput> {
+    summary(door, &bucket).await?;
+    Ok(GetBucketRequestPaymentOutput { payer: Some(Payer::from_static(Payer::BUCKET_OWNER)) })
+}

@@ -1,0 +1,89 @@
+//! Buckets: their creation, settings and cluster-wide names.
+
+use crate::error::ApiResult;
+use crate::service::caller::Caller;
+use ringmaster_domain::command;
+use ringmaster_domain::query::{self, BucketName, BucketPage, BucketSettings, ResolvedBucket};
+use ringmaster_domain::rows::{BucketChange, PublicAccessBlock};
+use ringmaster_domain::terms::FileRef;
+
+impl Caller {
+    /// A page of the caller's own buckets and of the shared ones that resolve for the caller.
+    ///
+    /// # Errors
+    /// When the caller is not authenticated.
+    pub async fn buckets(&self, prefix: String, after: Option<String>, limit: usize) -> ApiResult<BucketPage> {
+        Ok(self
+            .read_many(move |store, who| query::buckets(store, who.user, &prefix, after.as_deref(), limit))
+            .await??)
+    }
+
+    /// Creates a bucket and applies `settings` in the same commit. With `keeps_nothing` it has no old versions and no trash,
+    /// until versioning is enabled.
+    ///
+    /// # Errors
+    /// When the name already resolves for the caller, or a setting is refused.
+    pub async fn create_bucket(&self, name: String, keeps_nothing: bool, settings: Vec<BucketChange>) -> ApiResult<()> {
+        if settings.is_empty() && !self.has_second_schema().await? {
+            // Until all nodes are upgraded, no name is published and a bucket is a plain directory.
+            return self.make_directory(super::path_ref(&name, None)?, keeps_nothing).await.map(drop);
+        }
+        self.change(|user| command::CreateBucket { user, name, keeps_nothing, settings }.into()).await.map(drop)
+    }
+
+    /// A bucket and its small settings, for everybody with access to it.
+    ///
+    /// # Errors
+    /// When it is not a bucket, or not visible to the caller.
+    pub async fn bucket(&self, bucket: FileRef) -> ApiResult<ResolvedBucket> {
+        Ok(self.read(move |store, who| query::bucket(store, who.user, &bucket)).await??)
+    }
+
+    /// # Errors
+    /// When it is not a bucket of the caller.
+    pub async fn bucket_settings(&self, bucket: FileRef) -> ApiResult<BucketSettings> {
+        Ok(self.read(move |store, who| query::bucket_settings(store, who.user, &bucket)).await??)
+    }
+
+    /// # Errors
+    /// When it is not a bucket of the caller, the access key lacks the right `manage`, or the setting is invalid.
+    pub async fn set_bucket(&self, bucket: FileRef, change: BucketChange) -> ApiResult<()> {
+        self.change(|user| command::SetBucket { user, bucket, change }.into()).await.map(drop)
+    }
+
+    /// Makes another user's published name resolve for the caller, or ends that.
+    ///
+    /// # Errors
+    /// When no bucket that is shared with the caller has published the name.
+    pub async fn attach_bucket(&self, name: String, attach: bool) -> ApiResult<()> {
+        self.change(|user| command::AttachBucket { user, name, attach }.into()).await.map(drop)
+    }
+
+    /// At most `limit` published and reserved names, and no more than 1,000, that sort after `after`.
+    ///
+    /// # Errors
+    /// When the caller is not an admin.
+    pub async fn bucket_names(&self, after: Option<String>, limit: usize) -> ApiResult<Vec<BucketName>> {
+        self.read_many_as_admin(move |store| query::bucket_names(store, after.as_deref(), limit)).await
+    }
+
+    /// # Errors
+    /// When the caller is not an admin, or the name is neither published nor reserved.
+    pub async fn free_bucket_name(&self, name: String) -> ApiResult<()> {
+        self.change(|user| command::FreeBucketName { user, name }.into()).await.map(drop)
+    }
+
+    /// The public access block that applies to every bucket.
+    ///
+    /// # Errors
+    /// When the caller is not authenticated.
+    pub async fn public_access_block(&self) -> ApiResult<PublicAccessBlock> {
+        self.read(|store, _| query::cluster_public_access_block(store)).await
+    }
+
+    /// # Errors
+    /// When the caller is not an admin.
+    pub async fn set_public_access_block(&self, block: PublicAccessBlock) -> ApiResult<()> {
+        self.change(|user| command::SetPublicAccessBlock { user, block }.into()).await.map(drop)
+    }
+}

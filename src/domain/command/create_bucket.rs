@@ -1,0 +1,61 @@
+use super::{Act, Mkdir, Schema};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::BucketChange;
+use crate::stop::{Stop, reject, require};
+use crate::terms::{FileRef, PathRef};
+use crate::{FilePath, Outcome, RejectionKind, UserId, rules};
+
+/// More than there are kinds of settings.
+const MAX_SETTINGS: usize = 16;
+
+record! {
+    /// Creates a top-level directory together with its settings, so that it never exists without them.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct CreateBucket as "new bucket" {
+        pub user: UserId = 1,
+        pub name: String = 2,
+        /// As in `Mkdir`.
+        pub keeps_nothing: bool = 3,
+        /// Applied in this order; at most 16.
+        pub settings: Vec<BucketChange> = 4,
+    }
+}
+
+impl Act for CreateBucket {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = false;
+    const BY_KEY: bool = true;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let Self { user, name, keeps_nothing, settings } = self;
+        let path = FilePath::parse(name).ok().filter(|_| rules::is_bucket_name(name));
+        let detail = "a bucket name can have only letters, digits, dots, dashes and underscores";
+        let at = PathRef { owner: None, path: path.ok_or_else(|| reject(RejectionKind::InvalidPath, detail))? };
+        let detail = "a new bucket can have at most 16 settings";
+        require(settings.len() <= MAX_SETTINGS, RejectionKind::InvalidRequest, detail)?;
+        // The ownership controls of a new bucket admit nobody and keep nothing, so every key may choose them.
+        if !settings.iter().all(|setting| matches!(setting, BucketChange::Ownership { .. })) {
+            rules::check_manage(change.store)?;
+        }
+        // `Mkdir` refuses the user's own names, without revealing those outside an access key's scope.
+        let is_foreign = rules::resolve_bucket(change.store, Some(*user), name)?.is_some_and(|it| it.owner != *user);
+        let detail = "another user has a bucket with this name: choose another name";
+        require(!is_foreign, RejectionKind::AlreadyExists, detail)?;
+        let mkdir = Mkdir {
+            user: *user,
+            at: at.clone(),
+            #[cfg(feature = "next-schema")]
+            label: None,
+            keeps_nothing: *keeps_nothing,
+        };
+        let outcome = mkdir.act(change)?;
+        let bucket = rules::own_bucket(change.store, *user, &FileRef::Path(at))?.entry;
+        for setting in settings {
+            change.set_bucket(&bucket, setting)?;
+        }
+        Ok(outcome)
+    }
+}

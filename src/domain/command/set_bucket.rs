@@ -1,0 +1,37 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::rows::BucketChange;
+use crate::stop::Stop;
+use crate::terms::FileRef;
+use crate::{Outcome, UserId, rules, tables};
+
+record! {
+    /// Changes one setting of a bucket. An access key needs the right `manage`.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct SetBucket as "bucket setting" {
+        pub user: UserId = 1,
+        pub bucket: FileRef = 2,
+        pub change: BucketChange = 3,
+    }
+}
+
+impl Act for SetBucket {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = true;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let mut reached = rules::own_bucket(change.store, self.user, &self.bucket)?;
+        // Programs set the private ACL on buckets that are private already, which every key may do.
+        let has_acl = tables::bucket(change.store, reached.entry.file_id)?.is_some_and(|row| row.acl.is_some());
+        if has_acl || !matches!(self.change, BucketChange::Acl { to: None }) {
+            rules::check_manage(change.store)?;
+        }
+        change.keep(&mut reached.entry)?;
+        change.set_bucket(&reached.entry, &self.change)?;
+        Ok(Outcome::Done)
+    }
+}
