@@ -135,7 +135,7 @@ impl Index {
         Ok(())
     }
 
-    /// Calls `visit` for every version of a file, current and old.
+    /// Calls `visit` for every version of a file, current and old, that has a content. Delete markers have none.
     ///
     /// # Errors
     /// As [`Index::each`].
@@ -145,11 +145,11 @@ impl Index {
     ) -> anyhow::Result<()> {
         for table in [Table::Entries, Table::Versions] {
             self.each(table, |key, value| match restored::piece(table, key, value)? {
-                Piece::Entry(entry) => match entry.file() {
+                Piece::Entry(entry) => match entry.file().filter(|file| !file.current.marker) {
                     Some(file) => visit(entry.file_id, &file.current, true),
                     None => Ok(()),
                 },
-                Piece::Version(file, old) => visit(file, &old.file, false),
+                Piece::Version(file, old) if !old.file.marker => visit(file, &old.file, false),
                 _ => Ok(()),
             })?;
         }

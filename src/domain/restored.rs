@@ -10,17 +10,18 @@
 
 use super::ids::MAX_ID;
 use super::path::{self, MAX_COMPONENTS, MAX_PATH_BYTES};
-use super::record::Record;
+use super::record::{self, Record};
 use super::rows::{
-    BIN, Content, ContentState, DOOMED, Entry, EntryKind, Extent, FIRST_FILE_ID, File, FileVersion, Grant, GrantRow,
-    Group, Layout, NO_PARENT, Number, OldVersion, ProgramKey, PropertyRow, Retention, Span, Trashed, Usage, User,
+    BIN, Bucket, BucketDocument, Content, ContentState, DOOMED, Entry, EntryKind, Extent, FIRST_FILE_ID, File,
+    FileVersion, Grant, GrantRow, Group, Layout, NO_PARENT, Number, OldVersion, ProgramKey, PropertyRow,
+    PublicAccessBlock, PublishedName, Retention, Span, Trashed, Usage, User,
 };
 use super::stop::{Stop, reject};
 use super::tables::{self, keys};
 use super::terms::Policy;
 use super::{
-    AccessKey, BlobId, ClusterTime, ContentId, Fault, FileId, GroupId, ReadStore, RejectionKind, Sha256, Table, UserId,
-    rules,
+    AccessKey, BlobId, ClusterTime, ContentId, Fault, FileId, GroupId, ReadStore, RejectionKind, Schema, Sha256, Table,
+    UserId, Version, rules,
 };
 
 /// Ids and fences go on this far above where the backup has them: the old cluster gave some after the backup, and one
@@ -34,6 +35,25 @@ pub const RESTORING: &str =
 
 /// The longest time that something of a backup can have left: ten years.
 pub(crate) const MAX_LEFT_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
+
+/// The tables whose rows a restore sends, in this order: a row follows the rows that it refers to. Contents precede them all.
+pub const TABLES: [Table; 15] = [
+    Table::Meta,
+    Table::Policy,
+    Table::Entries,
+    Table::Users,
+    Table::Versions,
+    Table::Trash,
+    Table::Usage,
+    Table::Retention,
+    Table::Buckets,
+    Table::BucketDocuments,
+    Table::BucketNames,
+    Table::Properties,
+    Table::Groups,
+    Table::Grants,
+    Table::AccessKeys,
+];
 
 /// What a row of an index is to a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +70,12 @@ pub enum Piece {
     Property(FileId, String, String),
     /// After its directory.
     Retention(FileId, Retention),
+    /// After its directory.
+    Bucket(FileId, Box<Bucket>),
+    /// After its bucket, as is a name.
+    BucketDocument(FileId, Box<BucketDocument>),
+    BucketName(String, PublishedName),
+    PublicAccessBlock(PublicAccessBlock),
     User(User),
     /// After its members.
     Group(GroupId, Box<Group>),
@@ -63,6 +89,13 @@ pub enum Piece {
     Fence(u64),
     /// It is left out, or follows from the others.
     Left,
+}
+
+impl Piece {
+    /// Whether it is a row of bucket settings. `RestoreDone` counts these among the retention rules.
+    pub const fn is_of_buckets(&self) -> bool {
+        matches!(self, Self::Bucket(..) | Self::BucketDocument(..) | Self::BucketName(..) | Self::PublicAccessBlock(_))
+    }
 }
 
 /// # Errors
@@ -93,6 +126,15 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
             Piece::Property(file, name, PropertyRow::from_bytes(value)?.0)
         }
         Table::Retention => Piece::Retention(FileId(keys::read_u64(key, table)?), Retention::from_bytes(value)?),
+        Table::Buckets => Piece::Bucket(FileId(keys::read_u64(key, table)?), Box::new(Bucket::from_bytes(value)?)),
+        Table::BucketDocuments => {
+            let (bucket, document) = tables::read_bucket_document(key, value)?;
+            Piece::BucketDocument(bucket, Box::new(document))
+        }
+        Table::BucketNames => {
+            Piece::BucketName(String::from_utf8_lossy(key).into_owned(), PublishedName::from_bytes(value)?)
+        }
+        Table::Meta if key == tables::CLUSTER_BLOCK => Piece::PublicAccessBlock(PublicAccessBlock::from_bytes(value)?),
         Table::Users => {
             let user = User::from_bytes(value)?;
             if key != keys::user(user.user_id) {
@@ -113,6 +155,21 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
         Table::Meta if key == keys::meta::FENCE => Piece::Fence(number()?),
         _ => Piece::Left,
     })
+}
+
+/// The schema that a readable row needs. Releases of an older schema cannot read it, so a cluster that may still have such
+/// nodes must refuse it.
+pub(crate) fn schema_of(table: Table, key: &[u8], value: &[u8]) -> Result<Schema, Fault> {
+    fn needs<R: Record>(value: &[u8]) -> Result<Schema, Fault> {
+        record::read::<R>(R::message_of(value)?).map(|(_, schema)| schema)
+    }
+    match table {
+        Table::Entries => needs::<Entry>(value),
+        Table::Versions => needs::<OldVersion>(value),
+        Table::AccessKeys => needs::<ProgramKey>(value),
+        Table::Meta if key == tables::CLUSTER_BLOCK => Ok(Schema::SECOND),
+        _ => Ok(table.since()),
+    }
 }
 
 /// Says which extents belong to a backup: those of contents that something names, and of their pieces. What is still being
@@ -221,6 +278,30 @@ pub fn content(value: &[u8]) -> Result<(u64, Option<Sha256>), Fault> {
     Ok((content.size(), content.sha256()))
 }
 
+/// The row of a file whose damaged versions a restore skips, or `None` if the row can stay as it is. A delete marker replaces a
+/// damaged current version, so that the older versions, which may be locked, are not lost with it.
+pub fn without_damaged(
+    entry: &Entry,
+    is_current_damaged: bool,
+    is_damaged: impl Fn(Version) -> bool,
+) -> Option<Vec<u8>> {
+    let mut file = entry.file()?.clone();
+    let lost_null = file.null_version.take_if(|version| is_damaged(*version));
+    if is_current_damaged {
+        file.current = marker_for(&file.current);
+    }
+    let deleted = file.current.marker;
+    let changed = || Entry { deleted, kind: EntryKind::File(Box::new(file)), ..entry.clone() }.to_bytes();
+    (is_current_damaged || lost_null.is_some()).then(changed)
+}
+
+/// A delete marker with the same version id.
+fn marker_for(file: &FileVersion) -> FileVersion {
+    let mut marker = FileVersion::delete_marker(file.version, file.made_by);
+    marker.edit(|attributes| attributes.versioned = file.is_versioned());
+    marker
+}
+
 /// A row that cannot be read is the sender's fault here, and must not stop the node.
 pub(crate) fn unreadable(fault: Fault) -> Stop {
     unfit(&format!("a row cannot be read ({})", fault.0))
@@ -273,6 +354,9 @@ pub(crate) fn check_entry(entry: &Entry) -> Result<(), Stop> {
         parent => is_file_id(parent) && parent != entry.file_id && path::is_component(&entry.name),
     };
     fit(named, "an entry has an invalid parent or name")?;
+    let has_marker = entry.file().is_none_or(|file| file.current.marker == entry.deleted);
+    let is_consistent = has_marker && (!entry.deleted || is_file_id(entry.parent));
+    fit(is_consistent, "an entry is marked as deleted without a delete marker, or the reverse")?;
     if let Some(metadata) = &entry.folder {
         fit(entry.is_folder_object(), "a file or an implicit directory has the metadata of a folder object")?;
         rules::check_folder(metadata)?;
@@ -280,7 +364,9 @@ pub(crate) fn check_entry(entry: &Entry) -> Result<(), Stop> {
     match &entry.kind {
         EntryKind::Directory(span) => check_span(*span),
         EntryKind::File(file) => {
-            let counted = (1..=MAX_ID).contains(&file.current.version.0) && file.last_fence.0 <= MAX_ID;
+            let counted = (1..=MAX_ID).contains(&file.current.version.0)
+                && file.last_fence.0 <= MAX_ID
+                && file.highest.is_none_or(|highest| highest > file.current.version && highest.0 <= MAX_ID);
             fit(counted, "a counter of a file is out of range")?;
             rules::check_described(&file.current)
         }
@@ -322,6 +408,11 @@ pub(crate) fn check_content(content: &Content) -> Result<(), Stop> {
 pub(crate) fn check_named(file: &FileVersion, content: &Content) -> Result<(), Stop> {
     let same = file.size == content.size() && (file.sha256.is_none() || file.sha256 == content.sha256());
     fit(same, "a file and its content differ in size or digest")
+}
+
+/// A delete marker has no content, and nothing that describes or protects one.
+pub(crate) fn check_marker(file: &FileVersion) -> Result<(), Stop> {
+    fit(*file == marker_for(file), "a delete marker has a content or attributes")
 }
 
 pub(crate) fn check_version(old: &OldVersion, file: &File) -> Result<(), Stop> {

@@ -105,6 +105,8 @@ struct Report {
     trash: u64,
     /// Directories with a retention of their own.
     retentions: u64,
+    /// Rows of bucket settings: buckets, their documents and published names.
+    bucket_settings: u64,
     /// Of files and directories.
     properties: u64,
     groups: u64,
@@ -257,7 +259,8 @@ async fn restore(
     progress.begin("sending users, files and shares", 0);
     let counts = send_rows(directory, &index, &left).await?;
     report.count(&counts);
-    let Counts { entries, users, grants, versions, trash, retentions, properties, keys, groups } = counts;
+    let Counts { entries, users, grants, versions, trash, retentions, properties, keys, groups, bucket_rows } = counts;
+    let retentions = retentions + bucket_rows;
     let contents = report.contents;
     let done = Done { backup, entries, users, grants, contents, versions, trash, retentions, properties, keys, groups };
     directory.restore_done(&done).await?;
@@ -269,7 +272,7 @@ impl Report {
         (self.entries, self.users, self.grants) = (counts.entries, counts.users, counts.grants);
         (self.versions, self.trash) = (counts.versions, counts.trash);
         (self.retentions, self.properties, self.keys) = (counts.retentions, counts.properties, counts.keys);
-        self.groups = counts.groups;
+        (self.groups, self.bucket_settings) = (counts.groups, counts.bucket_rows);
     }
 }
 
@@ -311,7 +314,9 @@ fn tell_before(mut report: Report, status: &Status, index: &Index) -> anyhow::Re
     let of_backup = counts.entries + counts.versions;
     if let Some(came) = status.came {
         let Came { entries, users, grants, contents, versions, trash, retentions, properties, keys, groups } = came;
-        counts = Counts { entries, users, grants, versions, trash, retentions, properties, keys, groups };
+        // The cluster counts the rows of buckets among the retention rules. None of them is ever left out.
+        let (retentions, bucket_rows) = (retentions.saturating_sub(counts.bucket_rows), counts.bucket_rows);
+        counts = Counts { entries, users, grants, versions, trash, retentions, properties, keys, groups, bucket_rows };
         report.contents = contents;
     }
     report.count(&counts);
@@ -438,7 +443,7 @@ fn describe(report: &Report) -> String {
     }
     text.push_str(&format!(
         "entries:   {}\nusers:     {}\ngroups:    {}\nshares:    {}\nversions:  {} older\n\
-         trash:     {} entries\nretention: {} directories\n\
+         trash:     {} entries\nretention: {} directories\nbuckets:   {} settings\n\
          properties: {}\nkeys:      {}, {} skipped\n",
         report.entries,
         report.users,
@@ -447,6 +452,7 @@ fn describe(report: &Report) -> String {
         report.versions,
         report.trash,
         report.retentions,
+        report.bucket_settings,
         report.properties,
         report.keys,
         report.left_out_keys.len()

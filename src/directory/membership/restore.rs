@@ -42,7 +42,7 @@ pub async fn restore_status(node: &App) -> ApiResult<Status> {
         contents: restore.contents,
         versions: restore.versions,
         trash: restore.trash,
-        retentions: restore.retentions,
+        retentions: restore.settings(),
         properties: restore.properties,
         keys: restore.keys,
         groups: restore.groups,

@@ -2,7 +2,7 @@
 
 use super::Change;
 use crate::restored::{self, GAP};
-use crate::rows::{Entry, FileVersion, NO_PARENT, Restore};
+use crate::rows::{Children, Entry, FileVersion, NO_PARENT, Restore};
 use crate::stop::{Stop, reject, require};
 use crate::tables::{self, Counter};
 use crate::{ClusterTime, ContentId, Fault, Fence, RejectionKind, Sha256, rules};
@@ -45,6 +45,9 @@ impl Change<'_> {
                     properties: 0,
                     keys: 0,
                     groups: 0,
+                    bucket_rows: 0,
+                    missing_bucket_rows: 0,
+                    buckets: 0,
                 })
             }
         }
@@ -57,14 +60,18 @@ impl Change<'_> {
             if let Some(parent) = tables::entry(self.store, entry.parent)? {
                 restored::check_parent(entry, &parent)?;
             }
-            let taken = tables::child(self.store, entry.parent, &entry.name)?.is_some();
+            let taken = if entry.deleted {
+                tables::deleted_child(self.store, entry.parent, &entry.name, entry.is_directory())?
+            } else {
+                tables::child(self.store, entry.parent, &entry.name)?
+            };
             require(
-                !taken,
+                taken.is_none(),
                 RejectionKind::InvalidRequest,
                 "the backup has two entries with the same name in one directory: verify the backup",
             )?;
         }
-        if !entry.is_directory() && tables::has_children(self.store, entry.file_id)? {
+        if !entry.is_directory() && tables::number_of_children(self.store, entry.file_id)? != Children::default() {
             return Err(restored::unfit("the parent of an entry is a file"));
         }
         tables::link(self.store, entry)?;
@@ -86,7 +93,20 @@ impl Change<'_> {
 
     /// A version has come that names a content, which came before. What had no digest because it came in parts has one now:
     /// a restore sends it in order.
-    pub(crate) fn name_restored(&mut self, file: &mut FileVersion, restore: &mut Restore) -> Result<(), Stop> {
+    pub(crate) fn name_restored(
+        &mut self,
+        file: &mut FileVersion,
+        taken_at: ClusterTime,
+        restore: &mut Restore,
+    ) -> Result<(), Stop> {
+        if file.marker {
+            return restored::check_marker(file);
+        }
+        if let Some(retain) = file.attributes.as_mut().and_then(|attributes| attributes.retain_until.as_mut()) {
+            // Unlike other deadlines, this one has no upper bound, and it never ends before its date.
+            let left = retain.deadline.0.saturating_sub(taken_at.0).max(retain.date.0.saturating_sub(self.wall.0));
+            retain.deadline = self.now.plus_ms(left);
+        }
         let early = || restored::unfit("a file precedes its content");
         let content = tables::content(self.store, file.content_id)?.ok_or_else(early)?;
         restored::check_named(file, &content)?;

@@ -41,6 +41,9 @@ impl Act for Restore {
         require(bounded, RejectionKind::InvalidRequest, "too many rows in one request: send at most 200")?;
         for row in &self.rows {
             let piece = restored::piece(row.table, &row.key, &row.value).map_err(restored::unreadable)?;
+            let schema = restored::schema_of(row.table, &row.key, &row.value).map_err(restored::unreadable)?;
+            let detail = "the backup is from a newer release: upgrade all directory nodes first";
+            require(tables::schema(change.store)? >= Some(schema), RejectionKind::InvalidRequest, detail)?;
             put(change, piece, self.taken_at, &mut restore)?;
         }
         tables::put_restore(change.store, &restore)?;
@@ -50,7 +53,7 @@ impl Act for Restore {
 
 fn put(change: &mut Change<'_>, piece: Piece, taken_at: ClusterTime, restore: &mut rows::Restore) -> Result<(), Stop> {
     match piece {
-        Piece::Entry(entry) => put_entry(change, *entry, restore),
+        Piece::Entry(entry) => put_entry(change, *entry, taken_at, restore),
         Piece::Version(file, old) => put_version(change, file, *old, taken_at, restore),
         Piece::Trash(place, row) => put_trashed(change, place, *row, taken_at, restore),
         Piece::Usage(user, bounds) => {
@@ -60,6 +63,10 @@ fn put(change: &mut Change<'_>, piece: Piece, taken_at: ClusterTime, restore: &m
         }
         Piece::Property(file, name, value) => put_property(change, file, Property { name, value }, restore),
         Piece::Retention(directory, row) => put_retention(change, directory, &row, restore),
+        Piece::Bucket(id, row) => change.restore_bucket(id, &row, restore),
+        Piece::BucketDocument(id, document) => change.restore_bucket_document(id, &document, restore),
+        Piece::BucketName(name, row) => change.restore_bucket_name(&name, &row, restore),
+        Piece::PublicAccessBlock(block) => change.restore_public_access_block(&block, restore),
         Piece::User(user) => put_user(change, &user, taken_at, restore),
         Piece::Grant(grant) => {
             restored::check_grant(&grant)?;
@@ -88,7 +95,12 @@ fn put(change: &mut Change<'_>, piece: Piece, taken_at: ClusterTime, restore: &m
     }
 }
 
-fn put_entry(change: &mut Change<'_>, mut entry: Entry, restore: &mut rows::Restore) -> Result<(), Stop> {
+fn put_entry(
+    change: &mut Change<'_>,
+    mut entry: Entry,
+    taken_at: ClusterTime,
+    restore: &mut rows::Restore,
+) -> Result<(), Stop> {
     if tables::entry(change.store, entry.file_id)?.is_some() {
         return Ok(());
     }
@@ -96,7 +108,7 @@ fn put_entry(change: &mut Change<'_>, mut entry: Entry, restore: &mut rows::Rest
     entry.properties = None;
     if let EntryKind::File(file) = &mut entry.kind {
         (file.kept, file.oldest) = (0, Version(0));
-        change.name_restored(&mut file.current, restore)?;
+        change.name_restored(&mut file.current, taken_at, restore)?;
         change.count_room(entry.owner, file.current.size, 1)?;
     }
     change.link_restored(&entry)?;
@@ -118,10 +130,12 @@ fn put_version(
     if tables::version(change.store, id, old.file.version)?.is_some() {
         return Ok(());
     }
-    change.name_restored(&mut old.file, restore)?;
+    change.name_restored(&mut old.file, taken_at, restore)?;
     file.oldest = if file.kept == 0 { old.file.version } else { file.oldest.min(old.file.version) };
     file.kept = file.kept.saturating_add(1);
-    old.until = change.restored_until(old.until, taken_at);
+    if old.expires() {
+        old.until = change.restored_until(old.until, taken_at);
+    }
     change.count_room(entry.owner, old.file.size, 0)?;
     tables::put_version(change.store, id, &old)?;
     tables::put_entry(change.store, &entry)?;

@@ -15,6 +15,7 @@ record! {
         pub contents: u64 = 5,
         pub versions: u64 = 6,
         pub trash: u64 = 7,
+        /// Retention rules and rows of bucket settings together.
         pub retentions: u64 = 18,
         pub properties: u64 = 19,
         pub keys: u64 = 30,
@@ -41,7 +42,7 @@ impl Act for RestoreDone {
             ("contents", self.contents, restore.contents),
             ("old versions", self.versions, restore.versions),
             ("deleted entries", self.trash, restore.trash),
-            ("directories with a retention rule", self.retentions, restore.retentions),
+            ("retention rules and bucket settings", self.retentions, restore.settings()),
             ("properties", self.properties, restore.properties),
             ("access keys", self.keys, restore.keys),
             ("groups", self.groups, restore.groups),
@@ -52,6 +53,8 @@ impl Act for RestoreDone {
         }
         let named = restore.unnamed == 0;
         require(named, RejectionKind::InvalidRequest, "the backup has unreferenced contents: verify the backup")?;
+        let detail = "the backup lacks a document or the name of a bucket: verify the backup";
+        require(restore.missing_bucket_rows == 0, RejectionKind::InvalidRequest, detail)?;
         restore.done = true;
         tables::put_restore(change.store, &restore)?;
         Ok(Outcome::Done)

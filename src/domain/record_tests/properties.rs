@@ -27,6 +27,9 @@ pub(super) fn rows(golden: &mut Golden) {
         properties: 300,
         keys: 0,
         groups: 0,
+        bucket_rows: 0,
+        missing_bucket_rows: 0,
+        buckets: 0,
     };
     golden.add("row.restore.properties", &restore);
 }

@@ -21,6 +21,9 @@ pub(super) fn rows(golden: &mut Golden) {
         properties: 0,
         keys: 0,
         groups: 0,
+        bucket_rows: 0,
+        missing_bucket_rows: 0,
+        buckets: 0,
     };
     golden.add("row.restore.retention", &restore);
 }
@@ -69,6 +72,9 @@ pub(super) fn restored(golden: &mut Golden) {
         properties: 0,
         keys: 0,
         groups: 0,
+        bucket_rows: 0,
+        missing_bucket_rows: 0,
+        buckets: 0,
     };
     golden.add("row.restore", &restore);
 }

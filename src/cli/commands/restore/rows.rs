@@ -5,31 +5,14 @@ use std::collections::BTreeSet;
 use super::keys::Secrets;
 use ringmaster_backup::Index;
 use ringmaster_client::restored_row;
-use ringmaster_domain::restored::{Piece, piece};
-use ringmaster_domain::{ContentId, FileId, Table};
+use ringmaster_domain::restored::{Piece, TABLES, piece, without_damaged};
+use ringmaster_domain::{ContentId, FileId, Table, Version};
 use ringmaster_protocol::restore::Row;
 
 /// Rows that are sent at once: `MAX_RESTORED`.
 const ROWS_AT_ONCE: usize = ringmaster_domain::terms::MAX_RESTORED;
 /// And their bytes, in base64: far below what a JSON body may have.
 const BYTES_AT_ONCE: usize = 512 * 1024;
-
-/// In this order: accounts after the directories, since one whose root is not there is refused; and after its entry all
-/// that is about it.
-const TABLES: [Table; 12] = [
-    Table::Meta,
-    Table::Policy,
-    Table::Entries,
-    Table::Users,
-    Table::Versions,
-    Table::Trash,
-    Table::Usage,
-    Table::Retention,
-    Table::Properties,
-    Table::Groups,
-    Table::Grants,
-    Table::AccessKeys,
-];
 
 /// What a restore goes without.
 #[derive(Default)]
@@ -38,6 +21,10 @@ pub(super) struct LeftOut {
     pub(super) contents: BTreeSet<ContentId>,
     /// Files whose current version is damaged.
     files: BTreeSet<FileId>,
+    /// Such files in versioned buckets that have intact older versions. They are restored behind a delete marker.
+    hidden: BTreeSet<FileId>,
+    /// Old versions that are damaged.
+    versions: BTreeSet<(FileId, Version)>,
     /// By which it is known what the new cluster can use of access keys.
     secrets: Option<Secrets>,
 }
@@ -46,13 +33,24 @@ impl LeftOut {
     /// # Errors
     /// When the index cannot be read.
     pub(super) fn by(index: &Index, damaged: BTreeSet<ContentId>, secrets: Secrets) -> anyhow::Result<Self> {
-        let mut left = Self { contents: damaged, files: BTreeSet::new(), secrets: Some(secrets) };
+        let mut left = Self { contents: damaged, secrets: Some(secrets), ..Self::default() };
         if left.contents.is_empty() {
             return Ok(left);
         }
         index.each_version(|file, version, current| {
             if current && left.contents.contains(&version.content_id) {
                 left.files.insert(file);
+            }
+            Ok(())
+        })?;
+        index.each(Table::Versions, |key, value| {
+            let Piece::Version(file, old) = piece(Table::Versions, key, value)? else { return Ok(()) };
+            let is_locked =
+                old.file.attributes.as_ref().is_some_and(|it| it.retain_until.is_some() || it.legal_hold == Some(true));
+            if left.contents.contains(&old.file.content_id) {
+                left.versions.insert((file, old.file.version));
+            } else if (is_locked || !old.expires()) && left.files.remove(&file) {
+                left.hidden.insert(file);
             }
             Ok(())
         })?;
@@ -79,7 +77,7 @@ impl LeftOut {
             Piece::Entry(entry) => self.files.contains(&entry.file_id),
             Piece::Version(file, old) => self.files.contains(file) || self.contents.contains(&old.file.content_id),
             Piece::Trash((_, _, file), _) | Piece::Property(file, ..) => self.files.contains(file),
-            Piece::Grant(grant) => self.files.contains(&grant.file_id),
+            Piece::Grant(grant) => self.files.contains(&grant.file_id) || self.hidden.contains(&grant.file_id),
             _ => false,
         }
     }
@@ -97,6 +95,7 @@ pub(super) struct Counts {
     pub(super) properties: u64,
     pub(super) keys: u64,
     pub(super) groups: u64,
+    pub(super) bucket_rows: u64,
 }
 
 /// Gives the rows to `send` in bounded batches, and counts them.
@@ -116,17 +115,21 @@ pub(super) fn read_rows(
             if left.has(&piece) {
                 return Ok(());
             }
-            let mut sealed = None;
+            let mut replaced = None;
             match piece {
                 Piece::Key(key, row) => {
                     if let Some(secrets) = &left.secrets {
                         let Some(row) = secrets.for_new(key, &row) else { return Ok(()) };
-                        sealed = Some(row);
+                        replaced = Some(row);
                     }
                     counts.keys += 1;
                 }
                 Piece::Content(..) | Piece::Left => return Ok(()),
-                Piece::Entry(_) => counts.entries += 1,
+                Piece::Entry(entry) => {
+                    let is_damaged = |version| left.versions.contains(&(entry.file_id, version));
+                    replaced = without_damaged(&entry, left.hidden.contains(&entry.file_id), is_damaged);
+                    counts.entries += 1;
+                }
                 Piece::User(_) => counts.users += 1,
                 Piece::Group(..) => counts.groups += 1,
                 Piece::Grant(..) => counts.grants += 1,
@@ -134,9 +137,9 @@ pub(super) fn read_rows(
                 Piece::Trash(..) => counts.trash += 1,
                 Piece::Retention(..) => counts.retentions += 1,
                 Piece::Property(..) => counts.properties += 1,
-                _ => {}
+                piece => counts.bucket_rows += u64::from(piece.is_of_buckets()),
             }
-            let row = restored_row(table.name(), key, sealed.as_deref().unwrap_or(value));
+            let row = restored_row(table.name(), key, replaced.as_deref().unwrap_or(value));
             size += row.key.len() + row.value.len();
             batch.push(row);
             if batch.len() == ROWS_AT_ONCE || size >= BYTES_AT_ONCE {

@@ -1,7 +1,7 @@
 //! Holds, and a cluster that is made from another one's rows.
 
 use ringmaster_domain::plan::{Observed, Task};
-use ringmaster_domain::restored::{GAP, Piece, content as content_of, piece};
+use ringmaster_domain::restored::{GAP, Piece, TABLES, content as content_of, piece};
 use ringmaster_domain::rows::Property;
 use ringmaster_domain::terms::{LockProof, NewContent, NewLock, RestoredRow};
 use ringmaster_domain::{
@@ -80,17 +80,7 @@ fn holds_are_bounded_in_time_and_number() {
 pub(crate) fn rows_of(store: &MemoryStore) -> (Vec<RestoredRow>, Vec<(ContentId, Vec<u8>)>) {
     use ringmaster_domain::ReadStore as _;
     let (mut rows, mut contents) = (Vec::new(), Vec::new());
-    // In the order in which the command line sends them.
-    let order =
-        [Table::Meta, Table::Policy, Table::Contents, Table::Entries, Table::Users, Table::Versions, Table::Trash];
-    for table in order.into_iter().chain([
-        Table::Usage,
-        Table::Retention,
-        Table::Properties,
-        Table::Groups,
-        Table::Grants,
-        Table::AccessKeys,
-    ]) {
+    for table in [Table::Contents].into_iter().chain(TABLES) {
         for (key, value) in store.scan(table, &[], None, usize::MAX).expect("no fault in memory") {
             match piece(table, &key, &value).expect("it can be read") {
                 Piece::Content(id, _) => contents.push((id, value)),
@@ -123,6 +113,8 @@ fn rows_in(store: &MemoryStore, table: Table) -> u64 {
 /// The seal of a backup of `old`.
 pub(crate) fn seal(backup: Sha256, old: &Cluster) -> Command {
     let count = |table| rows_in(&old.store, table);
+    let is_of_buckets = |row: &&RestoredRow| piece(row.table, &row.key, &row.value).is_ok_and(|it| it.is_of_buckets());
+    let bucket_rows = rows_of(&old.store).0.iter().filter(is_of_buckets).count() as u64;
     Command::RestoreDone(command::RestoreDone {
         backup,
         entries: count(Table::Entries),
@@ -131,7 +123,7 @@ pub(crate) fn seal(backup: Sha256, old: &Cluster) -> Command {
         contents: count(Table::Contents),
         versions: count(Table::Versions),
         trash: count(Table::Trash),
-        retentions: count(Table::Retention),
+        retentions: count(Table::Retention) + bucket_rows,
         properties: count(Table::Properties),
         keys: count(Table::AccessKeys),
         groups: count(Table::Groups),

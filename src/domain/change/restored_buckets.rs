@@ -1,0 +1,83 @@
+//! The rows of buckets in a restore. Each step may be repeated.
+
+use super::Change;
+use crate::restored::unfit;
+use crate::rows::{Bucket, BucketDocument, DocumentKind, PublicAccessBlock, PublishedName, Restore};
+use crate::rules::{self, MAX_BUCKET_NAMES};
+use crate::stop::Stop;
+use crate::tables::{self, MAX_BUCKETS};
+use crate::{FileId, Table};
+
+impl Change<'_> {
+    /// The directory precedes this row, and the documents and the name follow it.
+    pub(crate) fn restore_bucket(&mut self, id: FileId, row: &Bucket, restore: &mut Restore) -> Result<(), Stop> {
+        if tables::bucket(self.store, id)?.is_some() {
+            return Ok(());
+        }
+        rules::check_stored_bucket(row, tables::entry(self.store, id)?.as_ref())?;
+        if restore.buckets >= MAX_BUCKETS as u64 {
+            return Err(unfit("the backup has too many buckets with settings"));
+        }
+        tables::put_bucket(self.store, id, row)?;
+        restore.buckets = restore.buckets.saturating_add(1);
+        let documents = DocumentKind::ALL.into_iter().filter(|kind| row.has(*kind)).count();
+        let expected = documents as u64 + u64::from(row.published.is_some());
+        restore.missing_bucket_rows = restore.missing_bucket_rows.saturating_add(expected);
+        Ok(())
+    }
+
+    pub(crate) fn restore_bucket_document(
+        &mut self,
+        id: FileId,
+        document: &BucketDocument,
+        restore: &mut Restore,
+    ) -> Result<(), Stop> {
+        if self.store.get(Table::BucketDocuments, &tables::bucket_document_key(id, document.kind()))?.is_some() {
+            return Ok(());
+        }
+        rules::check_bucket_document(document)?;
+        if !tables::bucket(self.store, id)?.is_some_and(|row| row.describes(document)) {
+            return Err(unfit("a document does not match its bucket, or precedes it"));
+        }
+        tables::put_bucket_document(self.store, id, document)?;
+        restore.bucket_rows = restore.bucket_rows.saturating_add(1);
+        restore.missing_bucket_rows = restore.missing_bucket_rows.saturating_sub(1);
+        Ok(())
+    }
+
+    pub(crate) fn restore_bucket_name(
+        &mut self,
+        name: &str,
+        row: &PublishedName,
+        restore: &mut Restore,
+    ) -> Result<(), Stop> {
+        if tables::published(self.store, name)?.is_some() {
+            return Ok(());
+        }
+        if !rules::is_stored_name(self.store, name, row)? {
+            return Err(unfit("a published name is invalid, or does not match its bucket"));
+        }
+        if tables::number_of_published(self.store)? >= MAX_BUCKET_NAMES {
+            return Err(unfit("the backup has too many bucket names"));
+        }
+        tables::put_published(self.store, name, row)?;
+        restore.bucket_rows = restore.bucket_rows.saturating_add(1);
+        restore.missing_bucket_rows = restore.missing_bucket_rows.saturating_sub(u64::from(row.bucket.is_some()));
+        Ok(())
+    }
+
+    pub(crate) fn restore_public_access_block(
+        &mut self,
+        block: &PublicAccessBlock,
+        restore: &mut Restore,
+    ) -> Result<(), Stop> {
+        if *block == PublicAccessBlock::default() {
+            return Err(unfit("the cluster's public access block is empty"));
+        }
+        if tables::cluster_public_access_block(self.store)? == PublicAccessBlock::default() {
+            tables::put_cluster_public_access_block(self.store, block)?;
+            restore.bucket_rows = restore.bucket_rows.saturating_add(1);
+        }
+        Ok(())
+    }
+}

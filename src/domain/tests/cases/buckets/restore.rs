@@ -1,0 +1,145 @@
+//! A restore brings back settings, names, delete markers and object locks.
+
+use ringmaster_domain::attributes::{Attributes, RetainUntil};
+use ringmaster_domain::rows::VersionId;
+use ringmaster_domain::terms::{Etag, NewContent, Replace, RestoredRow};
+use ringmaster_domain::{Sha256, Store, WallTime, check};
+
+use super::*;
+use crate::cases::backup::{new_cluster, put, restore, rows_of, seal, stored};
+
+const BACKUP: Sha256 = Sha256([5; 32]);
+const YEAR: u64 = 365 * 24 * 60 * 60 * 1000;
+
+fn write(cluster: &mut Cluster, path: &str, attributes: Attributes) -> VersionId {
+    let content = NewContent { attributes: attributes.kept(), ..cluster.content() };
+    let write = command::Write { replace: Some(Replace::default()), ..command::Write::new(ADA, at(path), content) };
+    cluster.must(write.into());
+    let stat = query::stat(&cluster.store, ADA, &file(path)).expect("no fault").expect("it was written");
+    VersionId::Of(Etag { file_id: stat.file_id, version: stat.content.expect("it is a file").version })
+}
+
+fn delete_object(path: &str, version: Option<VersionId>) -> Command {
+    command::DeleteObject { user: ADA, at: at(path), version, precondition: None, bypass_governance: true }.into()
+}
+
+fn retained(date: u64) -> Attributes {
+    Attributes {
+        retain_until: Some(RetainUntil::new(ObjectLockMode::Compliance, WallTime(date))),
+        ..Attributes::default()
+    }
+}
+
+/// A new cluster that has all contents of `old`, and the rows that it still needs.
+fn begin(old: &Cluster, now: u64) -> (Cluster, Vec<RestoredRow>) {
+    let mut new = new_cluster();
+    new.raise_to_second_schema();
+    new.now = now;
+    let (rows, contents) = rows_of(&old.store);
+    for row in &contents {
+        let content = stored(&mut new, &row.1);
+        new.must(put(BACKUP, row, content));
+    }
+    (new, rows)
+}
+
+fn restored(old: &Cluster, now: u64) -> Cluster {
+    let (mut new, rows) = begin(old, now);
+    new.must(restore(BACKUP, rows.clone(), old));
+    new.must(restore(BACKUP, rows, old));
+    new.must(seal(BACKUP, old));
+    new.sound();
+    new
+}
+
+fn with_settings() -> Cluster {
+    let mut old = cluster();
+    old.must(create(BOB, "site", vec![public(BOB), cors("*", "GET"), tags(0..3)]));
+    old.must(attach(CYD, "site", true));
+    old.must(create(CYD, "gone", vec![public(CYD), BucketChange::Acl { to: None }, BucketChange::Unpublish]));
+    let block = PublicAccessBlock { block_public_policy: true, ..Default::default() };
+    old.must(command::SetPublicAccessBlock { user: ADA, block }.into());
+    old
+}
+
+#[test]
+fn settings_names_and_reservations_are_restored() {
+    let old = with_settings();
+    let new = restored(&old, 0);
+    for table in [Table::Buckets, Table::BucketDocuments, Table::BucketNames] {
+        let all = |cluster: &Cluster| cluster.store.scan(table, &[], None, usize::MAX).expect("no fault");
+        assert_eq!(all(&new), all(&old), "{table:?}");
+    }
+    assert_eq!(resolve(&new, Some(CYD), "site"), resolve(&old, Some(CYD), "site"));
+}
+
+#[test]
+fn a_restore_that_lacks_any_row_of_a_bucket_is_not_sealed() {
+    let old = with_settings();
+    let (_, rows) = begin(&old, 0);
+    let is_of_buckets = |row: &RestoredRow| row.table.name().starts_with("bucket") || row.key == b"public_access_block";
+    for lost in rows.iter().filter(|row| is_of_buckets(row)) {
+        let (mut new, mut rows) = begin(&old, 0);
+        rows.retain(|row| row != lost);
+        // Without a bucket's row, its documents are refused already.
+        let _ = new.run(restore(BACKUP, rows, &old));
+        assert_eq!(refused(&mut new, seal(BACKUP, &old)), RejectionKind::InvalidRequest, "{lost:?}");
+    }
+}
+
+#[test]
+fn a_cluster_of_the_first_schema_refuses_rows_of_the_second() {
+    let old = with_settings();
+    let rows = rows_of(&old.store).0;
+    let refusal = new_cluster().run(restore(BACKUP, rows, &old)).expect_err("it is refused");
+    assert!(refusal.detail.contains("upgrade"), "{refusal:?}");
+}
+
+#[test]
+fn locked_versions_stay_locked_and_markers_stay_markers() {
+    let mut old = cluster();
+    old.now = 5 * YEAR;
+    old.must(create(ADA, "vault", vec![ENABLE, LOCK]));
+    let hidden = write(&mut old, "vault/deep/a", retained(35 * YEAR));
+    old.must(delete_object("vault/deep/a", None));
+    let held = write(&mut old, "vault/b", Attributes { legal_hold: Some(true), ..Attributes::default() });
+    let free = write(&mut old, "vault/b", Attributes::default());
+    let current = write(&mut old, "vault/b", retained(35 * YEAR));
+
+    // A year has passed by the wall clock, and cluster time has stood still meanwhile.
+    let mut new = restored(&old, 6 * YEAR);
+    assert!(query::stat(&new.store, ADA, &file("vault/deep/a")).expect("no fault").is_err(), "the marker hides it");
+    let locked = [("vault/deep/a", hidden), ("vault/b", current)];
+    for now in [6 * YEAR, 20 * YEAR, 36 * YEAR - 1] {
+        new.now = now;
+        new.must(command::Expire { limit: 250 }.into());
+        for (path, version) in locked {
+            assert_eq!(refused(&mut new, delete_object(path, Some(version))), RejectionKind::Forbidden, "{path} {now}");
+        }
+    }
+    assert_eq!(rows_of(&new.store).1.len(), 4, "no version has expired");
+    new.now = 36 * YEAR + 1;
+    for (path, version) in locked.into_iter().chain([("vault/b", free)]) {
+        new.must(delete_object(path, Some(version)));
+    }
+    assert_eq!(refused(&mut new, delete_object("vault/b", Some(held))), RejectionKind::Forbidden);
+    new.sound();
+}
+
+#[test]
+fn check_finds_a_missing_row_from_either_side() {
+    let old = with_settings();
+    for (table, invariant) in [
+        (Table::Buckets, "bucket_documents_match_their_buckets"),
+        (Table::Buckets, "bucket_names_lead_to_their_buckets"),
+        (Table::BucketDocuments, "buckets_have_their_documents"),
+        (Table::BucketNames, "buckets_have_their_names"),
+        (Table::BucketNames, "bucket_names_are_counted"),
+    ] {
+        let mut store = old.store.clone();
+        for (key, _) in old.store.scan(table, &[], None, usize::MAX).expect("no fault") {
+            store.delete(table, &key).expect("no fault");
+        }
+        assert!(check(&store).expect("no fault").iter().any(|found| found.invariant == invariant), "{invariant}");
+    }
+}
