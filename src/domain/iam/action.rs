@@ -1,0 +1,145 @@
+//! The actions of S3's policy language.
+
+use super::pattern::matches;
+use crate::record::declare::numbered;
+use crate::rows::Pattern;
+
+macro_rules! actions {
+    ($($(#[$meta:meta])* $variant:ident = $number:literal),* $(,)?) => {
+        numbered! {
+            /// What a request does, under Amazon's name for the permission.
+            #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+            pub enum Action as "action" {
+                $($(#[$meta])* $variant = $number,)*
+            }
+        }
+
+        impl Action {
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
+
+            const fn variant(self) -> &'static str {
+                match self {
+                    $(Self::$variant => stringify!($variant),)*
+                }
+            }
+        }
+    };
+}
+
+actions! {
+    GetObject = 1,
+    GetObjectVersion = 2,
+    PutObject = 3,
+    DeleteObject = 4,
+    DeleteObjectVersion = 5,
+    AbortMultipartUpload = 6,
+    ListMultipartUploadParts = 7,
+    GetObjectAcl = 8,
+    GetObjectVersionAcl = 9,
+    PutObjectAcl = 10,
+    PutObjectVersionAcl = 11,
+    /// Sending a shared ACL with a new object. Policies call it `PutObjectAcl`, but the ACL of the object that is
+    /// overwritten has no say in it.
+    PutNewObjectAcl = 12,
+    GetObjectTagging = 13,
+    GetObjectVersionTagging = 14,
+    PutObjectTagging = 15,
+    PutObjectVersionTagging = 16,
+    DeleteObjectTagging = 17,
+    DeleteObjectVersionTagging = 18,
+    GetObjectAttributes = 19,
+    GetObjectVersionAttributes = 20,
+    GetObjectRetention = 21,
+    PutObjectRetention = 22,
+    GetObjectLegalHold = 23,
+    PutObjectLegalHold = 24,
+    BypassGovernanceRetention = 25,
+    /// Sending tags with a new object. Policies call it `PutObjectTagging`, and an ACL that allows the write allows it too.
+    PutNewObjectTagging = 26,
+
+    ListBucket = 40,
+    ListBucketVersions = 41,
+    ListBucketMultipartUploads = 42,
+    GetBucketLocation = 43,
+    DeleteBucket = 44,
+    GetBucketAcl = 45,
+    PutBucketAcl = 46,
+    GetBucketPolicy = 47,
+    PutBucketPolicy = 48,
+    DeleteBucketPolicy = 49,
+    GetBucketPolicyStatus = 50,
+    GetBucketVersioning = 51,
+    PutBucketVersioning = 52,
+    GetBucketCors = 53,
+    PutBucketCors = 54,
+    GetBucketTagging = 55,
+    PutBucketTagging = 56,
+    GetLifecycleConfiguration = 57,
+    PutLifecycleConfiguration = 58,
+    GetBucketObjectLockConfiguration = 59,
+    PutBucketObjectLockConfiguration = 60,
+    GetBucketOwnershipControls = 61,
+    PutBucketOwnershipControls = 62,
+    GetBucketPublicAccessBlock = 63,
+    PutBucketPublicAccessBlock = 64,
+    GetAccelerateConfiguration = 65,
+    GetBucketLogging = 66,
+    GetBucketNotification = 67,
+    GetBucketRequestPayment = 68,
+    GetBucketWebsite = 69,
+    GetEncryptionConfiguration = 70,
+    GetReplicationConfiguration = 71,
+}
+
+/// Actions of Amazon and MinIO that no request to an existing bucket needs here. Policies may name them.
+const OTHER_ACTIONS: &[&str] = &[
+    "CreateBucket",
+    "DeleteBucketWebsite",
+    "GetAnalyticsConfiguration",
+    "GetIntelligentTieringConfiguration",
+    "GetInventoryConfiguration",
+    "GetMetricsConfiguration",
+    "GetObjectTorrent",
+    "GetObjectVersionForReplication",
+    "GetObjectVersionTorrent",
+    "ListAllMyBuckets",
+    "ListenBucketNotification",
+    "ObjectOwnerOverrideToBucketOwner",
+    "PutAccelerateConfiguration",
+    "PutAnalyticsConfiguration",
+    "PutBucketLogging",
+    "PutBucketNotification",
+    "PutBucketRequestPayment",
+    "PutBucketWebsite",
+    "PutEncryptionConfiguration",
+    "PutIntelligentTieringConfiguration",
+    "PutInventoryConfiguration",
+    "PutMetricsConfiguration",
+    "PutReplicationConfiguration",
+    "ReplicateDelete",
+    "ReplicateObject",
+    "ReplicateTags",
+    "RestoreObject",
+];
+
+impl Action {
+    /// The name in policies, without `s3:`. Policies ignore its case.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::PutNewObjectAcl => "PutObjectAcl",
+            Self::PutNewObjectTagging => "PutObjectTagging",
+            _ => self.variant(),
+        }
+    }
+
+    /// Whether it changes nothing.
+    pub fn is_read(self) -> bool {
+        self.name().starts_with("Get") || self.name().starts_with("List")
+    }
+}
+
+/// Whether a lower-case pattern matches any known action. A misspelt action in a `Deny` would otherwise protect nothing.
+pub fn names_an_action(pattern: &Pattern) -> bool {
+    let mut names = Action::ALL.iter().map(|action| action.name()).chain(OTHER_ACTIONS.iter().copied());
+    names.any(|name| matches(pattern, &name.to_ascii_lowercase(), None))
+}

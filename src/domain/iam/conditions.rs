@@ -1,0 +1,65 @@
+//! The `Condition` element of a statement.
+
+use std::net::IpAddr;
+
+use super::context::{MAX_VALUE_BYTES, MAX_VALUES, Request, Target, values};
+use super::pattern::{Variables, matches};
+use crate::rows::{Comparison, ConditionTest, IpNetwork, PolicyCondition};
+
+/// Whether a condition holds. `None` if the request's values are too large to examine or are not of the key's type.
+pub(super) fn holds(
+    condition: &PolicyCondition,
+    request: &Request<'_>,
+    target: &Target<'_>,
+    variables: Option<&Variables<'_>>,
+) -> Option<bool> {
+    let values = values(&condition.key, request, target)?;
+    if values.is_empty() {
+        return Some(condition.if_absent);
+    }
+    if values.len() > MAX_VALUES || values.iter().map(|value| value.len()).sum::<usize>() > MAX_VALUE_BYTES {
+        return None;
+    }
+    let mut passed = 0;
+    for value in &values {
+        passed += usize::from(passes(&condition.test, value, variables)? != condition.negated);
+    }
+    Some(if condition.for_all { passed == values.len() } else { passed > 0 })
+}
+
+fn passes(test: &ConditionTest, value: &str, variables: Option<&Variables<'_>>) -> Option<bool> {
+    Some(match test {
+        ConditionTest::Text { patterns } => patterns.iter().any(|pattern| matches(pattern, value, variables)),
+        ConditionTest::TextIgnoringCase { patterns } => {
+            // Unicode's case tables change between compiler releases, and replicas must agree.
+            let value = value.to_ascii_lowercase();
+            patterns.iter().any(|pattern| matches(pattern, &value, variables))
+        }
+        ConditionTest::Number { comparison, bounds } => {
+            let number: u64 = value.parse().ok()?;
+            bounds.iter().any(|bound| match comparison {
+                Comparison::Equal => number == *bound,
+                Comparison::Less => number < *bound,
+                Comparison::LessOrEqual => number <= *bound,
+                Comparison::Greater => number > *bound,
+                Comparison::GreaterOrEqual => number >= *bound,
+            })
+        }
+        ConditionTest::Address { networks } => {
+            let octets = match value.parse::<IpAddr>().ok()?.to_canonical() {
+                IpAddr::V4(address) => address.octets().to_vec(),
+                IpAddr::V6(address) => address.octets().to_vec(),
+            };
+            networks.iter().any(|network| contains(network, &octets))
+        }
+        ConditionTest::Present => true,
+    })
+}
+
+fn contains(network: &IpNetwork, address: &[u8]) -> bool {
+    let mut pairs = (0u32..).step_by(8).zip(network.address.iter().zip(address));
+    network.address.len() == address.len()
+        && pairs.all(|(bits_before, (ours, theirs))| {
+            (ours ^ theirs).leading_zeros() >= network.prefix_bits.saturating_sub(bits_before).min(8)
+        })
+}

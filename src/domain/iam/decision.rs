@@ -1,0 +1,69 @@
+//! Combines the policy, the ACLs, the ownership controls and the public access block into one decision.
+
+use super::acls::{governing, permits};
+use super::action::Action;
+use super::conditions::holds;
+use super::context::{Request, Target};
+use super::pattern::{Variables, matches};
+use crate::rows::{AclPermission, BucketPolicy, Effect, Pattern, Statement};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// Refused, whatever else would allow it.
+    Denied,
+    /// The requester owns the bucket, or the policy or an ACL allows the action.
+    Allowed,
+    /// Refused unless a share allows it.
+    Unstated,
+}
+
+/// Decides one action. It differs from Amazon in one respect: the bucket's owner and its policy also govern the data of
+/// objects that other users own, because that data is in the owner's tree and counts against the owner's quota.
+pub fn evaluate(request: &Request<'_>, target: &Target<'_>) -> Decision {
+    let is_owner = request.requester.is_some_and(|requester| requester.user == target.owner);
+    // No policy locks the owner out of the policy, or hands it to somebody else.
+    if matches!(request.action, Action::GetBucketPolicy | Action::PutBucketPolicy | Action::DeleteBucketPolicy) {
+        return if is_owner { Decision::Allowed } else { Decision::Denied };
+    }
+    if let Some(policy) = target.policy {
+        match effect(policy, request, target) {
+            Some(Effect::Deny) => return Decision::Denied,
+            Some(Effect::Allow) if !(target.block.restrict_public_buckets && policy.is_public()) => {
+                return Decision::Allowed;
+            }
+            _ => {}
+        }
+    }
+    match governing(request.action, target) {
+        Some((acl, needed)) if permits(acl, needed, request, target.block) => Decision::Allowed,
+        // The ACL of another user's object is that user's to show and to change.
+        Some((_, AclPermission::ReadAcp | AclPermission::WriteAcp)) if is_owner => Decision::Denied,
+        _ if is_owner => Decision::Allowed,
+        _ => Decision::Unstated,
+    }
+}
+
+fn effect(policy: &BucketPolicy, request: &Request<'_>, target: &Target<'_>) -> Option<Effect> {
+    let action = request.action.name().to_ascii_lowercase();
+    let resource = request.key.map_or_else(|| policy.bucket.clone(), |key| format!("{}/{key}", policy.bucket));
+    let variables =
+        request.requester.map(|requester| Variables { name: requester.name, id: requester.user.to_string() });
+    let variables = variables.as_ref();
+    let any = |patterns: &[Pattern], text: &str| patterns.iter().any(|pattern| matches(pattern, text, variables));
+    let applies = |statement: &Statement| {
+        // A condition that cannot be decided counts against the request.
+        let if_undecided = statement.effect == Effect::Deny;
+        names_requester(statement, request) != statement.not_principals
+            && any(&statement.actions, &action) != statement.not_actions
+            && any(&statement.resources, &resource) != statement.not_resources
+            && statement.conditions.iter().all(|each| holds(each, request, target, variables).unwrap_or(if_undecided))
+    };
+    [Effect::Deny, Effect::Allow]
+        .into_iter()
+        .find(|effect| policy.statements.iter().any(|statement| statement.effect == *effect && applies(statement)))
+}
+
+fn names_requester(statement: &Statement, request: &Request<'_>) -> bool {
+    statement.everybody
+        || request.requester.is_some_and(|requester| statement.principals.iter().any(|account| requester.is(*account)))
+}

@@ -1,0 +1,22 @@
+//! Evaluation of bucket policies and ACLs by Amazon's rules.
+//!
+//! This module reads no store and knows nothing of shares or access keys: the caller supplies the bucket's settings and
+//! combines the [`Decision`] with its own rules. Start with [`evaluate()`]. `limits` bounds the cost of one evaluation.
+
+mod acls;
+mod action;
+mod conditions;
+mod context;
+mod decision;
+mod limits;
+mod pattern;
+#[cfg(test)]
+mod tests;
+
+pub use acls::{AclRefusal, AclRequest, CannedAcl, new_object_acl, refusal_of_acl};
+pub use action::{Action, names_an_action};
+pub use context::{Context, KeyType, Request, Requester, Target, condition_key};
+pub use decision::{Decision, evaluate};
+pub use limits::{MAX_ACL_GRANTS, MAX_POLICY_BYTES, exceeded_limit};
+pub(crate) use limits::{check_acl, check_object_acl, check_policy};
+pub use pattern::{Syntax, compile_pattern, may_match_bucket};

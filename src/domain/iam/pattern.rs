@@ -1,0 +1,122 @@
+//! Wildcard patterns. Matching never backtracks: the text before the first `*` and after the last is compared in place,
+//! and each segment between two is searched once, from where the previous one ended.
+
+use crate::rows::{Pattern, PatternPart};
+
+/// Which characters of a policy's string are special.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Syntax {
+    pub wildcards: bool,
+    /// `${...}`, which the language has since version 2012-10-17.
+    pub variables: bool,
+}
+
+/// The values of the policy variables. An anonymous request has none, and matches no pattern that uses one.
+pub(super) struct Variables<'a> {
+    pub(super) name: &'a str,
+    pub(super) id: String,
+}
+
+/// What a variable adds to [`search_cost`].
+const VARIABLE_COST: usize = 8;
+
+/// Returns `None` for an unknown or unterminated variable.
+pub fn compile_pattern(text: &str, syntax: Syntax) -> Option<Pattern> {
+    let (mut parts, mut rest) = (Vec::new(), text);
+    while let Some(first) = rest.chars().next() {
+        rest = &rest[first.len_utf8()..];
+        let part = match first {
+            '*' if syntax.wildcards => PatternPart::AnyText,
+            '?' if syntax.wildcards => PatternPart::AnyCharacter,
+            '$' if syntax.variables && rest.starts_with('{') => {
+                let (name, after) = rest[1..].split_once('}')?;
+                rest = after;
+                match name.to_ascii_lowercase().as_str() {
+                    "aws:username" => PatternPart::UserName,
+                    "aws:userid" => PatternPart::UserId,
+                    "*" | "?" | "$" => PatternPart::Text(name.to_owned()),
+                    _ => return None,
+                }
+            }
+            _ => PatternPart::Text(first.to_string()),
+        };
+        match (parts.last_mut(), part) {
+            (Some(PatternPart::Text(before)), PatternPart::Text(more)) => before.push_str(&more),
+            (Some(PatternPart::AnyText), PatternPart::AnyText) => {}
+            (_, part) => parts.push(part),
+        }
+    }
+    Some(Pattern { parts })
+}
+
+/// Whether the bucket part of a resource, which is the text before its first slash, can stand for this bucket.
+pub fn may_match_bucket(pattern: &Pattern, bucket: &str) -> bool {
+    let widen = |part: &PatternPart| match part {
+        PatternPart::UserName | PatternPart::UserId => PatternPart::AnyText,
+        other => other.clone(),
+    };
+    matches(&Pattern { parts: pattern.parts.iter().map(widen).collect() }, bucket, None)
+}
+
+pub(super) fn matches(pattern: &Pattern, text: &str, variables: Option<&Variables<'_>>) -> bool {
+    let mut segments = segments(pattern);
+    let Some(rest) = segments.next().and_then(|first| strip_start(first, text, variables)) else { return false };
+    let Some(last) = segments.next_back() else { return rest.is_empty() };
+    strip_end(last, rest, variables)
+        .and_then(|rest| segments.try_fold(rest, |rest, segment| skip_past(segment, rest, variables)))
+        .is_some()
+}
+
+/// The most comparisons that [`matches`] makes per character of the text. It is 0 for a pattern with at most one `*`.
+pub(super) fn search_cost(pattern: &Pattern) -> usize {
+    let part_cost = |part: &PatternPart| match part {
+        PatternPart::Text(text) => text.len(),
+        PatternPart::AnyText | PatternPart::AnyCharacter => 1,
+        PatternPart::UserName | PatternPart::UserId => VARIABLE_COST,
+    };
+    let mut inner = segments(pattern);
+    inner.next();
+    inner.next_back();
+    let costs = inner.map(|segment| match segment {
+        [PatternPart::Text(_)] => 1,
+        _ => segment.iter().map(part_cost).sum(),
+    });
+    costs.max().unwrap_or(0)
+}
+
+fn segments(pattern: &Pattern) -> impl DoubleEndedIterator<Item = &[PatternPart]> {
+    pattern.parts.split(|part| matches!(part, PatternPart::AnyText))
+}
+
+fn literal<'a>(part: &'a PatternPart, variables: Option<&'a Variables<'_>>) -> Option<&'a str> {
+    match part {
+        PatternPart::Text(text) => Some(text),
+        PatternPart::UserName => variables.map(|variables| variables.name),
+        PatternPart::UserId => variables.map(|variables| variables.id.as_str()),
+        PatternPart::AnyText | PatternPart::AnyCharacter => None,
+    }
+}
+
+fn strip_start<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&Variables<'_>>) -> Option<&'t str> {
+    segment.iter().try_fold(text, |rest, part| match part {
+        PatternPart::AnyCharacter => rest.strip_prefix(|_: char| true),
+        _ => rest.strip_prefix(literal(part, variables)?),
+    })
+}
+
+fn strip_end<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&Variables<'_>>) -> Option<&'t str> {
+    segment.iter().try_rfold(text, |rest, part| match part {
+        PatternPart::AnyCharacter => rest.strip_suffix(|_: char| true),
+        _ => rest.strip_suffix(literal(part, variables)?),
+    })
+}
+
+/// The text after the first occurrence of a segment.
+fn skip_past<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&Variables<'_>>) -> Option<&'t str> {
+    match segment {
+        [] => Some(text),
+        // The standard library searches in linear time.
+        [PatternPart::Text(needle)] => text.split_once(needle.as_str()).map(|(_, after)| after),
+        _ => text.char_indices().find_map(|(at, _)| strip_start(segment, &text[at..], variables)),
+    }
+}
