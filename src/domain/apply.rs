@@ -22,8 +22,8 @@ use super::stop::{Stop, reject, require, settle};
 use super::tables::{self, Ending};
 use super::terms::Operation;
 use super::{
-    ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection, RejectionKind, Schema, Scoped, Store,
-    audit, idempotency, restored, rules,
+    ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection, RejectionKind, Schema, Scope, Scoped,
+    Store, audit, idempotency, restored, rules,
 };
 
 /// The furthest end of a node's name from now: 60 days. Eyeballed. A node counts on while nothing is written, but a new
@@ -48,16 +48,17 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
     if now != before {
         tables::put_cluster_time(store, now)?;
     }
-    let Proposal { operation, key, session, command } = &stamped.proposal;
+    let Proposal { operation, key, session, permit, command } = &stamped.proposal;
     let scope = match key {
-        None => None,
+        None => permit.is_some().then_some(Scope::ANONYMOUS),
         Some(key) => match settle(rules::standing_key(store, *key, now))? {
             Ok((row, _)) => Some(rules::scope_of(*key, &row)),
             // Nothing is remembered of a key that opens nothing.
             Err(refused) => return Ok(Err(refused)),
         },
     };
-    let operation = operation.as_ref().map(|operation| (operation, idempotency::name(*key, &operation.id)));
+    let key = scope.map(|scope| scope.key);
+    let operation = operation.as_ref().map(|operation| (operation, idempotency::name(key, &operation.id)));
     if let Some((operation, name)) = &operation
         && let Some(answer) = known_answer(store, (operation, name), command, now)?
     {
@@ -77,6 +78,11 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
     let policy = policy.unwrap_or_default();
     let operation_ttl_ms = policy.operation_ttl_ms;
     let base: &dyn ReadStore = store;
+    let permitted = match (scope, permit) {
+        (Some(own), Some(permit)) => settle(rules::permitted_scope(base, own, permit, stamped.wall))?.map(Some),
+        _ => Ok(scope),
+    };
+    let scope = permitted.as_ref().map_or(scope, |permitted| *permitted);
     let scoped = scope.map(|scope| Scoped::new(base, scope));
     let seen = Seen::new(scoped.as_ref().map_or(base, |scoped| scoped));
     let mut overlay = Overlay::new(&seen);
@@ -92,7 +98,10 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
         replaced: false,
         unused: Vec::new(),
     };
-    let answer = settle(run(change, set_up, command, operation.as_ref().map(|(operation, _)| *operation)))?;
+    let answer = match permitted {
+        Ok(_) => settle(run(change, set_up, command, operation.as_ref().map(|(operation, _)| *operation)))?,
+        Err(refused) => Err(refused),
+    };
     if answer.is_ok() {
         for (table, key, value) in overlay.into_changes() {
             match value {

@@ -7,12 +7,12 @@
 //! does not know that schema stops before it stores an entry that it cannot read. A leader takes a follower's proposal
 //! into an entry as the bytes that came: nothing is decoded and encoded again, so nothing can be lost on the way.
 
-use super::command::Command;
+use super::command::{Command, Delete};
 use super::record::declare::record;
 use super::record::wire::{push_varint, take_varint};
 use super::record::{self, Field, Record, Schema, Wire, Writer, bad};
 use super::terms::Operation;
-use super::{AccessKey, ClusterTime, Fault, Sha256, WallTime};
+use super::{AccessKey, ClusterTime, Fault, Permit, Sha256, WallTime};
 
 /// The most rows that one entry changes, about: the whole cluster waits while it is applied.
 pub const MAX_ROWS: usize = 1000;
@@ -50,6 +50,9 @@ record! {
         /// SHA-256 of the user's login token. The command is refused if that session has ended. `None` for a program or a
         /// node.
         pub session: Option<Sha256> = 3,
+        /// What an S3 request asks of its bucket. The command is refused unless that is still allowed. A proposal with a permit
+        /// and without a key is anonymous.
+        pub permit: Option<Box<Permit>> = 4 since Schema::SECOND,
         pub command: Command = choice,
     }
 }
@@ -136,11 +139,13 @@ const fn works_off(command: &Command) -> bool {
     matches!(
         command,
         Command::AddPieces(_)
+            | Command::ApplyLifecycle(_)
             | Command::EmptyTrash(_)
             | Command::Expire(_)
             | Command::HandOver(_)
             | Command::Reap(_)
             | Command::Recount(_)
+            | Command::Delete(Delete { recursive: true, .. })
     )
 }
 

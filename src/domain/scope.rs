@@ -20,9 +20,37 @@ pub struct Scope {
     pub permission: Permission,
     /// The key is an upload link: it creates files in `bound_to` within the link's limits, and changes nothing else.
     pub upload_only: bool,
+    /// The key may change bucket settings, publish, delete versions and bypass governance.
+    pub manage: bool,
+    /// Who sent the request. It differs from `user` if the request is delegated, and is user 0 if it is anonymous.
+    pub author: UserId,
+    /// The bucket whose policy has been evaluated for this request, with the full context that S3 provides.
+    pub authorized_in: Option<FileId>,
 }
 
 impl Scope {
+    /// The scope of a request without credentials. User 0 has no account, so it reaches nothing unless a permit delegates it.
+    pub const ANONYMOUS: Self = Self {
+        key: AccessKey(0),
+        user: UserId(0),
+        bound_to: None,
+        permission: Permission::Write,
+        upload_only: false,
+        manage: false,
+        author: UserId(0),
+        authorized_in: None,
+    };
+
+    /// The user who sent the request; `None` if it is anonymous.
+    pub fn requester(&self) -> Option<UserId> {
+        (self.author != Self::ANONYMOUS.author).then_some(self.author)
+    }
+
+    /// Whether the request runs as a bucket's owner on behalf of somebody else.
+    pub fn is_delegated(&self) -> bool {
+        self.author != self.user
+    }
+
     /// Whether it reaches, for this user, what is in all of these directories.
     pub(crate) fn holds(&self, user: UserId, above: &[FileId]) -> bool {
         self.user == user && self.bound_to.is_none_or(|top| above.contains(&top))

@@ -1,37 +1,202 @@
-//! The door as one caller has opened it.
+//! The state of one S3 request that its handler works with: the caller, and what the caller has been authorised for.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use s3s::{S3Error, S3Response, S3Result};
+use http::{HeaderMap, Uri};
+use s3s::{S3Error, S3Response, S3Result, s3_error};
 
 use super::context::RequestContext;
 use super::error::{About, of};
+use super::signed::Signing;
+use super::{policy_context, version_ids};
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::metrics::requests::ANSWERED_WITHIN;
 use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::iam::{Action, Context};
+use ringmaster_domain::query::ResolvedBucket;
+use ringmaster_domain::rows::VersionId;
+use ringmaster_domain::terms::{FileRef, PathRef};
+use ringmaster_domain::{FilePath, Permit, UserId, WallTime};
 
-/// The door as one caller has opened it, for one request.
+/// One request's access to one bucket or object. Clones share what the gate finds out.
 #[derive(Clone)]
 pub(super) struct S3Session {
     pub(super) caller: Caller,
     pub(super) settings: Arc<ringmaster_config::S3>,
     pub(super) course: RequestContext,
+    /// Unset for `ListBuckets` and `CreateBucket`.
+    entered: Arc<OnceLock<Entered>>,
+    permit: Arc<OnceLock<Arc<Permit>>>,
+}
+
+/// The bucket that a request addresses, and who asks.
+struct Entered {
+    bucket: ResolvedBucket,
+    requester: Option<UserId>,
+    facts: Arc<Facts>,
+}
+
+/// The parts of a request on which its authorisation depends.
+pub(super) struct Facts {
+    pub(super) headers: Arc<HeaderMap>,
+    pub(super) uri: Uri,
+    pub(super) signing: Signing,
+    pub(super) is_secure: bool,
+}
+
+impl Facts {
+    pub(super) fn bypasses_governance(&self) -> bool {
+        let mut values = self.headers.get_all("x-amz-bypass-governance-retention").iter();
+        values.any(|value| !value.as_bytes().eq_ignore_ascii_case(b"false"))
+    }
+
+    /// Refuses a request whose `header` names another owner.
+    pub(super) fn check_owner(&self, header: &str, owner: UserId) -> S3Result<()> {
+        if self.headers.get_all(header).iter().all(|expected| *expected == owner.to_string().as_str()) {
+            return Ok(());
+        }
+        Err(s3_error!(AccessDenied, "the bucket's owner is not the one that {header} names"))
+    }
 }
 
 impl S3Session {
-    /// Has the log know of what is refused.
+    pub(super) fn new(caller: Caller, settings: Arc<ringmaster_config::S3>, course: RequestContext) -> Self {
+        Self { caller, settings, course, entered: Arc::default(), permit: Arc::default() }
+    }
+
+    /// Resolves the bucket of the request. This authorises nothing.
+    pub(super) async fn enter(&self, name: &str, facts: Arc<Facts>, is_current: bool) -> S3Result<&ResolvedBucket> {
+        let found = self.caller.find_bucket(name, is_current).await;
+        let (bucket, requester) = found.map_err(|error| of(error, About::Bucket))?;
+        Ok(&self.entered.get_or_init(|| Entered { bucket, requester, facts }).bucket)
+    }
+
+    fn entered(&self) -> S3Result<&Entered> {
+        self.entered.get().ok_or_else(|| s3_error!(AccessDenied, "the request addresses no bucket"))
+    }
+
+    /// Authorises the actions, after which the caller acts under their permit. `complete` adds the condition keys that are not
+    /// in the request's head.
+    pub(super) async fn authorize(
+        &self,
+        key: Option<&str>,
+        version: Option<VersionId>,
+        actions: Vec<Action>,
+        complete: impl FnOnce(&mut Context, WallTime) + Send,
+    ) -> S3Result<()> {
+        let Entered { bucket, requester, facts } = self.entered()?;
+        let is_owner = *requester == Some(bucket.owner_id);
+        let context = (!is_owner || bucket.settings.has_policy).then(|| {
+            let now = WallTime(self.caller.node().clock.agreed_ms());
+            let address = self.caller.address();
+            let mut context = policy_context::context(&facts.headers, &facts.uri, address, facts.is_secure, now);
+            facts.signing.version().into_iter().for_each(|version| context.add("s3:signatureversion", version));
+            facts.signing.auth_type().into_iter().for_each(|place| context.add("s3:authType", place));
+            complete(&mut context, now);
+            context
+        });
+        let (key, owner) = (key.map(str::to_owned), bucket.owner_id);
+        let mut permit = Permit { bucket: bucket.file_id, owner, key, version, actions, context, is_delegated: false };
+        if !is_owner || bucket.settings.has_policy {
+            let about = if permit.key.is_some() { About::Object } else { About::Bucket };
+            permit = self.caller.authorize(permit).await.map_err(|error| of(error, about))?;
+        }
+        let permit = self.permit.get_or_init(|| Arc::new(permit));
+        self.caller.adopt(permit.clone()).map_err(|error| of(error, About::Object))
+    }
+
+    /// The session in which a copy reads its source.
+    pub(super) async fn source(&self, bucket: &str, key: &str, version: Option<VersionId>) -> S3Result<Self> {
+        let facts = &self.entered()?.facts;
+        let source = Self::new(self.caller.without_permit(), self.settings.clone(), self.course.clone());
+        let owner = source.enter(bucket, facts.clone(), false).await?.owner_id;
+        facts.check_owner("x-amz-source-expected-bucket-owner", owner)?;
+        let action = if version.is_some() { Action::GetObjectVersion } else { Action::GetObject };
+        source.authorize(Some(key), version, vec![action], |context, _| add_version(context, version)).await?;
+        Ok(source)
+    }
+
+    /// Whether one command can read the source and write the destination. A command runs as one user under the permit of its
+    /// destination, so the requester's own rights must cover both ends.
+    pub(super) fn can_link(&self, source: &Self) -> bool {
+        let is_plain =
+            |from: &Entered| from.requester == Some(from.bucket.owner_id) || !from.bucket.settings.has_policy;
+        !self.is_delegated() && !source.is_delegated() && source.entered.get().is_some_and(is_plain)
+    }
+
+    /// The session in which `DeleteObjects` deletes one of its keys.
+    pub(super) async fn for_deletion(&self, key: &str, version: Option<VersionId>) -> S3Result<Self> {
+        let actions = deletion_actions(&self.entered()?.facts, version.is_some());
+        let one = Self { caller: self.caller.without_permit(), permit: Arc::default(), ..self.clone() };
+        one.authorize(Some(key), version, actions, |context, _| add_version(context, version)).await?;
+        Ok(one)
+    }
+
+    /// Whether the requester is also allowed another action on the object of the request.
+    pub(super) async fn may(&self, action: Action) -> bool {
+        let Some(permit) = self.permit.get() else { return false };
+        // Only the owner of a bucket without a policy has no context.
+        permit.context.is_none()
+            || self.caller.authorize(Permit { actions: vec![action], ..Permit::clone(permit) }).await.is_ok()
+    }
+
+    /// The bucket as this node knew it when the request arrived.
+    pub(super) fn bucket(&self) -> S3Result<&ResolvedBucket> {
+        Ok(&self.entered()?.bucket)
+    }
+
+    /// The user who signed a request to a bucket. The caller of a delegated request is the bucket's owner instead.
+    pub(super) fn requester(&self) -> Option<UserId> {
+        self.entered.get()?.requester
+    }
+
+    /// The requester, if only a policy or an ACL admits the request.
+    pub(super) fn guest(&self) -> Option<UserId> {
+        self.requester().filter(|_| self.is_delegated())
+    }
+
+    fn is_delegated(&self) -> bool {
+        self.permit.get().is_some_and(|permit| permit.is_delegated)
+    }
+
+    /// A path, which starts with the bucket's name, in the tree of the bucket's owner.
+    pub(super) fn at(&self, path: &FilePath) -> PathRef {
+        let foreign = self.entered.get().filter(|entered| entered.requester != Some(entered.bucket.owner_id));
+        PathRef { owner: foreign.map(|entered| entered.bucket.owner.clone()), path: path.clone() }
+    }
+
+    pub(super) fn file_at(&self, path: &FilePath) -> FileRef {
+        FileRef::Path(self.at(path))
+    }
+
+    /// Notes a refusal for the log.
     fn tell<T>(&self, answer: S3Result<T>) -> S3Result<S3Response<T>> {
         answer.map(S3Response::new).map_err(|error| self.course.note(error))
     }
 
-    /// For what moves bytes, and takes as long as they do.
+    /// Runs a handler that transfers content, and takes as long as the transfer does.
     pub(super) async fn long<T>(&self, answer: impl Future<Output = S3Result<T>> + Send) -> S3Result<S3Response<T>> {
         self.tell(answer.await)
     }
 
-    /// For all else. The waits of one request, each bounded by itself, must not add up to more than a client waits.
+    /// Runs any other handler. The waits of one request, each bounded by itself, must not add up to more than a client waits.
     pub(super) async fn soon<T>(&self, answer: impl Future<Output = S3Result<T>> + Send) -> S3Result<S3Response<T>> {
         let late = |_| -> S3Error { of(ApiError::unknown().because("the request took too long"), About::Object) };
         self.tell(tokio::time::timeout(ANSWERED_WITHIN, answer).await.map_err(late).and_then(|answer| answer))
+    }
+}
+
+/// The actions of deleting an object or one of its versions. Only a version can be under governance.
+pub(super) fn deletion_actions(facts: &Facts, has_version: bool) -> Vec<Action> {
+    match has_version {
+        false => vec![Action::DeleteObject],
+        true if facts.bypasses_governance() => vec![Action::DeleteObjectVersion, Action::BypassGovernanceRetention],
+        true => vec![Action::DeleteObjectVersion],
+    }
+}
+
+fn add_version(context: &mut Context, version: Option<VersionId>) {
+    if let Some(version) = version {
+        context.add("s3:VersionId", &version_ids::text(version));
     }
 }

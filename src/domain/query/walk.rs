@@ -57,6 +57,7 @@ impl Level {
 /// in order when they are compared component by component.
 pub(super) struct Walk<'a> {
     store: &'a dyn ReadStore,
+    user: UserId,
     receiver: Receiver,
     /// The path of the directory that the walk started in.
     base: Vec<String>,
@@ -82,7 +83,11 @@ impl<'a> Walk<'a> {
         // A place outside of what the prefix admits comes from another search.
         let after = if after.first().is_some_and(|name| name.starts_with(prefix)) { after } else { &[] };
         let receiver = Receiver::new(user);
-        let mut walk = Self { store, receiver, base, levels: Vec::new(), place: Vec::new(), with_directories: false };
+        let mut walk =
+            Self { store, user, receiver, base, levels: Vec::new(), place: Vec::new(), with_directories: false };
+        if walk.is_hidden(directory)? {
+            return Ok(walk);
+        }
         let mut level = Level::new(directory.file_id, access, after.first());
         let start = keys::name(directory.file_id, prefix);
         level.to = keys::end_of(&start);
@@ -93,7 +98,7 @@ impl<'a> Walk<'a> {
             let Some(above) = walk.levels.last() else { break };
             let Some(id) = tables::child(store, above.directory, name)? else { break };
             let Some(entry) = tables::entry(store, id)? else { break };
-            if !entry.is_directory() {
+            if !entry.is_directory() || walk.is_hidden(&entry)? {
                 break;
             }
             let access = walk.access(above.access, &entry)?;
@@ -125,6 +130,9 @@ impl<'a> Walk<'a> {
             self.place.push(name);
             let Some(entry) = tables::entry(self.store, id)? else { return Ok(Step::Other) };
             let access = self.access(access, &entry)?;
+            if entry.is_directory() && self.is_hidden(&entry)? {
+                return Ok(Step::Other);
+            }
             if entry.is_directory() && !self.with_directories {
                 self.levels.push(Level::new(id, access, None));
                 return Ok(Step::Other);
@@ -137,6 +145,14 @@ impl<'a> Walk<'a> {
             }
             return Ok(Step::Entry(Box::new(entry), path, access));
         }
+    }
+
+    /// Whether a bucket policy forbids listing the directory at the current place.
+    fn is_hidden(&self, directory: &Entry) -> Result<bool, Fault> {
+        if directory.owner == self.user {
+            return Ok(false);
+        }
+        rules::hides_names(self.store, self.user, directory.owner, &[&self.base[..], &self.place].concat())
     }
 
     fn access(&self, above: Access, entry: &Entry) -> Result<Access, Fault> {

@@ -1,6 +1,9 @@
 //! How a user gets to an entry, and with what rights.
 
+use super::denial::{Denials, refuse_if};
 use super::receiver::Receiver;
+use crate::attributes::NamedText;
+use crate::iam::Action;
 use crate::path::MAX_COMPONENTS;
 use crate::response::Access;
 use crate::rows::{BIN, DOOMED, Entry, NO_PARENT, User};
@@ -41,6 +44,26 @@ impl Reached {
     /// Whether the user may change the directory that the entry is in.
     pub(crate) fn may_take_out(&self) -> bool {
         self.inherited.is_some_and(|access| access >= Access::Write)
+    }
+
+    /// The top-level entry that it is, or is in. `None` for a root.
+    pub(super) fn top_level(&self) -> Option<FileId> {
+        match self.above[..] {
+            [] => None,
+            [_] => Some(self.entry.file_id),
+            [.., top, _] => Some(top),
+        }
+    }
+
+    fn denials(&self, store: &dyn ReadStore, user: UserId) -> Result<Option<Denials>, Fault> {
+        let Some(top) = self.top_level().filter(|_| !self.is_own) else { return Ok(None) };
+        Denials::of(store, user, self.entry.owner, top)
+    }
+
+    fn is_denied(&self, denials: &Denials, action: Action) -> bool {
+        let attributes = self.entry.file().and_then(|file| file.current.attributes.as_deref());
+        let tags: &[NamedText] = attributes.map_or(&[], |attributes| &attributes.tags);
+        denials.denies(action, self.path.components(), self.entry.is_directory(), tags)
     }
 }
 
@@ -168,9 +191,8 @@ fn walk_down(store: &dyn ReadStore, user: UserId, owner: &User, at: &PathRef) ->
         id = tables::child(store, id, name)?.ok_or_else(not_found)?;
     }
     let entry = tables::known_entry(store, id)?;
-    let mut reached = judge(store, user, entry, at.path.clone(), above)?;
-    reached.above.reverse();
-    Ok(reached)
+    above.reverse();
+    judge(store, user, entry, at.path.clone(), above)
 }
 
 /// A file reached by its id is still reached through its ancestors: what they give counts, and in the
@@ -182,7 +204,7 @@ pub(crate) fn reach_id(store: &dyn ReadStore, user: UserId, id: FileId) -> Resul
 
 /// The same for an account that nobody need act as.
 pub(crate) fn trace(store: &dyn ReadStore, user: UserId, id: FileId) -> Result<Reached, Stop> {
-    let entry = tables::entry(store, id)?.ok_or_else(not_found)?;
+    let entry = tables::entry(store, id)?.filter(|entry| !entry.deleted).ok_or_else(not_found)?;
     let mut above = Vec::new();
     let mut names = Vec::new();
     let (mut parent, mut name) = (entry.parent, entry.name.clone());
@@ -203,6 +225,7 @@ pub(crate) fn trace(store: &dyn ReadStore, user: UserId, id: FileId) -> Result<R
     judge(store, user, entry, path, above)
 }
 
+/// Decides what the user may do with an entry. `above` lists its directories, the nearest first.
 pub(super) fn judge(
     store: &dyn ReadStore,
     user: UserId,
@@ -217,10 +240,30 @@ pub(super) fn judge(
     let own = if all { None } else { given(store, &receiver, entry.owner, &[entry.file_id])? };
     let access = inherited.max(own).ok_or_else(not_found)?;
     let reached = Reached { entry, path, access, inherited, above, is_own: access == Access::Owner };
-    match store.scope() {
-        Some(scope) => within(reached, scope, user).ok_or_else(not_found),
-        None => Ok(reached),
+    let mut reached = match store.scope() {
+        Some(scope) => within(reached, scope, user).ok_or_else(not_found)?,
+        None => reached,
+    };
+    let Some(denials) = reached.denials(store, user)? else { return Ok(reached) };
+    refuse_if(!reached.entry.is_directory() && reached.is_denied(&denials, Action::GetObject), Action::GetObject)?;
+    if reached.is_denied(&denials, Action::PutObject) {
+        reached.access = Access::Read;
     }
+    let removal = if reached.above.len() == 1 { Action::DeleteBucket } else { Action::DeleteObject };
+    if reached.is_denied(&denials, removal) {
+        reached.inherited = reached.inherited.map(|_| Access::Read);
+    }
+    Ok(reached)
+}
+
+/// Refuses an action that the bucket's policy denies. Reaching an entry covers only getting, putting and deleting it.
+pub(crate) fn check_not_denied(
+    store: &dyn ReadStore,
+    user: UserId,
+    reached: &Reached,
+    action: Action,
+) -> Result<(), Stop> {
+    refuse_if(reached.denials(store, user)?.is_some_and(|denials| reached.is_denied(&denials, action)), action)
 }
 
 /// What an access key leaves of it. What it is bound to stays where it is.
@@ -244,7 +287,12 @@ pub(crate) fn reach_or_pass(
 ) -> Result<(Reached, Option<FileId>), Stop> {
     let outside = match (reach(store, user, file), store.scope().and_then(|scope| scope.bound_to)) {
         (Err(Stop::Rejected(refused)), Some(bound)) if refused.kind == RejectionKind::NotFound => bound,
-        (reached, _) => return Ok((reached?, None)),
+        (reached, _) => {
+            let reached = reached?;
+            let denials = if reached.entry.is_directory() { reached.denials(store, user)? } else { None };
+            let is_hidden = denials.is_some_and(|denials| denials.denies_listing(reached.path.components()));
+            return refuse_if(is_hidden, Action::ListBucket).map(|()| (reached, None));
+        }
     };
     let in_person = Scoped::whole(store);
     let passed = reach(&in_person, user, file)?;

@@ -1,9 +1,9 @@
 //! What programs may do, by the keys that their users gave them.
 
 use super::reach::{NOT_BY_KEY, caller};
-use crate::rows::{ProgramKey, User};
+use crate::rows::{DOOMED, ProgramKey, User};
 use crate::stop::{Stop, reject, require};
-use crate::{AccessKey, ClusterTime, Command, Permission, ReadStore, RejectionKind, Scope, Sha256, tables};
+use crate::{AccessKey, ClusterTime, Command, Permission, ReadStore, RejectionKind, Scope, Sha256, UserId, tables};
 
 /// An access key that holds, and whose it is.
 pub(crate) fn standing_key(
@@ -13,7 +13,13 @@ pub(crate) fn standing_key(
 ) -> Result<(ProgramKey, User), Stop> {
     let row = tables::program_key(store, key)?.filter(|row| row.expires_at.is_none_or(|end| end > now));
     let gone = || reject(RejectionKind::Unauthenticated, "the access key was revoked or has expired: create a new one");
-    let row = row.ok_or_else(gone)?;
+    let mut row = row.ok_or_else(gone)?;
+    // A delete marker ends the keys that are bound to an entry, although a later write revives the entry under the same id.
+    if let Some(bound) = row.bound_to
+        && tables::entry(store, bound)?.is_some_and(|entry| entry.deletions != row.bound_deletions)
+    {
+        row.bound_to = Some(DOOMED);
+    }
     let user = caller(store, row.user)?;
     Ok((row, user))
 }
@@ -28,7 +34,13 @@ pub(crate) fn standing_session(store: &dyn ReadStore, token_hash: &Sha256, now: 
 /// Within what bounds a program acts by a key.
 pub(crate) fn scope_of(key: AccessKey, row: &ProgramKey) -> Scope {
     let upload_only = row.terms.as_ref().is_some_and(|terms| terms.uploads.is_some());
-    Scope { key, user: row.user, bound_to: row.bound_to, permission: row.permission, upload_only }
+    let ProgramKey { user, bound_to, permission, manage, .. } = *row;
+    Scope { key, user, bound_to, permission, upload_only, manage, author: user, authorized_in: None }
+}
+
+/// Who really makes a change that `user` is named for. User 0 stands for an anonymous client.
+pub(crate) fn author(store: &dyn ReadStore, user: UserId) -> UserId {
+    store.scope().filter(|scope| scope.user == user).map_or(user, |scope| scope.author)
 }
 
 /// Refuses what no program may do, or not by this key.

@@ -1,7 +1,9 @@
 //! The place for something new.
 
+use super::denial::{Denials, refuse_if};
 use super::hold::{InTheWay, Tokens, check_held, has_strict_locks};
 use super::reach::{Reached, access_through, judge, not_found, tree_of};
+use crate::iam::Action;
 use crate::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
 use crate::response::Access;
 use crate::rows::{Entry, EntryKind, Span, User};
@@ -161,5 +163,29 @@ fn look_in(store: &dyn ReadStore, user: UserId, owner: &User, at: &PathRef) -> R
         RejectionKind::Forbidden,
         "you have read-only access to this directory: ask its owner for write permission",
     )?;
+    if let Some(&top) = above.get(1)
+        && let Some(denials) = Denials::of(store, user, owner.user_id, top)?
+    {
+        refuse_if(denials.denies(Action::PutObject, at.path.components(), false, &[]), Action::PutObject)?;
+    }
     Ok(Found::Nothing(Spot { owner: owner.user_id, path: at.path.clone(), nearest, above, access }))
+}
+
+/// Refuses to move a directory into, out of or within another user's bucket that has a policy: one row would change the keys
+/// of any number of objects. A file needs no check here, because its source and destination are authorised as get, delete and put.
+pub(crate) fn check_move(store: &dyn ReadStore, user: UserId, source: &Reached, to: &PathRef) -> Result<(), Stop> {
+    if source.is_own || !source.entry.is_directory() {
+        return Ok(());
+    }
+    let root = tree_of(store, user, to)?.root;
+    let destination = to.path.components().first().map(|name| tables::child(store, root, name)).transpose()?.flatten();
+    for top in source.top_level().into_iter().chain(destination) {
+        let detail = "only the owner can move a directory in a bucket that has a policy: move its files one by one";
+        require(
+            !tables::bucket(store, top)?.is_some_and(|bucket| bucket.has_policy),
+            RejectionKind::Forbidden,
+            detail,
+        )?;
+    }
+    Ok(())
 }

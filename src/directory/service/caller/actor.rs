@@ -1,22 +1,26 @@
 //! On whose behalf changes are made.
 
+use std::sync::Arc;
+
 use crate::hooks::Bug;
 use ringmaster_domain::terms::Operation;
-use ringmaster_domain::{AccessKey, Command, Proposal, Sha256, UserId};
+use ringmaster_domain::{AccessKey, Command, Permit, Proposal, Sha256, UserId};
 
 /// A user, in person or by a program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Actor {
     pub(crate) user: UserId,
     /// By which a program acts: the cluster judges each change within its bounds.
     pub(super) key: Option<AccessKey>,
     /// The user's session, which the cluster judges again in the commit of each change. `None` for a program.
     pub(super) session: Option<Sha256>,
+    /// What an S3 request asks of its bucket, which each commit authorises again.
+    pub(super) permit: Option<Arc<Permit>>,
 }
 
 impl Actor {
     /// The cluster itself.
-    pub(crate) const NODE: Self = Self { user: UserId(0), key: None, session: None };
+    pub(crate) const NODE: Self = Self { user: UserId(0), key: None, session: None, permit: None };
 
     /// The actor of a commit that comes long after its credentials were checked. Only an injected bug makes it differ.
     pub(crate) fn for_commit(self) -> Self {
@@ -24,7 +28,8 @@ impl Actor {
     }
 
     /// A change that takes effect once: by its operation, or by itself where it has none.
-    pub(crate) fn proposal(self, operation: Option<Operation>, command: impl Into<Command>) -> Proposal {
-        Proposal { operation, key: self.key, session: self.session, command: command.into() }
+    pub(crate) fn proposal(&self, operation: Option<Operation>, command: impl Into<Command>) -> Proposal {
+        let permit = self.permit.as_deref().cloned().map(Box::new);
+        Proposal { operation, key: self.key, session: self.session, permit, command: command.into() }
     }
 }

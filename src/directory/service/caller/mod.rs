@@ -6,6 +6,7 @@
 mod actor;
 mod admin;
 mod operation;
+mod permits;
 mod proof;
 mod signing;
 
@@ -23,6 +24,7 @@ use super::logins::InUse;
 use super::shedding::{Claim, InFlightRequest};
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
+use permits::Permitted;
 pub(super) use proof::Known;
 use proof::{By, Now};
 use ringmaster_consensus::{QueryKind, Seen};
@@ -52,6 +54,8 @@ pub struct Caller {
     is_s3: bool,
     /// Who it is, once the proof was checked: a request of several steps is checked in its first.
     known: Arc<OnceLock<Actor>>,
+    /// Set once an S3 request has been authorised.
+    permitted: Arc<OnceLock<Permitted>>,
 }
 
 /// What the listener knows of the connection that a request came by.
@@ -74,7 +78,13 @@ impl Connection {
 
 impl Caller {
     pub fn new(node: App, proof: Proof, by: Connection) -> Self {
-        Self { node, proof, by, change_name: None, shown: Vec::new(), is_s3: false, known: Arc::default() }
+        let (known, permitted) = Default::default();
+        Self { node, proof, by, change_name: None, shown: Vec::new(), is_s3: false, known, permitted }
+    }
+
+    /// The actor, once it is known. A permit can change it, so one that was found before the permit does not count.
+    fn known(&self) -> &OnceLock<Actor> {
+        self.permitted.get().map_or(&self.known, |permitted| &permitted.actor)
     }
 
     /// Shows the tokens of locks: what they are of is not in the way of the caller's changes. Once one of these locks has
@@ -126,7 +136,7 @@ impl Caller {
     ) -> ApiResult<T> {
         let read = self.read(move |store, who| match &who.by {
             By::Login(session) => ask(store, session).map(Some),
-            By::Program(_) => Ok(None),
+            By::Program(_) | By::Anonymous => Ok(None),
         });
         read.await?.ok_or_else(|| ApiError::new(Code::Forbidden, NOT_BY_KEY))
     }
@@ -148,7 +158,7 @@ impl Caller {
     ) -> ApiResult<T> {
         let now = self.now();
         let (answer, who) = self.node.handle().read_as(kind, self.proving(now, ask)).await??;
-        let _ = self.known.set(who.actor());
+        let _ = self.known().set(who.actor());
         self.touch(&who, now);
         Ok(answer)
     }
@@ -191,7 +201,7 @@ impl Caller {
         let read = self.node.handle().read_since(seen, self.proving(self.now(), ask)).await?;
         let Some(read) = read else { return Ok(None) };
         let (answer, who) = read?;
-        let _ = self.known.set(who.actor());
+        let _ = self.known().set(who.actor());
         Ok(Some(answer))
     }
 
@@ -202,22 +212,23 @@ impl Caller {
         ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
     ) -> impl FnOnce(&dyn ReadStore) -> Result<ApiResult<(T, Known)>, Fault> + Clone + Send + 'static {
         let (node, proof, by) = (self.node.clone(), self.proof.clone(), self.by.clone());
+        let permit = self.permitted.get().map(|permitted| permitted.permit.clone());
         move |store| {
             if let Err(closed) = node.secrets.is_open() {
                 return Ok(Err(closed));
             }
-            match proof.check(store, &node.data_key(), now)? {
-                Some(who) => match has_place(&by, who.user) {
-                    Ok(()) => {
-                        let scoped = who.scope().map(|scope| Scoped::new(store, scope));
-                        let answer = ask(scoped.as_ref().map_or(store, |scoped| scoped), &who)?;
-                        Ok(Ok((answer, who)))
-                    }
-                    Err(crowded) => Ok(Err(crowded)),
-                },
-                None if query::is_restoring(store)? => Ok(Err(restoring())),
-                None => Ok(Err(not_proven(proof.key().is_some()))),
-            }
+            let who = match proof.check(store, &node.data_key(), now)? {
+                Some(who) => who.under(store, permit, now)?.map_err(ApiError::from),
+                None if query::is_restoring(store)? => Err(restoring()),
+                None => Err(not_proven(proof.key().is_some())),
+            };
+            let who = match who.and_then(|who| place(&by, &who).map(|()| who)) {
+                Ok(who) => who,
+                Err(refused) => return Ok(Err(refused)),
+            };
+            let scoped = who.scope().map(|scope| Scoped::new(store, scope));
+            let answer = ask(scoped.as_ref().map_or(store, |scoped| scoped), &who)?;
+            Ok(Ok((answer, who)))
         }
     }
 
@@ -232,6 +243,7 @@ impl Caller {
                 let seen = key.wall_seen_at.map_or(0, |seen| seen.0.saturating_add(KEY_TOUCHED_EVERY_MS));
                 (InUse::Key(key.scope.key), seen < now.wall_ms)
             }
+            By::Anonymous => return,
         };
         if !is_due || !self.node.touches.begins(in_use) {
             return;
@@ -257,8 +269,8 @@ impl Caller {
     /// # Errors
     /// When the proof does not hold.
     pub(crate) async fn actor(&self) -> ApiResult<Actor> {
-        match self.known.get() {
-            Some(actor) => Ok(*actor),
+        match self.known().get() {
+            Some(actor) => Ok(actor.clone()),
             None => self.read(|_, who| Ok(who.actor())).await,
         }
     }
@@ -282,7 +294,7 @@ impl Caller {
     /// When the proof does not hold.
     pub(crate) async fn access_key(&self) -> ApiResult<Option<StandingKey>> {
         let key = |who: &Known| match &who.by {
-            By::Login(_) => None,
+            By::Login(_) | By::Anonymous => None,
             By::Program(key) => Some(key.clone()),
         };
         self.read(move |_, who| Ok(key(who))).await
@@ -296,9 +308,9 @@ impl Caller {
         self.node.secrets.is_open()?;
         let (node, proof, now) = (self.node.clone(), self.proof.clone(), self.now());
         let known = self.node.handle().read_local(move |store| proof.check(store, &node.data_key(), now)).await?;
-        let user = known.ok_or_else(|| not_proven(self.is_program()))?.user;
-        has_place(&self.by, user)?;
-        Ok(user)
+        let who = known.ok_or_else(|| not_proven(self.is_program()))?;
+        place(&self.by, &who)?;
+        Ok(who.user)
     }
 
     /// Checks who it is before more of a body is read than a stranger may send. What this node has applied mostly knows; a
@@ -316,6 +328,10 @@ impl Caller {
     fn now(&self) -> Now {
         Now { cluster: self.node.handle().cluster_time(), wall_ms: self.node.clock.agreed_ms() }
     }
+}
+
+fn place(by: &Connection, who: &Known) -> ApiResult<()> {
+    if who.is_stranger() { Ok(()) } else { has_place(by, who.sender()) }
 }
 
 /// The connection is this user's from now on, and so is the request, if there are places for them.

@@ -71,8 +71,8 @@ impl Caller {
 
     /// Makes the change that `make` gives for the caller, once.
     pub(crate) async fn change(&self, make: impl FnOnce(UserId) -> Command) -> ApiResult<Outcome> {
-        let actor = match self.known.get() {
-            Some(actor) => *actor,
+        let actor = match self.known().get() {
+            Some(actor) => actor.clone(),
             None => self.look(|_, _| Ok(Ok(()))).await?.0,
         };
         let command = make(actor.user);

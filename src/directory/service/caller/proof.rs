@@ -5,8 +5,8 @@ use std::sync::Arc;
 use subtle::ConstantTimeEq as _;
 
 use super::Actor;
-use ringmaster_domain::query::{self, Session, StandingKey};
-use ringmaster_domain::{AccessKey, ClusterTime, Fault, ReadStore, Scope, Sha256, UserId, WallTime};
+use ringmaster_domain::query::{self, Asked, Session, StandingKey};
+use ringmaster_domain::{AccessKey, ClusterTime, Fault, Permit, ReadStore, Scope, Sha256, UserId, WallTime};
 use ringmaster_platform::hashing::sha256;
 use ringmaster_protocol::sealed::unseal;
 use ringmaster_protocol::secret::ClusterSecret;
@@ -23,6 +23,8 @@ pub enum Proof {
     Key(AccessKey, SecretKey),
     /// Somebody follows a link, which has both halves of a key in it.
     Link(AccessKey, SecretKey),
+    /// An unsigned S3 request.
+    Anonymous,
 }
 
 /// The secret of an access key. It is in no log.
@@ -38,25 +40,52 @@ impl std::fmt::Debug for SecretKey {
 /// Who it is, once the proof was checked.
 #[derive(Clone, Debug)]
 pub(crate) struct Known {
+    /// As whom the request runs: the bucket's owner if it is delegated.
     pub(crate) user: UserId,
     /// Never where a program asks.
     pub(crate) admin: bool,
     pub(super) by: By,
+    /// The permit of an S3 request, and the scope that results from it.
+    permitted: Option<(Arc<Permit>, Scope)>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) enum By {
     Login(Session),
     Program(StandingKey),
+    Anonymous,
 }
 
 impl Known {
-    /// The user, with the session or the key that every proposal for the user names.
-    pub(crate) const fn actor(&self) -> Actor {
-        match &self.by {
-            By::Login(session) => Actor { user: self.user, key: None, session: Some(session.token_hash) },
-            By::Program(key) => Actor { user: self.user, key: Some(key.scope.key), session: None },
-        }
+    const fn new(user: UserId, admin: bool, by: By) -> Self {
+        Self { user, admin, by, permitted: None }
+    }
+
+    /// The user, with the credentials and the permit that every proposal for the user carries.
+    pub(crate) fn actor(&self) -> Actor {
+        let (key, session) = match &self.by {
+            By::Login(session) => (None, Some(session.token_hash)),
+            By::Program(key) => (Some(key.scope.key), None),
+            By::Anonymous => (None, None),
+        };
+        Actor { user: self.user, key, session, permit: self.permitted.as_ref().map(|(permit, _)| permit.clone()) }
+    }
+
+    /// The user against whose limits the request counts. All anonymous clients are user 0.
+    pub(crate) fn sender(&self) -> UserId {
+        self.scope().map_or(self.user, |scope| scope.author)
+    }
+
+    /// An anonymous client keeps the limits of an unauthenticated connection until it has been authorised.
+    pub(super) const fn is_stranger(&self) -> bool {
+        matches!(self.by, By::Anonymous) && self.permitted.is_none()
+    }
+
+    /// Checks the request's permit, if it has one, and enters the scope that results.
+    pub(super) fn under(self, store: &dyn ReadStore, permit: Option<Arc<Permit>>, now: Now) -> Asked<Self> {
+        let (Some(permit), Some(own)) = (permit, self.scope()) else { return Ok(Ok(self)) };
+        let scope = query::permitted_scope(store, own, &permit, WallTime(now.wall_ms))?;
+        Ok(scope.map(|scope| Self { user: scope.user, permitted: Some((permit, scope)), ..self }))
     }
 
     /// Whether it is a key that opens nothing but its link.
@@ -66,9 +95,11 @@ impl Known {
 
     /// Within what bounds its requests are.
     pub(super) const fn scope(&self) -> Option<Scope> {
-        match &self.by {
-            By::Login(_) => None,
-            By::Program(key) => Some(key.scope),
+        match (&self.permitted, &self.by) {
+            (Some((_, scope)), _) => Some(*scope),
+            (None, By::Login(_)) => None,
+            (None, By::Program(key)) => Some(key.scope),
+            (None, By::Anonymous) => Some(Scope::ANONYMOUS),
         }
     }
 }
@@ -99,7 +130,7 @@ impl Proof {
     pub(super) const fn key(&self) -> Option<AccessKey> {
         match self {
             Self::Key(key, _) | Self::Link(key, _) => Some(*key),
-            Self::Token(_) | Self::Ticket { .. } => None,
+            Self::Token(_) | Self::Ticket { .. } | Self::Anonymous => None,
         }
     }
 
@@ -111,6 +142,7 @@ impl Proof {
         now: Now,
     ) -> Result<Option<Known>, Fault> {
         let hash = match self {
+            Self::Anonymous => return Ok(Some(Known::new(Scope::ANONYMOUS.user, false, By::Anonymous))),
             Self::Token(hash) => Some(*hash),
             Self::Ticket { user, session } => query::session_called(store, *user, session, now.cluster)?,
             Self::Link(key, shown) => return program(store, secret, now, *key, shown),
@@ -123,7 +155,7 @@ impl Proof {
         let Some(hash) = hash else { return Ok(None) };
         let session = query::session(store, &hash, now.cluster)?;
         let holds = session.filter(|session| now.is_before(session.wall_expires_at));
-        Ok(holds.map(|session| Known { user: session.user, admin: session.admin, by: By::Login(session) }))
+        Ok(holds.map(|session| Known::new(session.user, session.admin, By::Login(session))))
     }
 }
 
@@ -140,5 +172,5 @@ fn program(
             && unseal(secret, key, &standing.sealed)
                 .is_some_and(|right| bool::from(right.as_bytes().ct_eq(shown.0.as_bytes())))
     });
-    Ok(holds.map(|standing| Known { user: standing.scope.user, admin: false, by: By::Program(standing) }))
+    Ok(holds.map(|standing| Known::new(standing.scope.user, false, By::Program(standing))))
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{Caller, Connection, Proof, SecretKey, not_proven};
 use crate::error::ApiResult;
 use crate::node::App;
-use ringmaster_domain::query;
-use ringmaster_domain::{AccessKey, ReadStore};
+use ringmaster_domain::rows::ProgramKey;
+use ringmaster_domain::{ReadStore, query};
 use ringmaster_protocol::sealed::unseal;
 
 impl Caller {
@@ -16,7 +16,7 @@ impl Caller {
     /// # Errors
     /// When there is no such key.
     pub async fn signing(node: &App, access_key: &str, by: Connection) -> ApiResult<(Self, SecretKey)> {
-        let key = AccessKey::parse(access_key).ok_or_else(|| not_proven(true))?;
+        let key = ProgramKey::key_of(access_key).ok_or_else(|| not_proven(true))?;
         node.secrets.is_open()?;
         let now = node.handle().cluster_time();
         let look = move |store: &dyn ReadStore| query::access_key(store, key, now);

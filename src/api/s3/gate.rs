@@ -1,0 +1,256 @@
+//! Admits and authorises a verified or anonymous request before its handler runs. An operation that [`need`] does not list
+//! is refused.
+
+use std::sync::{Arc, OnceLock};
+
+use http::HeaderMap;
+use http::header::CONTENT_LENGTH;
+use s3s::access::{S3Access, S3AccessContext};
+use s3s::dto::{PutObjectLegalHoldInput, PutObjectRetentionInput, PutObjectTaggingInput};
+use s3s::path::S3Path;
+use s3s::{S3Request, S3Result, s3_error};
+
+use super::acl_request::Stated;
+use super::error::{About, of};
+use super::prepared::Withheld;
+use super::session::{Facts, S3Session, deletion_actions};
+use super::signed::Signing;
+use super::{allowed, host, policy_context, time, version_ids};
+use ringmaster_directory::service::shedding::Class;
+use ringmaster_domain::WallTime;
+use ringmaster_domain::iam::{Action, Context};
+use ringmaster_domain::rows::VersionId;
+
+const EXPECTED_OWNER: &str = "x-amz-expected-bucket-owner";
+/// The largest body that is parsed for an anonymous client before it is authorised: 1,000 keys of 1 KiB, with their markup.
+const MAX_ANONYMOUS_DOCUMENT: u64 = 1280 << 10;
+
+/// What an operation needs to be allowed.
+#[derive(Clone, Copy)]
+enum Need {
+    /// A signature. The operation addresses no existing bucket.
+    Account,
+    Bucket(Action),
+    /// The action on an object, and the action if the request names a version.
+    Object(Action, Action),
+    /// The same, but a policy's conditions can refer to the body, so the request is authorised once that is parsed.
+    Document(Action, Action),
+    /// `PutObject`, and an action for each header that sets more than the content.
+    NewObject,
+    Deletion,
+    /// The handler authorises each key with [`S3Session::for_deletion`].
+    EachKey,
+}
+
+fn need(operation: &str) -> Option<Need> {
+    use Action::*;
+    let plain = |action| Need::Object(action, action);
+    Some(match operation {
+        "ListBuckets" | "CreateBucket" => Need::Account,
+        "HeadBucket" | "ListObjects" | "ListObjectsV2" => Need::Bucket(ListBucket),
+        "ListObjectVersions" => Need::Bucket(ListBucketVersions),
+        "ListMultipartUploads" => Need::Bucket(ListBucketMultipartUploads),
+        "DeleteBucket" => Need::Bucket(DeleteBucket),
+        "GetBucketLocation" => Need::Bucket(GetBucketLocation),
+        "GetBucketAcl" => Need::Bucket(GetBucketAcl),
+        "PutBucketAcl" => Need::Bucket(PutBucketAcl),
+        "GetBucketPolicy" => Need::Bucket(GetBucketPolicy),
+        "PutBucketPolicy" => Need::Bucket(PutBucketPolicy),
+        "DeleteBucketPolicy" => Need::Bucket(DeleteBucketPolicy),
+        "GetBucketPolicyStatus" => Need::Bucket(GetBucketPolicyStatus),
+        "GetBucketVersioning" => Need::Bucket(GetBucketVersioning),
+        "PutBucketVersioning" => Need::Bucket(PutBucketVersioning),
+        "GetBucketCors" => Need::Bucket(GetBucketCors),
+        "PutBucketCors" | "DeleteBucketCors" => Need::Bucket(PutBucketCors),
+        "GetBucketTagging" => Need::Bucket(GetBucketTagging),
+        "PutBucketTagging" | "DeleteBucketTagging" => Need::Bucket(PutBucketTagging),
+        "GetBucketLifecycleConfiguration" => Need::Bucket(GetLifecycleConfiguration),
+        "PutBucketLifecycleConfiguration" | "DeleteBucketLifecycle" => Need::Bucket(PutLifecycleConfiguration),
+        "GetObjectLockConfiguration" => Need::Bucket(GetBucketObjectLockConfiguration),
+        "PutObjectLockConfiguration" => Need::Bucket(PutBucketObjectLockConfiguration),
+        "GetBucketOwnershipControls" => Need::Bucket(GetBucketOwnershipControls),
+        "PutBucketOwnershipControls" | "DeleteBucketOwnershipControls" => Need::Bucket(PutBucketOwnershipControls),
+        "GetPublicAccessBlock" => Need::Bucket(GetBucketPublicAccessBlock),
+        "PutPublicAccessBlock" | "DeletePublicAccessBlock" => Need::Bucket(PutBucketPublicAccessBlock),
+        "GetBucketAccelerateConfiguration" => Need::Bucket(GetAccelerateConfiguration),
+        "GetBucketEncryption" => Need::Bucket(GetEncryptionConfiguration),
+        "GetBucketLogging" => Need::Bucket(GetBucketLogging),
+        "GetBucketNotificationConfiguration" => Need::Bucket(GetBucketNotification),
+        "GetBucketReplication" => Need::Bucket(GetReplicationConfiguration),
+        "GetBucketRequestPayment" => Need::Bucket(GetBucketRequestPayment),
+        "GetBucketWebsite" => Need::Bucket(GetBucketWebsite),
+        "GetObject" | "HeadObject" => Need::Object(GetObject, GetObjectVersion),
+        "GetObjectAttributes" => Need::Object(GetObjectAttributes, GetObjectVersionAttributes),
+        "GetObjectAcl" => Need::Object(GetObjectAcl, GetObjectVersionAcl),
+        "PutObjectAcl" => Need::Object(PutObjectAcl, PutObjectVersionAcl),
+        "GetObjectTagging" => Need::Object(GetObjectTagging, GetObjectVersionTagging),
+        "PutObjectTagging" => Need::Document(PutObjectTagging, PutObjectVersionTagging),
+        "DeleteObjectTagging" => Need::Object(DeleteObjectTagging, DeleteObjectVersionTagging),
+        "GetObjectRetention" => plain(GetObjectRetention),
+        "PutObjectRetention" => Need::Document(PutObjectRetention, PutObjectRetention),
+        "GetObjectLegalHold" => plain(GetObjectLegalHold),
+        "PutObjectLegalHold" => Need::Document(PutObjectLegalHold, PutObjectLegalHold),
+        "PutObject" | "CopyObject" | "CreateMultipartUpload" => Need::NewObject,
+        "UploadPart" | "UploadPartCopy" | "CompleteMultipartUpload" => plain(PutObject),
+        "AbortMultipartUpload" => plain(AbortMultipartUpload),
+        "ListParts" => plain(ListMultipartUploadParts),
+        "DeleteObject" => Need::Deletion,
+        "DeleteObjects" => Need::EachKey,
+        _ => return None,
+    })
+}
+
+pub(super) struct Gate {
+    session: S3Session,
+    /// What remains to be authorised when the body has been parsed.
+    deferred: OnceLock<(Option<VersionId>, Vec<Action>)>,
+}
+
+#[async_trait::async_trait]
+impl S3Access for Gate {
+    async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
+        // Only a request whose signature was verified, or that has none, has this extension.
+        let Some(Withheld { headers, signing, .. }) = request.extensions_mut().get::<Withheld>().cloned() else {
+            return Err(s3_error!(AccessDenied, "the request was not verified"));
+        };
+        let is_secure = host::is_secure(self.session.caller.node(), request.extensions_mut());
+        let (operation, session) = (request.s3_op().name(), &self.session);
+        session.course.begins(operation, request.s3_path());
+        allowed::check(operation, request.method(), request.uri().query().unwrap_or_default(), &headers)?;
+        let need = need(operation).ok_or_else(|| s3_error!(NotImplemented, "{operation} is not supported"))?;
+        self.take_place(operation).await?;
+        self.authorize(need, request.s3_path(), Facts { headers, uri: request.uri().clone(), signing, is_secure }).await
+    }
+
+    async fn put_object_tagging(&self, request: &mut S3Request<PutObjectTaggingInput>) -> S3Result<()> {
+        let PutObjectTaggingInput { key, tagging, .. } = &request.input;
+        self.resume(key, |context, _| {
+            for tag in &tagging.tag_set {
+                context.add_tag(tag.key.as_deref().unwrap_or_default(), tag.value.as_deref().unwrap_or_default());
+            }
+        })
+        .await
+    }
+
+    async fn put_object_retention(&self, request: &mut S3Request<PutObjectRetentionInput>) -> S3Result<()> {
+        let PutObjectRetentionInput { key, retention, .. } = &request.input;
+        self.resume(key, |context, now| {
+            let Some(retention) = retention else { return };
+            if let Some(mode) = &retention.mode {
+                context.add("s3:object-lock-mode", mode.as_str());
+            }
+            if let Some(until) = &retention.retain_until_date {
+                let seconds = u64::try_from(time::seconds(until)).unwrap_or_default();
+                policy_context::add_retain_until(context, WallTime(seconds.saturating_mul(1000)), now);
+            }
+        })
+        .await
+    }
+
+    async fn put_object_legal_hold(&self, request: &mut S3Request<PutObjectLegalHoldInput>) -> S3Result<()> {
+        let PutObjectLegalHoldInput { key, legal_hold, .. } = &request.input;
+        self.resume(key, |context, _| {
+            if let Some(status) = legal_hold.as_ref().and_then(|hold| hold.status.as_ref()) {
+                context.add("s3:object-lock-legal-hold", status.as_str());
+            }
+        })
+        .await
+    }
+}
+
+impl Gate {
+    pub(super) const fn new(session: S3Session) -> Self {
+        Self { session, deferred: OnceLock::new() }
+    }
+
+    /// Counts the request among those in flight, or refuses it if the node is overloaded.
+    async fn take_place(&self, operation: &str) -> S3Result<()> {
+        let caller = &self.session.caller;
+        let user = async { caller.known_here().await.ok() };
+        let in_flight = caller.node().shedding.begin(class(operation), user).await;
+        let in_flight = in_flight.map_err(|error| of(error, About::Object))?;
+        if let Some(in_flight) = &in_flight {
+            caller.has_in_hand(in_flight);
+        }
+        self.session.course.holds(in_flight);
+        Ok(())
+    }
+
+    async fn authorize(&self, need: Need, path: &S3Path, facts: Facts) -> S3Result<()> {
+        let (session, facts) = (&self.session, Arc::new(facts));
+        let (name, key) = match (need, path) {
+            (Need::Account, _) | (_, S3Path::Root) => return self.check_account(need, &facts).await,
+            (_, S3Path::Bucket { bucket }) => (bucket, None),
+            (_, S3Path::Object { bucket, key }) => (bucket, Some(&**key)),
+        };
+        // A handler of settings may answer from the resolved bucket alone, so that must be current. Other handlers read again.
+        let is_setting = matches!(need, Need::Bucket(action) if !action.name().starts_with("List"));
+        let owner = session.enter(name, facts.clone(), is_setting).await?.owner_id;
+        facts.check_owner(EXPECTED_OWNER, owner)?;
+        let query = url::form_urlencoded::parse(facts.uri.query().unwrap_or_default().as_bytes());
+        let version = query.into_iter().find(|(name, _)| name == "versionId").map(|(_, id)| id.into_owned());
+        let version = version_ids::parse(version.as_deref())?;
+        let pick = |plain, versioned| if version.is_some() { versioned } else { plain };
+        let actions = match need {
+            Need::Bucket(action) => return session.authorize(None, None, vec![action], |_, _| {}).await,
+            Need::Object(plain, versioned) => vec![pick(plain, versioned)],
+            Need::NewObject => self.new_object_actions(&facts.headers)?,
+            Need::Deletion => deletion_actions(&facts, version.is_some()),
+            Need::Document(plain, versioned) => {
+                let bypass = facts.bypasses_governance().then_some(Action::BypassGovernanceRetention);
+                self.deferred.get_or_init(|| (version, [pick(plain, versioned)].into_iter().chain(bypass).collect()));
+                return check_document_size(&facts);
+            }
+            Need::EachKey | Need::Account => return check_document_size(&facts),
+        };
+        session.authorize(key, version, actions, |_, _| {}).await
+    }
+
+    async fn check_account(&self, need: Need, facts: &Facts) -> S3Result<()> {
+        if facts.signing == Signing::Anonymous || !matches!(need, Need::Account) {
+            return Err(s3_error!(AccessDenied, "the request is not signed: sign it with an access key"));
+        }
+        if !facts.headers.contains_key(EXPECTED_OWNER) {
+            return Ok(());
+        }
+        let user = self.session.caller.user().await.map_err(|error| of(error, About::Bucket))?;
+        facts.check_owner(EXPECTED_OWNER, user)
+    }
+
+    fn new_object_actions(&self, headers: &HeaderMap) -> S3Result<Vec<Action>> {
+        let insiders: Vec<_> = self.session.requester().into_iter().chain([self.session.bucket()?.owner_id]).collect();
+        let has = |name: &str| headers.get_all(name).iter().any(|value| !value.is_empty());
+        let actions = [
+            (true, Action::PutObject),
+            (Stated::in_headers(headers)?.is_some_and(|acl| acl.reaches_beyond(&insiders)), Action::PutNewObjectAcl),
+            (has("x-amz-tagging"), Action::PutNewObjectTagging),
+            (has("x-amz-object-lock-mode") || has("x-amz-object-lock-retain-until-date"), Action::PutObjectRetention),
+            (has("x-amz-object-lock-legal-hold"), Action::PutObjectLegalHold),
+        ];
+        Ok(actions.into_iter().filter_map(|(is_needed, action)| is_needed.then_some(action)).collect())
+    }
+
+    async fn resume(&self, key: &str, complete: impl FnOnce(&mut Context, WallTime) + Send) -> S3Result<()> {
+        let (version, actions) = self.deferred.get().cloned().ok_or_else(|| s3_error!(AccessDenied))?;
+        self.session.authorize(Some(key), version, actions, complete).await
+    }
+}
+
+/// Limits the body that an anonymous client can have parsed before it is authorised.
+fn check_document_size(facts: &Facts) -> S3Result<()> {
+    let length = facts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
+    if facts.signing != Signing::Anonymous || length.is_some_and(|length| length <= MAX_ANONYMOUS_DOCUMENT) {
+        return Ok(());
+    }
+    Err(s3_error!(AccessDenied, "an unsigned request needs a Content-Length of at most 1,280 KiB here: sign it"))
+}
+
+/// The class of load that an operation puts on the node.
+fn class(operation: &str) -> Class {
+    match operation {
+        "PutObject" | "UploadPart" | "UploadPartCopy" => Class::Uploads,
+        _ if operation.starts_with("List") => Class::Listings,
+        _ if operation.starts_with("Get") || operation.starts_with("Head") => Class::Reads,
+        _ => Class::Writes,
+    }
+}

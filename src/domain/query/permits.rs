@@ -1,0 +1,32 @@
+//! Authorisation of S3 requests outside a commit. `own` is the scope of the requester's access key, or the anonymous scope.
+
+use super::Asked;
+use crate::stop::settle;
+use crate::{Fault, Permit, ReadStore, Scope, WallTime, rules, tables};
+
+/// Authorises a request for the first time, and returns its permit with `is_delegated` decided.
+///
+/// # Errors
+/// When the storage fails.
+pub fn authorize(store: &dyn ReadStore, own: Scope, mut permit: Permit, now: WallTime) -> Asked<Permit> {
+    settle(rules::needs_delegation(store, own, &permit, now).and_then(|is_delegated| {
+        permit.is_delegated = is_delegated;
+        rules::confine(store, own, &permit).map(|_| permit)
+    }))
+}
+
+/// Authorises a request again, and returns the scope in which it reads.
+///
+/// # Errors
+/// When the storage fails.
+pub fn permitted_scope(store: &dyn ReadStore, own: Scope, permit: &Permit, now: WallTime) -> Asked<Scope> {
+    settle(rules::permitted_scope(store, own, permit, now))
+}
+
+/// Whether a bucket name is published, or reserved for a bucket that has been deleted.
+///
+/// # Errors
+/// When the storage fails.
+pub fn is_bucket_name_taken(store: &dyn ReadStore, name: &str) -> Result<bool, Fault> {
+    Ok(tables::published(store, name)?.is_some())
+}

@@ -1,0 +1,204 @@
+//! Authorises S3 requests: combines ownership and shares with the decision of the bucket's policy and ACLs.
+//!
+//! The owner, and a user with a sufficient share, act as themselves. Any other request that is allowed is *delegated*: it runs
+//! as the owner under a scope that is bound to the bucket, so the rules for files need no notion of policies or ACLs.
+
+use super::buckets::{bound_bucket, is_top_level, public_access_block};
+use super::history::find_version;
+use super::reach::{access_through, caller, not_found};
+use crate::attributes::Attributes;
+use crate::iam::{self, Action, Context, Decision, Request, Requester, Target};
+use crate::response::Access;
+use crate::rows::{Effect, Entry, VersionId};
+use crate::segments::stored_key;
+use crate::stop::{Stop, reject, require};
+use crate::{Fault, FileId, Permit, ReadStore, RejectionKind, Scope, Scoped, WallTime, tables};
+
+/// Checks a permit again, and returns the scope in which its request runs. `own` is the scope of the requester's access key.
+pub(crate) fn permitted_scope(
+    store: &dyn ReadStore,
+    own: Scope,
+    permit: &Permit,
+    now: WallTime,
+) -> Result<Scope, Stop> {
+    needs_delegation(store, own, permit, now)?;
+    confine(store, own, permit)
+}
+
+/// The scope of a request that has been authorised.
+pub(crate) fn confine(store: &dyn ReadStore, own: Scope, permit: &Permit) -> Result<Scope, Stop> {
+    let scope = Scope { authorized_in: Some(permit.bucket), ..own };
+    if !permit.is_delegated {
+        return Ok(scope);
+    }
+    // Shares outlast a disabled account, but nobody can act as that account.
+    if tables::user(store, permit.owner)?.is_none_or(|owner| owner.disabled) {
+        return Err(denied());
+    }
+    // A policy gives a bound key nothing outside the item that the key is bound to.
+    if own.bound_to.is_some() {
+        let bound = bound_bucket(&Scoped::new(store, own), own.user)?;
+        let detail = "this access key is bound to another directory: use a key that covers this bucket";
+        require(bound.is_some_and(|bucket| bucket.file_id == permit.bucket), RejectionKind::Forbidden, detail)?;
+    }
+    Ok(Scope { user: permit.owner, bound_to: own.bound_to.or(Some(permit.bucket)), ..scope })
+}
+
+/// Refuses the request unless all its actions are allowed. Returns whether it must be delegated.
+pub(crate) fn needs_delegation(
+    store: &dyn ReadStore,
+    own: Scope,
+    permit: &Permit,
+    now: WallTime,
+) -> Result<bool, Stop> {
+    let store = &Scoped::whole(store);
+    let &first = permit.actions.first().ok_or_else(denied)?;
+    let settings = tables::bucket(store, permit.bucket)?;
+    if settings.is_none() && own.user == permit.owner {
+        return Ok(false);
+    }
+    let bucket = standing_bucket(store, permit)?;
+    let policy = tables::bucket_policy(store, permit.bucket)?;
+    let has_deny = policy.iter().flat_map(|policy| &policy.statements).any(|each| each.effect == Effect::Deny);
+    let detail = "the bucket got a policy during the request: send the request again";
+    require(permit.context.is_some() || !has_deny, RejectionKind::StaleState, detail)?;
+
+    let account = own.requester().map(|user| caller(store, user)).transpose()?;
+    let groups = own.requester().map(|user| tables::groups_of(store, user)).transpose()?.unwrap_or_default();
+    let object = Object::find(store, &bucket, permit.key.as_deref(), permit.version)?;
+    let share =
+        own.requester().map(|user| access_through(store, user, bucket.owner, &object.way)).transpose()?.flatten();
+    let no_context = Context::without_connection();
+    let request = Request {
+        requester: account.as_ref().map(|user| Requester { user: user.user_id, name: &user.username, groups: &groups }),
+        action: first,
+        key: permit.key.as_deref(),
+        context: permit.context.as_ref().unwrap_or(&no_context),
+        now,
+    };
+    let target = Target {
+        owner: bucket.owner,
+        policy: policy.as_ref(),
+        bucket_acl: settings.as_ref().and_then(|settings| settings.acl.as_ref()),
+        ownership: settings.as_ref().and_then(|settings| settings.ownership),
+        block: public_access_block(store, settings.as_ref())?,
+        object_acl: object.attributes.as_ref().and_then(|attributes| attributes.acl.as_ref()),
+        object_tags: object.attributes.as_ref().map_or(&[], |attributes| &attributes.tags),
+    };
+    let is_shared = |action| share >= Some(needed_share(action));
+    for &action in &permit.actions {
+        match iam::evaluate(&Request { action, ..request }, &target) {
+            Decision::Allowed => {}
+            Decision::Unstated if is_shared(action) => {}
+            // Amazon reveals that a key is missing only to those who could find that out by listing.
+            Decision::Unstated if object.attributes.is_none() && action.is_read() && may_list(&request, &target) => {
+                return Err(not_found());
+            }
+            Decision::Unstated => return Err(denied()),
+            Decision::Denied => {
+                let detail =
+                    format!("the bucket's policy or an ACL denies s3:{}: ask the bucket's owner", action.name());
+                return Err(reject(RejectionKind::Forbidden, detail));
+            }
+        }
+    }
+    Ok(own.user != bucket.owner && (!is_shared(first) || reads_settings(first)))
+}
+
+fn denied() -> Stop {
+    reject(RejectionKind::Forbidden, "no share, bucket policy or ACL allows this request: ask the bucket's owner")
+}
+
+/// The permit's bucket, unless it has been deleted or moved, or its owner's account is being removed.
+fn standing_bucket(store: &dyn ReadStore, permit: &Permit) -> Result<Entry, Stop> {
+    let bucket = tables::entry(store, permit.bucket)?.ok_or_else(not_found)?;
+    if bucket.owner != permit.owner || !is_top_level(store, &bucket)? || tables::removal(store, bucket.owner)?.is_some()
+    {
+        return Err(not_found());
+    }
+    Ok(bucket)
+}
+
+/// Whether the policy or the bucket's ACL lets the requester list the key of the request.
+fn may_list(request: &Request<'_>, target: &Target<'_>) -> bool {
+    let Some(key) = request.key else { return false };
+    let mut context = request.context.clone();
+    context.add("s3:prefix", key);
+    let listing = Request { action: Action::ListBucket, key: None, context: &context, ..*request };
+    iam::evaluate(&listing, target) == Decision::Allowed
+}
+
+/// The least share that allows an action, as in the other APIs. No share gives the owner's access.
+const fn needed_share(action: Action) -> Access {
+    match action {
+        Action::GetObject
+        | Action::GetObjectAttributes
+        | Action::GetObjectTagging
+        | Action::GetObjectRetention
+        | Action::GetObjectLegalHold
+        | Action::ListBucket
+        | Action::GetBucketLocation
+        | Action::GetBucketVersioning
+        | Action::GetBucketObjectLockConfiguration => Access::Read,
+        Action::PutObject
+        | Action::DeleteObject
+        | Action::PutNewObjectTagging
+        | Action::PutObjectTagging
+        | Action::DeleteObjectTagging
+        | Action::AbortMultipartUpload
+        | Action::ListMultipartUploadParts
+        | Action::ListBucketMultipartUploads
+        | Action::ListBucketVersions
+        | Action::GetObjectVersion
+        | Action::GetObjectVersionAttributes
+        | Action::GetObjectVersionTagging => Access::Write,
+        _ => Access::Owner,
+    }
+}
+
+/// S3 clients read these two settings before they use a bucket, but only the owner can read settings directly.
+const fn reads_settings(action: Action) -> bool {
+    matches!(action, Action::GetBucketVersioning | Action::GetBucketObjectLockConfiguration)
+}
+
+/// What the tree holds for a key.
+struct Object {
+    /// The existing entries from the owner's root towards the key. A share of any of them covers the key.
+    way: Vec<FileId>,
+    /// Of the addressed version. `None` if it does not exist or is a delete marker.
+    attributes: Option<Attributes>,
+}
+
+impl Object {
+    fn find(store: &dyn ReadStore, bucket: &Entry, key: Option<&str>, id: Option<VersionId>) -> Result<Self, Stop> {
+        let mut way = vec![bucket.parent, bucket.file_id];
+        let (mut parent, mut last) = (bucket.file_id, None);
+        for segment in stored_key(key.unwrap_or_default()).split_inclusive('/') {
+            let Some(entry) = child(store, parent, segment)? else { return Ok(Self { way, attributes: None }) };
+            parent = entry.file_id;
+            way.push(parent);
+            last = Some(entry);
+        }
+        let attributes = match last {
+            None => None,
+            Some(entry) if entry.is_directory() => {
+                entry.is_folder_object().then(|| entry.folder.and_then(|folder| folder.attributes))
+            }
+            Some(entry) => {
+                let version = find_version(store, &entry, id)?.map(|found| found.file);
+                version.filter(|version| !version.marker).map(|version| version.attributes)
+            }
+        };
+        Ok(Self { way, attributes: attributes.map(|stored| *stored.unwrap_or_default()) })
+    }
+}
+
+/// The live or deleted entry for one segment of a key. A segment that ends in a slash names a directory.
+fn child(store: &dyn ReadStore, parent: FileId, segment: &str) -> Result<Option<Entry>, Fault> {
+    let (name, is_directory) = segment.strip_suffix('/').map_or((segment, false), |name| (name, true));
+    let load = |id: Option<FileId>| id.map_or(Ok(None), |id| tables::entry(store, id));
+    match load(tables::child(store, parent, name)?)? {
+        Some(live) if live.is_directory() == is_directory => Ok(Some(live)),
+        _ => load(tables::deleted_child(store, parent, name, is_directory)?),
+    }
+}
