@@ -40,6 +40,13 @@ pub struct Retained {
     pub trash_ms: u64,
 }
 
+impl Retained {
+    /// Whether the bucket's versioning applies in place of retention. It is reported as the largest possible values.
+    pub const fn is_versioned(&self) -> bool {
+        self.versions_keep == u32::MAX
+    }
+}
+
 /// For how long something is kept.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {

@@ -31,8 +31,11 @@ pub fn retention(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Asked<R
 fn stat(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<RetentionStat, Stop> {
     let reached = rules::reach(store, user, file)?;
     let (file_id, policy) = (reached.entry.file_id, tables::policy(store)?);
-    let rules::Retained { versions_keep, versions_ms, trash_ms } =
-        rules::retained(store, &policy, reached.directories())?;
+    // Versioning replaces retention: it keeps every version, and a delete marker takes the place of the trash.
+    let rules::Retained { versions_keep, versions_ms, trash_ms } = match rules::history(store, reached.directories())? {
+        Some(_) => rules::Retained { versions_keep: u32::MAX, versions_ms: u64::MAX, trash_ms: 0 },
+        None => rules::retained(store, &policy, reached.directories())?,
+    };
     let own = tables::retention(store, file_id)?.unwrap_or_default();
     Ok(RetentionStat { file_id, path: reached.path, own, versions_keep, versions_ms, trash_ms })
 }

@@ -91,19 +91,11 @@ fn of_accounts(shapes: &mut Shapes<'_>) {
     // The handler reads this one separately, because `LinkQuery` cannot gain fields.
     query["raw"] = true.into();
     shapes.query("/link/{link}", "get", &query);
-    shapes.request(
-        "MakeKey",
-        &keys::MakeKey {
-            name,
-            file_id,
-            path,
-            owner,
-            permission,
-            expires_at,
-            password: some("horse"),
-            downloads: Some(3),
-        },
-    );
+    let (password, downloads) = (some("horse"), Some(3));
+    let key = keys::MakeKey { name, file_id, path, owner, permission, expires_at, password, downloads };
+    let mut key = ringmaster_protocol::keys::KeyRequest::from(key);
+    (key.manage, key.access_key, key.secret_key) = (true, some("photo-app"), some("12345678"));
+    shapes.request("MakeKey", &key);
 }
 
 fn of_uploads(shapes: &mut Shapes<'_>) {

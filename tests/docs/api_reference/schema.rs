@@ -29,6 +29,10 @@ pub(crate) fn misfits(document: &Value, schema: &Value, value: &Value, at: &str)
         return misfits(document, target.unwrap_or_else(|| panic!("{reference} leads nowhere")), value, at);
     }
     let mut found = Vec::new();
+    // The empty schema allows any value.
+    if schema.as_object().is_some_and(Map::is_empty) {
+        return found;
+    }
     if let Some(choices) = schema["oneOf"].as_array().filter(|_| schema["type"].is_null()) {
         if !choices.iter().any(|choice| misfits(document, choice, value, at).is_empty()) {
             found.push(format!("{at}: {value} is none of the choices"));

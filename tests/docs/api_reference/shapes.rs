@@ -2,9 +2,11 @@
 
 use ringmaster::protocol::problem::{Code, Problem};
 use ringmaster::protocol::{accounts, api, groups, keys, properties, retention, sharing, uploads, versions};
+use ringmaster_protocol::keys::KeyList;
 
 use super::schema::Shapes;
 
+mod buckets;
 mod cluster;
 mod links;
 
@@ -26,6 +28,7 @@ pub(crate) fn check(shapes: &mut Shapes<'_>) {
     of_versions(shapes);
     of_uploads(shapes);
     of_locks(shapes);
+    buckets::check(shapes);
     cluster::check(shapes);
     links::check(shapes);
 }
@@ -94,8 +97,10 @@ fn of_accounts(shapes: &mut Shapes<'_>) {
         downloads: None,
         ..key.clone()
     };
-    shapes.answer("KeyInfo", &key, &bare);
-    shapes.answer("Keys", &keys::Keys { keys: vec![key] }, &keys::Keys { keys: Vec::new() });
+    let mut listed = KeyList::default();
+    listed.keys = vec![key.into(), bare.into()];
+    shapes.answer("KeyInfo", &listed.keys[0], &listed.keys[1]);
+    shapes.answer("Keys", &listed, &KeyList::default());
     let ways = accounts::WaysIn { password: true, issuer: Some(text()), subject: Some(text()) };
     shapes.answer("WaysIn", &ways, &accounts::WaysIn { password: false, issuer: None, subject: None });
     let group = groups::GroupInfo { name: text(), created_at: time(), members: 1, manager: true };

@@ -1,0 +1,102 @@
+//! Buckets and their settings. The state machine validates every value; these handlers only translate JSON.
+
+mod acl;
+mod json;
+mod lifecycle;
+mod values;
+
+use axum::Json as Body;
+use axum::http::StatusCode;
+use serde::Deserialize;
+
+use super::request::{Json, Keyed, Query, file_ref, paging};
+use crate::error::HttpResult;
+use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::query::{self, ResolvedBucket};
+use ringmaster_domain::terms::FileRef;
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::buckets::{
+    BucketInfo, BucketName, BucketNames, BucketSettings, Buckets, PublicAccessBlock, PublishedName, SetBucket,
+};
+
+pub(crate) use lifecycle::dry_run;
+
+#[derive(Deserialize)]
+pub(crate) struct PageQuery {
+    cursor: Option<String>,
+    limit: Option<usize>,
+}
+
+/// Versioning and object lock are shown to the owner only.
+fn info(bucket: &ResolvedBucket, is_own: bool) -> BucketInfo {
+    let settings = &bucket.settings;
+    BucketInfo {
+        file_id: bucket.file_id.0,
+        name: bucket.name.clone(),
+        owner: bucket.owner.clone(),
+        published: settings.published.clone(),
+        public: bucket.is_public(),
+        versioning: settings.versioning.filter(|_| is_own).map(|state| values::versioning_name(state).to_owned()),
+        object_lock: is_own && settings.object_lock.is_some(),
+    }
+}
+
+pub(crate) async fn list(caller: Caller, Query(asked): Query<PageQuery>) -> HttpResult<Body<Buckets>> {
+    let paging = paging(asked.cursor, asked.limit)?;
+    let page = caller.buckets(String::new(), paging.cursor, paging.limit).await?;
+    let buckets = page.buckets.iter().map(|bucket| info(bucket, bucket.owner_id == page.user_id)).collect();
+    Ok(Body(Buckets { buckets, next_cursor: page.next }))
+}
+
+pub(crate) async fn show(caller: Caller, Query(name): Query<FileName>) -> HttpResult<Body<BucketSettings>> {
+    let found = caller.bucket_settings(file_ref(&name)?).await?;
+    Ok(Body(BucketSettings { bucket: info(&found.bucket, true), settings: values::all(&caller, found).await? }))
+}
+
+pub(crate) async fn set(Keyed(caller): Keyed, Json(body): Json<SetBucket>) -> HttpResult<StatusCode> {
+    // Only the owner gets as far as compiling a policy or looking up usernames.
+    let bucket = caller.bucket_settings(file_ref(&body.bucket())?).await?.bucket;
+    let change = values::change(&caller, &bucket, body.setting, body.value).await?;
+    caller.set_bucket(FileRef::Id(bucket.file_id), change).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(crate) async fn attach(Keyed(caller): Keyed, Json(body): Json<BucketName>) -> HttpResult<StatusCode> {
+    caller.attach_bucket(body.name, true).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(crate) async fn detach(Keyed(caller): Keyed, Json(body): Json<BucketName>) -> HttpResult<StatusCode> {
+    caller.attach_bucket(body.name, false).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(crate) async fn names(caller: Caller, Query(asked): Query<PageQuery>) -> HttpResult<Body<BucketNames>> {
+    let paging = paging(asked.cursor, asked.limit)?;
+    let rows = caller.bucket_names(paging.cursor, paging.limit).await?;
+    let next_cursor = rows.get(paging.limit - 1).map(|last| last.name.clone());
+    let shown = |row: query::BucketName| PublishedName {
+        name: row.name,
+        owner: row.owner,
+        in_use: row.is_in_use,
+        was_public: row.was_public,
+    };
+    Ok(Body(BucketNames { names: rows.into_iter().map(shown).collect(), next_cursor }))
+}
+
+pub(crate) async fn free(Keyed(caller): Keyed, Json(body): Json<BucketName>) -> HttpResult<StatusCode> {
+    caller.free_bucket_name(body.name).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(crate) async fn cluster_block(caller: Caller) -> HttpResult<Body<PublicAccessBlock>> {
+    Ok(Body(values::block_json(caller.public_access_block().await?)))
+}
+
+pub(crate) async fn set_cluster_block(
+    Keyed(caller): Keyed,
+    Json(block): Json<PublicAccessBlock>,
+) -> HttpResult<StatusCode> {
+    caller.set_public_access_block(values::block_row(block)).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,84 @@
+//! The calls for buckets and their settings.
+
+use super::directory::Directory;
+use super::error::ClientError;
+use super::request::Request;
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::buckets::{
+    BucketName, BucketNames, BucketSettings, Buckets, DryRun, PublicAccessBlock, Removals, SetBucket,
+};
+
+impl Directory {
+    /// One page of the caller's buckets, including the shared ones that S3 lists.
+    ///
+    /// # Errors
+    /// As every call.
+    pub async fn buckets(&self, cursor: Option<&str>) -> Result<Buckets, ClientError> {
+        self.call_json(&Request::get("/buckets").query("limit", 1000).query_opt("cursor", cursor)).await
+    }
+
+    /// All settings of a bucket.
+    ///
+    /// # Errors
+    /// `forbidden` if it is another user's, `invalid_request` if it is not a top-level directory.
+    pub async fn bucket_settings(&self, bucket: &FileName) -> Result<BucketSettings, ClientError> {
+        self.call_json(&Request::get("/buckets/settings").file(bucket)).await
+    }
+
+    /// Replaces or removes one setting of a bucket.
+    ///
+    /// # Errors
+    /// `invalid_request` if the value is not valid, `forbidden` for an access key without the `manage` right.
+    pub async fn set_bucket(&self, change: &SetBucket) -> Result<(), ClientError> {
+        self.call(&Request::change("/buckets/settings", self.next_key(), change)?).await.map(drop)
+    }
+
+    /// One page of what lifecycle rules would remove now. Nothing is changed.
+    ///
+    /// # Errors
+    /// `invalid_request` if the rules are not valid.
+    pub async fn lifecycle_dry_run(&self, asked: &DryRun) -> Result<Removals, ClientError> {
+        self.call_json(&Request::change("/buckets/dry-run", self.next_key(), asked)?).await
+    }
+
+    /// Makes a published name lead to the shared bucket in the caller's S3 requests, or stops that.
+    ///
+    /// # Errors
+    /// `not_found` if no accessible bucket has published the name.
+    pub async fn attach_bucket(&self, name: &BucketName, attached: bool) -> Result<(), ClientError> {
+        let path = if attached { "/buckets/attach" } else { "/buckets/detach" };
+        self.call(&Request::change(path, self.next_key(), name)?).await.map(drop)
+    }
+
+    /// One page of the cluster's published and reserved bucket names.
+    ///
+    /// # Errors
+    /// `forbidden` unless the caller is an admin.
+    pub async fn bucket_names(&self, cursor: Option<&str>) -> Result<BucketNames, ClientError> {
+        self.call_json(&Request::get("/admin/buckets").query("limit", 1000).query_opt("cursor", cursor)).await
+    }
+
+    /// Frees a published or reserved name, so that another bucket can publish it.
+    ///
+    /// # Errors
+    /// `forbidden` unless the caller is an admin.
+    pub async fn free_bucket_name(&self, name: &BucketName) -> Result<(), ClientError> {
+        self.call(&Request::change("/admin/buckets/free", self.next_key(), name)?).await.map(drop)
+    }
+
+    /// The public access block that applies to every bucket.
+    ///
+    /// # Errors
+    /// As every call.
+    pub async fn public_access_block(&self) -> Result<PublicAccessBlock, ClientError> {
+        self.call_json(&Request::get("/public-access-block")).await
+    }
+
+    /// Replaces the public access block that applies to every bucket.
+    ///
+    /// # Errors
+    /// `forbidden` unless the caller is an admin.
+    pub async fn set_public_access_block(&self, block: &PublicAccessBlock) -> Result<(), ClientError> {
+        self.call(&Request::change("/admin/public-access-block", self.next_key(), block)?).await.map(drop)
+    }
+}

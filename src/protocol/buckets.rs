@@ -1,0 +1,159 @@
+//! The JSON of the calls for buckets, which are top-level directories. Unknown fields of requests are refused.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::api::FileName;
+
+/// One setting of a bucket. `docs/openapi.json` describes the value of each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Setting {
+    Versioning,
+    ObjectLock,
+    Lifecycle,
+    Policy,
+    Acl,
+    Ownership,
+    PublicAccessBlock,
+    Cors,
+    Tags,
+    Published,
+}
+
+/// A bucket as listings show it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketInfo {
+    pub file_id: u64,
+    pub name: String,
+    pub owner: String,
+    /// The cluster-wide name by which other users reach it.
+    pub published: Option<String>,
+    /// Its policy or ACL allows something to everybody, and no public access block prevents that.
+    pub public: bool,
+    /// `Enabled` or `Suspended`; null if it was never set, or if the bucket is another user's.
+    pub versioning: Option<String>,
+    /// False also if the bucket is another user's.
+    pub object_lock: bool,
+}
+
+/// `GET /buckets`: the caller's own buckets and the shared ones that S3 lists, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Buckets {
+    pub buckets: Vec<BucketInfo>,
+    pub next_cursor: Option<String>,
+}
+
+/// `GET /buckets/settings`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketSettings {
+    pub bucket: BucketInfo,
+    /// The settings that are set, each as [`SetBucket`] takes it.
+    pub settings: BTreeMap<Setting, Value>,
+}
+
+/// `POST /buckets/settings`: replaces one setting. The response is 204.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SetBucket {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file_id: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+    pub setting: Setting,
+    /// Null removes the setting. The field is required, so that forgetting it removes nothing.
+    pub value: Value,
+}
+
+/// `POST /buckets/dry-run`: one page of what lifecycle rules would remove now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DryRun {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file_id: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+    /// Rules to try in place of the stored ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lifecycle: Option<Value>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
+}
+
+/// One thing that a lifecycle rule would remove.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Removal {
+    /// `expire`, `expire-noncurrent`, `remove-marker` or `abort-upload`.
+    pub action: String,
+    /// The S3 key, without the bucket.
+    pub key: String,
+    /// The S3 version id; null for an upload.
+    pub version_id: Option<String>,
+    pub size: u64,
+    /// The id of the rule.
+    pub rule: String,
+}
+
+/// A page may be empty although more follow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Removals {
+    pub removals: Vec<Removal>,
+    pub next_cursor: Option<String>,
+}
+
+/// `POST /buckets/attach`, `/buckets/detach` and `/admin/buckets/free`. The response is 204.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BucketName {
+    pub name: String,
+}
+
+/// A cluster-wide bucket name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PublishedName {
+    pub name: String,
+    /// Empty if the account has been removed.
+    pub owner: String,
+    /// False if the name is only reserved, because its bucket was public and is gone.
+    pub in_use: bool,
+    pub was_public: bool,
+}
+
+/// `GET /admin/buckets`, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketNames {
+    pub names: Vec<PublishedName>,
+    pub next_cursor: Option<String>,
+}
+
+/// Amazon's `PublicAccessBlockConfiguration`, for one bucket or for the cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
+pub struct PublicAccessBlock {
+    pub block_public_acls: bool,
+    pub ignore_public_acls: bool,
+    pub block_public_policy: bool,
+    pub restrict_public_buckets: bool,
+}
+
+impl PublicAccessBlock {
+    /// All four switches on, or all off.
+    pub const fn all(on: bool) -> Self {
+        Self { block_public_acls: on, ignore_public_acls: on, block_public_policy: on, restrict_public_buckets: on }
+    }
+}
+
+impl SetBucket {
+    /// Only the owner changes settings, so the bucket needs no `owner`.
+    pub fn bucket(&self) -> FileName {
+        FileName { file_id: self.file_id, path: self.path.clone(), owner: None }
+    }
+}
+
+impl DryRun {
+    pub fn bucket(&self) -> FileName {
+        FileName { file_id: self.file_id, path: self.path.clone(), owner: None }
+    }
+}
