@@ -12,6 +12,7 @@ pub(super) const GROUPS: &[(&str, &str)] = &[
     ("Get started", "serve login status doctor"),
     ("Files", "ls put get cat sync edit mkdir mv cp rm trash history find tree stat du prop retention uploads"),
     ("Sharing and locks", "share unshare shares leave link lock renew unlock locks"),
+    ("S3", "bucket"),
     ("Your account", "signup logout whoami passwd key sessions profiles"),
     ("Users and settings", "users groups invite quota policy audit"),
     ("Cluster operation", "health watch cluster ring replication safe-mode bench"),

@@ -57,7 +57,13 @@ fn describe(page: &Versions, is_first: bool) -> String {
             version.size.to_string(),
             version.made_at.clone(),
             version.made_by.clone(),
-            version.kept_until.clone().unwrap_or_else(|| "(current)".to_owned()),
+            match version.kept_until.as_deref() {
+                None => "(current)",
+                // The bucket has versioning.
+                Some(date) if date.starts_with("9999-") => "-",
+                Some(date) => date,
+            }
+            .to_owned(),
         ]);
     }
     table.render()

@@ -89,6 +89,9 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
 }
 
 fn describe(found: &Retention) -> String {
+    if found.effective.is_versioned() {
+        return "Retention does not apply, because the bucket has versioning: see `ringmaster bucket`.\n".to_owned();
+    }
     let mut table = Table::new(&[]);
     let mut line = |name: &str, value: String, own: bool, is: &str| {
         let whose = if own { "set here" } else { "inherited" };

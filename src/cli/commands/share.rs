@@ -1,6 +1,9 @@
 use crate::error::CliError;
+use crate::output::Output;
 use crate::remote::Remote;
 use crate::session::Session;
+use ringmaster_domain::is_bucket_name;
+use ringmaster_protocol::buckets::BucketSettings;
 use ringmaster_protocol::sharing::{Share, SharePermission};
 
 /// Share a file or a directory with a user or a group
@@ -28,5 +31,16 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         let who = if granted.group { "members of " } else { "" };
         format!("{who}{} can {may} {}\n", granted.username, args.file)
     });
+    if session.out.shows_progress()
+        && let Ok(BucketSettings { bucket, .. }) = directory.bucket_settings(&share.file).await
+        && is_bucket_name(&bucket.name)
+    {
+        Output::note(match bucket.published {
+            Some(name) => {
+                format!("If S3 does not list this bucket for them, they can run `ringmaster bucket attach {name}`.")
+            }
+            None => format!("The name is not published for S3: `ringmaster bucket publish {}` says why.", args.file),
+        });
+    }
     Ok(())
 }

@@ -1,0 +1,168 @@
+//! `ringmaster bucket`: the S3 settings of top-level directories. The server validates every value.
+
+mod listing;
+mod settings;
+
+use serde_json::{Value, json};
+
+use crate::error::CliError;
+use crate::remote::Remote;
+use crate::session::Session;
+use ringmaster_protocol::buckets::{BucketName, PublicAccessBlock, Setting};
+use settings::{Document, ObjectLock, Tags};
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// List your buckets, and mark those that are public
+    #[command(visible_alias = "ls")]
+    List,
+    /// Show all settings of a bucket
+    Show(Bucket),
+    /// Show or set versioning, which keeps every version, also of deleted files
+    ///
+    /// Versions stay until a lifecycle rule or an explicit delete removes them. Versioning can be suspended, but not
+    /// turned off.
+    Versioning {
+        #[command(flatten)]
+        bucket: Bucket,
+        /// The new state
+        #[arg(value_parser = ["enable", "suspend"])]
+        state: Option<String>,
+    },
+    /// Show or enable object lock, which protects versions from deletion
+    ///
+    /// Object lock needs versioning and cannot be turned off. The default period applies to new versions. In compliance
+    /// mode, nobody can delete them before it ends, not even an admin.
+    ObjectLock(ObjectLock),
+    /// Show or replace the lifecycle rules, which delete old files and versions
+    ///
+    /// FILE has the JSON of `aws s3api put-bucket-lifecycle-configuration`, such as
+    /// {"Rules": [{"Status": "Enabled", "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 30}}]}
+    Lifecycle {
+        #[command(flatten)]
+        document: Document,
+        /// Change nothing; list what the rules in FILE, or else the stored rules, would remove now
+        #[arg(short = 'n', long, conflicts_with = "clear")]
+        dry_run: bool,
+    },
+    /// Show or replace the bucket policy
+    ///
+    /// FILE has the JSON of `aws s3api put-bucket-policy`.
+    Policy {
+        #[command(flatten)]
+        document: Document,
+        /// Replace the policy by one that lets everybody download objects, but not list them
+        #[arg(long, conflicts_with_all = ["file", "clear"])]
+        public_read: bool,
+    },
+    /// Show or replace the bucket's access control list
+    ///
+    /// FILE has a list of grants, such as [{"Grantee": "bob", "Permission": "READ"}]. A grantee is a user, a group,
+    /// group:AllUsers or group:AuthenticatedUsers.
+    Acl {
+        #[command(flatten)]
+        document: Document,
+        /// Use one of Amazon's predefined ACLs; public-read lets everybody list the bucket, but not download
+        #[arg(long, conflicts_with_all = ["file", "clear"])]
+        #[arg(value_parser = ["private", "public-read", "public-read-write", "authenticated-read"])]
+        canned: Option<String>,
+    },
+    /// Show or set object ownership; BucketOwnerEnforced disables ACLs
+    Ownership {
+        #[command(flatten)]
+        bucket: Bucket,
+        /// The new setting
+        #[arg(value_parser = ["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter", "none"])]
+        ownership: Option<String>,
+    },
+    /// Show or set whether public policies and ACLs are allowed, in one bucket or in all
+    PublicAccess {
+        /// The bucket
+        #[arg(required_unless_present = "cluster")]
+        bucket: Option<Remote>,
+        /// Apply to every bucket of the cluster (admins only)
+        #[arg(long, conflicts_with = "bucket")]
+        cluster: bool,
+        /// Refuse new public policies and ACLs, and ignore existing ones
+        #[arg(long)]
+        block: bool,
+        /// Remove the block; existing public policies and ACLs apply again
+        #[arg(long, conflicts_with = "block")]
+        unblock: bool,
+    },
+    /// Show or replace the CORS rules, which let web applications on other sites send requests
+    ///
+    /// FILE has the JSON of `aws s3api put-bucket-cors`, such as
+    /// {"CORSRules": [{"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}]}
+    Cors(Document),
+    /// Show or replace the bucket's tags
+    Tags(Tags),
+    /// Claim the bucket's name cluster-wide, so that others can address it; this grants no access
+    Publish(Bucket),
+    /// Give up the bucket's cluster-wide name
+    Unpublish(Bucket),
+    /// Use a bucket that another user has shared with you through S3, under its published name
+    Attach(Name),
+    /// Stop using an attached bucket through S3
+    Detach(Name),
+    /// List the published and reserved names of the cluster (admins only)
+    Names,
+    /// Free a published or reserved name for other buckets (admins only)
+    ///
+    /// Existing public URLs with this name then lead to whichever bucket publishes it next.
+    Free(Name),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Bucket {
+    /// The bucket: one of your top-level directories
+    bucket: Remote,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Name {
+    /// The published name of the bucket
+    name: String,
+}
+
+pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+    let node = session.directory()?;
+    let done = |()| session.out.answer(&json!({}), |_| String::new());
+    let (bucket, setting, value) = match command {
+        Command::List => return listing::buckets(session).await,
+        Command::Names => return listing::names(session).await,
+        Command::Lifecycle { document, dry_run: true } => return listing::removals(session, &document).await,
+        Command::Show(Bucket { bucket }) => return settings::show(session, &bucket).await,
+        Command::Attach(Name { name }) => return Ok(node.attach_bucket(&BucketName { name }, true).await.map(done)?),
+        Command::Detach(Name { name }) => {
+            return Ok(node.attach_bucket(&BucketName { name }, false).await.map(done)?);
+        }
+        Command::Free(Name { name }) => return Ok(node.free_bucket_name(&BucketName { name }).await.map(done)?),
+        Command::PublicAccess { bucket, block, unblock, .. } => {
+            let change = (block || unblock).then_some(PublicAccessBlock::all(block));
+            let Some(bucket) = bucket else { return settings::cluster_block(session, change).await };
+            (bucket, Setting::PublicAccessBlock, change.map(|all| json!(block.then_some(all))))
+        }
+        Command::Versioning { bucket: Bucket { bucket }, state } => {
+            let state = state.map(|state| if state == "enable" { "Enabled" } else { "Suspended" });
+            (bucket, Setting::Versioning, state.map(Value::from))
+        }
+        Command::Ownership { bucket: Bucket { bucket }, ownership } => {
+            (bucket, Setting::Ownership, ownership.map(|word| json!((word != "none").then_some(word))))
+        }
+        Command::ObjectLock(lock) => lock.request(),
+        Command::Tags(tags) => tags.request()?,
+        Command::Policy { document, public_read: true } => document.public_read(session).await?,
+        Command::Policy { document, .. } => document.request(Setting::Policy)?,
+        Command::Lifecycle { document, .. } => document.request(Setting::Lifecycle)?,
+        Command::Acl { document, canned: Some(name) } => (document.bucket, Setting::Acl, Some(name.into())),
+        Command::Acl { document, .. } => document.request(Setting::Acl)?,
+        Command::Cors(document) => document.request(Setting::Cors)?,
+        Command::Publish(Bucket { bucket }) => (bucket, Setting::Published, Some(true.into())),
+        Command::Unpublish(Bucket { bucket }) => (bucket, Setting::Published, Some(false.into())),
+    };
+    match value {
+        Some(value) => settings::change(session, &bucket, setting, value).await,
+        None => settings::show_one(session, &bucket, setting).await,
+    }
+}
