@@ -105,6 +105,14 @@ async fn links_have_public_pages_and_show_where_they_were_made() {
     script.run(cluster, ask).await;
 }
 
+/// Bucket settings are edited in the details, and public buckets are marked.
+#[tokio::test(flavor = "multi_thread")]
+async fn bucket_settings_are_shown_and_changed() {
+    let Some(script) = Script::find("buckets.mjs") else { return };
+    let cluster = without_accounts(1, 1).await;
+    script.run(cluster, ask).await;
+}
+
 /// An issuer of OpenID Connect lets somebody in, whom a name here belongs to already.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_logs_in_by_the_issuer() {

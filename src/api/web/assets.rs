@@ -30,7 +30,7 @@ page! {
     calls: "call.js" "issuer.js" "nodes.js" "problems.js" "session.js" "storedLogin.js" "tickets.js" "vigil.js";
     cluster: "ClusterPage.js" "Events.js" "Nodes.js" "Repairs.js" "RingView.js" "SafeMode.js" "Servers.js" "hosts.js" "verdict.js" "watch.js";
     editor: "Editor.js" "dialogs.js" "encoding.js" "open.js" "storage.js";
-    files: "CompareDialog.js" "Details.js" "DropZone.js" "Exposure.js" "FilesPage.js" "Keeping.js" "LinkList.js" "LinkMaker.js" "MoveDialog.js" "NewFolderDialog.js" "Preview.js" "Properties.js" "Row.js" "Search.js" "Section.js" "ShareDialog.js" "SharedByMe.js" "SharedPage.js" "Table.js" "Thumbnail.js" "Tools.js" "Trail.js" "TrashPage.js" "Versions.js" "Viewer.js" "Waiting.js" "actions.js" "drag.js" "given.js" "listing.js" "shared.js" "text.js" "visibleRows.js";
+    files: "BucketSettings.js" "CompareDialog.js" "Details.js" "DropZone.js" "Exposure.js" "FilesPage.js" "Keeping.js" "LinkList.js" "LinkMaker.js" "MoveDialog.js" "NewFolderDialog.js" "Preview.js" "Properties.js" "Row.js" "Search.js" "Section.js" "ShareDialog.js" "SharedByMe.js" "SharedPage.js" "Table.js" "Thumbnail.js" "Tools.js" "Trail.js" "TrashPage.js" "Versions.js" "Viewer.js" "Waiting.js" "actions.js" "buckets.js" "drag.js" "given.js" "listing.js" "shared.js" "text.js" "visibleRows.js";
     link: "preview.js" "upload.js";
     markdown: "Markdown.js" "parse.js" "targets.js" "tree.js" "worker.js";
     parts: "Confirm.js" "Dialog.js" "Form.js" "Icon.js" "Menu.js" "Notes.js" "RingMark.js";
@@ -39,7 +39,7 @@ page! {
     style: "base.css" "cluster.css" "details.css" "files.css" "link.css" "people.css" "reference.css" "shell.css" "text.css";
     uploads: "Tray.js" "begun.js" "names.js" "pick.js" "queue.js" "send.js" "slices.js" "whole.js";
     vendor: "diff.js" "marked.js" "preact.js";
-    words: "browse.de.js" "browse.en.js" "de.js" "edit.de.js" "edit.en.js" "en.js" "links.de.js" "links.en.js";
+    words: "browse.de.js" "browse.en.js" "buckets.de.js" "buckets.en.js" "de.js" "edit.de.js" "edit.en.js" "en.js" "links.de.js" "links.en.js";
 }
 
 static ASSETS: LazyLock<Vec<Asset>> = LazyLock::new(|| {

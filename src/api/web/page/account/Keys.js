@@ -52,12 +52,12 @@ const placeOf = ({ file_id: id, path }) => (id === null ? '/' : (path ?? say('ke
 const expiryOf = (at) => (at ? say(until(at) > 0 ? 'keys.expires' : 'keys.expired', { time: moment(at) }) : say('keys.forever'));
 
 /** The restrictions of a key or link. */
-const termsOf = ({ password, downloads, downloaded, expires_at: ends }) =>
-  [password && say('link.locked'), downloads && say('link.left', { used: downloaded, most: downloads }), expiryOf(ends)].filter(Boolean);
+const termsOf = ({ manage, password, downloads, downloaded, expires_at: ends }) =>
+  [manage && say('keys.manages'), password && say('link.locked'), downloads && say('link.left', { used: downloaded, most: downloads }), expiryOf(ends)].filter(Boolean);
 
 const KeyDialog = ({ close }) => {
-  const work = ({ name, path, permission, days }) =>
-    post('/keys', { name, path: path || undefined, permission, expires_at: days ? new Date(Date.now() + days * 86_400_000).toISOString() : undefined });
+  const work = ({ name, path, permission, manage, days }) =>
+    post('/keys', { name, path: path || undefined, permission, manage: manage === 'on', expires_at: days ? new Date(Date.now() + days * 86_400_000).toISOString() : undefined });
   return html`
     <${Dialog} title=${say('keys.make')} close=${close}>
       <${Form} label=${say('create')} cancel=${close} done=${close} work=${work}>
@@ -67,6 +67,7 @@ const KeyDialog = ({ close }) => {
           <label class="field"><span>${say('keys.may')}</span><select name="permission"><option value="write">${say('keys.may.write')}</option><option value="read">${say('keys.may.read')}</option></select></label>
           <${Field} name="days" type="number" min="1" max="36500" label=${say('keys.days')} hint=${say('keys.days.hint')} />
         </div>
+        <label class="switch"><input type="checkbox" name="manage" /> <span>${say('keys.manage')}</span></label>
       <//>
     <//>
   `;

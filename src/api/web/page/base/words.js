@@ -2,6 +2,8 @@
 import { kept } from './store.js';
 import browseDe from '../words/browse.de.js';
 import browseEn from '../words/browse.en.js';
+import bucketsDe from '../words/buckets.de.js';
+import bucketsEn from '../words/buckets.en.js';
 import german from '../words/de.js';
 import editDe from '../words/edit.de.js';
 import editEn from '../words/edit.en.js';
@@ -10,8 +12,8 @@ import linksDe from '../words/links.de.js';
 import linksEn from '../words/links.en.js';
 
 export const LANGUAGES = {
-  en: { ...english, ...browseEn, ...editEn, ...linksEn },
-  de: { ...german, ...browseDe, ...editDe, ...linksDe },
+  en: { ...english, ...browseEn, ...bucketsEn, ...editEn, ...linksEn },
+  de: { ...german, ...browseDe, ...bucketsDe, ...editDe, ...linksDe },
 };
 
 export const hasWords = (key) => Object.hasOwn(LANGUAGES.en, key);

@@ -7,12 +7,14 @@ import { Failure } from '../parts/Form.js';
 import { Icon, drawingOf } from '../parts/Icon.js';
 import { attempt } from '../parts/Notes.js';
 import { html } from '../base/preact.js';
+import { BucketSettings } from './BucketSettings.js';
 import { Keeping } from './Keeping.js';
 import { Properties } from './Properties.js';
 import { Section } from './Section.js';
 import { Access } from './ShareDialog.js';
 import { Versions } from './Versions.js';
 import { share } from './actions.js';
+import { isBucket } from './buckets.js';
 import { changed } from './listing.js';
 
 const Fact = ({ name, children }) => html`<div><dt>${name}</dt><dd>${children}</dd></div>`;
@@ -51,6 +53,7 @@ function About({ entry }) {
     ${isOwner && html`<${Sharing} entry=${known} />`}
     ${isFile && writable && html`<${Versions} file=${known} />`}
     ${!isFile && html`<${Keeping} entry=${known} isOwner=${isOwner} />`}
+    ${isOwner && isBucket(known) && html`<${BucketSettings} entry=${known} />`}
     <${Properties} entry=${known} writable=${writable} />
   `;
 }

@@ -7,6 +7,7 @@ import { Dialog, ask } from '../parts/Dialog.js';
 import { Field, Form } from '../parts/Form.js';
 import { html } from '../base/preact.js';
 import { Section } from './Section.js';
+import { isVersioned } from './buckets.js';
 
 const DAY_MS = 86_400_000;
 
@@ -16,6 +17,7 @@ const ms = (text) => (text === '' ? undefined : Math.round(Number(text) * DAY_MS
 export function Keeping({ entry, isOwner }) {
   const { value, again } = useAnswer((signal) => get('/retention', { file_id: entry.file_id }, { signal }), [entry.file_id]);
   if (!value) return null;
+  if (isVersioned(value)) return html`<${Section} title=${say('keeping')}><p>${say('bucket.keeps')}</p><//>`;
   const { effective: counts } = value;
   const change = () => ask(KeepingDialog, { entry, own: value.own, counts }).then(again);
   const kept = counts.versions_keep > 0 && counts.versions_ms > 0;

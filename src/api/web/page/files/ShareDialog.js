@@ -11,6 +11,7 @@ import { attempt } from '../parts/Notes.js';
 import { html, useState } from '../base/preact.js';
 import { LinkList } from './LinkList.js';
 import { LinkMaker } from './LinkMaker.js';
+import { isInPublicBucket, loadPublicBuckets, publicBuckets } from './buckets.js';
 import { linksOf, loadGivenShares, loadLinks, ownLinks } from './given.js';
 
 export function ShareDialog({ entry, close }) {
@@ -49,11 +50,12 @@ export function ShareDialog({ entry, close }) {
 
 /** The list of those who have access, the owner first. */
 export function Access({ entry, shares, again }) {
-  // An item is called private only by a fresh list of links.
-  const { value: checked, error } = useAnswer(() => loadLinks().then(() => entry.file_id), [entry.file_id]);
+  // An item is called private only by fresh lists of links and public buckets.
+  const { value: checked, error } = useAnswer(() => Promise.all([loadLinks(), loadPublicBuckets()]).then(() => entry.file_id), [entry.file_id]);
   const known = useStore(ownLinks);
   const kinds = [...new Set(linksOf(known ?? [], entry).map((link) => link.kind))];
-  const isPrivate = shares?.length === 0 && known && checked === entry.file_id && kinds.length === 0;
+  const isPublic = isInPublicBucket(useStore(publicBuckets), entry);
+  const isPrivate = shares?.length === 0 && known && checked === entry.file_id && kinds.length === 0 && !isPublic;
   const change = (share, permission) =>
     attempt(async () => {
       const who = { file_id: entry.file_id, username: share.username };
@@ -79,6 +81,7 @@ export function Access({ entry, shares, again }) {
         `;
       })}
       ${kinds.map((kind) => html`<li key=${kind}><span class="who">${say('links.anyone')}</span><span class="what">${say(`links.kind.${kind}`)}</span></li>`)}
+      ${isPublic && html`<li><span class="who">${say('bucket.anyone')}</span><span class="what">${say('bucket.byPolicy')}</span></li>`}
       ${isPrivate && html`<li class="nothing"><${Icon} name="lock" size="16" /> ${say('share.nobody')}</li>`}
     </ul>
     <${Failure} error=${error} />

@@ -14,6 +14,9 @@ import { Section } from './Section.js';
 import { changed } from './listing.js';
 import { isText } from './text.js';
 
+/** A bucket with versioning reports the year 9999. */
+const keptText = (until) => (until.startsWith('9999-') ? say('bucket.keeps') : say('versions.until', { time: moment(until) }));
+
 export function Versions({ file }) {
   const { value, error, again } = useAnswer((signal) => get('/versions', { file_id: file.file_id, limit: 100 }, { signal }), [file.file_id, file.version]);
   const restore = (version) =>
@@ -34,7 +37,7 @@ export function Versions({ file }) {
             <span class="does">
               ${version.kept_until && isText(file) && html`<button type="button" class="link" onClick=${() => ask(CompareDialog, { file, version })}>${say('compare')}</button>`}
               ${version.kept_until
-                ? html`<button type="button" class="link" title=${say('versions.until', { time: moment(version.kept_until) })} onClick=${() => restore(version)}>${say('restore')}</button>`
+                ? html`<button type="button" class="link" title=${keptText(version.kept_until)} onClick=${() => restore(version)}>${say('restore')}</button>`
                 : html`<em>${say('versions.now')}</em>`}
               <button type="button" class="plain" aria-label=${say('versions.download', { time: moment(version.made_at) })} onClick=${() => attempt(() => download(file, { version: version.version }))}><${Icon} name="download" size="16" /></button>
             </span>

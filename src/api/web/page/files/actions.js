@@ -9,6 +9,7 @@ import { another, checkedName } from '../uploads/names.js';
 import { MoveDialog } from './MoveDialog.js';
 import { NewFolderDialog } from './NewFolderDialog.js';
 import { ShareDialog } from './ShareDialog.js';
+import { isVersioned } from './buckets.js';
 import { changed } from './listing.js';
 
 const AT_ONCE = 4;
@@ -36,16 +37,17 @@ const what = (entries) => ({ count: entries.length, name: nameOf(entries[0]?.pat
 export async function remove(entries) {
   // Files share the retention of their folder. Search results come from several, and a folder may set its own.
   const retentions = new Map();
-  const erased = new Set();
+  const [erased, marked] = [new Set(), new Set()];
   const deleted = await each(entries, async (entry) => {
     const { file_id } = entry;
     const folder = entry.kind === 'directory' ? entry.path : above(entry.path);
     if (!retentions.has(folder)) retentions.set(folder, get('/retention', { file_id }, { patience: 0 }).catch(() => null));
     const retention = await retentions.get(folder);
     await post('/delete', { file_id, recursive: true });
-    if (retention?.effective.trash_ms === 0) erased.add(entry);
+    if (retention?.effective.trash_ms === 0) (isVersioned(retention) ? marked : erased).add(entry);
   });
-  const done = deleted.filter((entry) => !erased.has(entry));
+  const done = deleted.filter((entry) => !erased.has(entry) && !marked.has(entry));
+  if (marked.size > 0) tell(say('bucket.deleted', what([...marked])));
   if (erased.size > 0) tell(say('files.deleted.noTrash', what([...erased])));
   if (done.length === 0) return;
   const back = async () => {
