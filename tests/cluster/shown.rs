@@ -139,3 +139,44 @@ fn the_examples_of_the_command_line_and_http_pages_run_against_serve() {
         .replace("~/drive", &desk.home.path().join("drive").display().to_string());
     desk.run("http-api.md", &[login, examples].concat());
 }
+
+/// A second `serve` that stands in for MinIO, with an object, a policy and lifecycle rules. Both servers end with the script.
+const MINIO: &str = r#"
+trap 'kill $(jobs -p); wait' EXIT
+unset RINGMASTER_TOKEN RINGMASTER_PROFILE AWS_CA_BUNDLE
+export no_proxy='*' AWS_ACCESS_KEY_ID=photo-app AWS_SECRET_ACCESS_KEY=the-minio-secret AWS_DEFAULT_REGION=us-east-1
+RINGMASTER_S3_ACCESS_KEY=photo-app RINGMASTER_S3_SECRET_KEY=the-minio-secret RINGMASTER_S3_BUCKETS=photos \
+    ringmaster serve ~/minio &
+curl -fs --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:9000/minio/health/ready
+old() { aws --endpoint-url http://127.0.0.1:9000 s3api "$@" --bucket photos; }
+echo beach >beach.jpg
+old put-object --key 2026/beach.jpg --body beach.jpg --metadata camera=old
+old put-bucket-policy --policy '{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": ["*"]},
+    "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::photos/*"]}]}'
+old put-bucket-lifecycle-configuration --lifecycle-configuration \
+    '{"Rules": [{"ID": "scratch", "Status": "Enabled", "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 7}}]}'
+"#;
+
+/// What the reader has after the move.
+const MOVED: &str = r#"
+curl -fsS -D headers -H 'Origin: https://app.example' $NEW/photos/2026/beach.jpg | cmp - beach.jpg
+grep -i '^x-amz-meta-camera: old' headers
+grep -i '^access-control-allow-origin' headers
+[[ $(ringmaster bucket lifecycle photos) = *scratch* && $(ringmaster bucket versioning photos) = Enabled ]]
+AWS_ACCESS_KEY_ID=gallery AWS_SECRET_ACCESS_KEY=another-minio-secret aws --endpoint-url $NEW s3 ls s3://photos/2026/
+"#;
+
+#[test]
+fn the_commands_for_moving_from_minio_and_for_buckets_run() {
+    let [old, new] = [(); 2].map(|()| Port::take_all(&[0, 1, 2, 3, 100, 103]));
+    let [moving, buckets] = ["minio", "buckets"].map(|name| commands(&page(&format!("docs/use/{name}.md")), &[]));
+    assert!(moving.contains("rclone sync") && buckets.contains("ringmaster bucket"), "the commands were not found");
+    let url = format!("export RINGMASTER_URL=http://{}\n", new[0].address());
+    let script = [MINIO, &url, &moving, MOVED, &buckets]
+        .concat()
+        .replace("serve ~/minio", &format!("serve ~/minio --port {}", old[0].number()))
+        .replace("serve ~/drive", &format!("serve ~/drive --port {}", new[0].number()))
+        .replace("127.0.0.1:9000", &old[1].address())
+        .replace("127.0.0.1:7401", &new[1].address());
+    Desk::new().run("minio.md", &script);
+}
