@@ -12,7 +12,7 @@
 //! | `service` | the operations that the APIs call: files, accounts, administration, status |
 //! | `transfer` | streaming file contents to and from file servers |
 //! | `placement` | choosing file servers for new data |
-//! | `repair` | the leader's jobs: restoring copies, rebalancing, garbage collection, expiry |
+//! | `repair` | the leader's jobs: restoring copies, rebalancing, garbage collection, expiry, lifecycle rules |
 //! | `health` | failure detection for file servers, and clock comparison between nodes |
 //! | `membership` | calls from file servers, other nodes and operators |
 //! | `security` | the cluster secret, certificates, the setup code |
@@ -285,6 +285,7 @@ fn start_loops(node: &App, lookout: Arc<HealthMonitor>) -> Vec<JoinHandle<()>> {
     vec![
         task::spawn(vital("the leader loop", node.clone(), repair::leader::run(node.clone()))),
         task::spawn(vital("the expiry task", node.clone(), repair::expiry::run(node.clone()))),
+        task::spawn(vital("the lifecycle task", node.clone(), repair::lifecycle::run(node.clone()))),
         task::spawn(vital("the failure detector", node.clone(), health::detection::run(node.clone(), lookout))),
         task::spawn(vital("the clock synchronization task", node.clone(), health::timekeeping::run(node.clone()))),
         task::spawn(vital("the secret rotation task", node.clone(), security::rotation::run(node.clone()))),

@@ -1,0 +1,36 @@
+//! What lifecycle rules will remove. Rules are changed like other bucket settings.
+
+use crate::error::ApiResult;
+use crate::service::caller::Caller;
+use ringmaster_domain::FileId;
+use ringmaster_domain::query::{self, LifecyclePreview};
+use ringmaster_domain::rows::Lifecycle;
+use ringmaster_domain::terms::FileRef;
+
+impl Caller {
+    /// A page of what the bucket's rules, or the given `rules` instead, would remove now.
+    ///
+    /// # Errors
+    /// When it is not a bucket of the caller, or the rules or the cursor are invalid.
+    pub async fn lifecycle_dry_run(
+        &self,
+        bucket: FileRef,
+        rules: Option<Lifecycle>,
+        cursor: Option<String>,
+    ) -> ApiResult<LifecyclePreview> {
+        let (rules, time) = (rules.map(Lifecycle::with_ids), self.node().lifecycle_time());
+        let preview = self.read_many(move |store, who| {
+            query::lifecycle_preview(store, who.user, &bucket, rules, cursor.as_deref(), time)
+        });
+        Ok(preview.await??)
+    }
+
+    /// A bucket's rules as this node has applied them, for announcing the expiry of an object that the caller has already
+    /// read or written. No permission is checked.
+    ///
+    /// # Errors
+    /// When the node cannot read its state.
+    pub async fn lifecycle_here(&self, bucket: FileId) -> ApiResult<Option<Lifecycle>> {
+        Ok(self.node().handle().read_local(move |store| query::bucket_lifecycle(store, bucket)).await?)
+    }
+}

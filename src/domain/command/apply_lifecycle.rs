@@ -1,0 +1,148 @@
+use std::collections::BTreeSet;
+
+use super::{Act, Schema};
+use crate::change::{Change, Deletion};
+use crate::record::declare::record;
+use crate::rows::{Entry, Expired, LifecycleCursor, LifecycleDay};
+use crate::rules::{self, Enforcement};
+use crate::stop::{Stop, reject, require, settle};
+use crate::{FileId, Outcome, Overlay, RejectionKind, Version, safe_mode, tables};
+
+const MAX_ITEMS: usize = 100;
+/// The command stops after the item that brings it to this many rows.
+const MAX_ROWS: usize = 600;
+
+record! {
+    /// One step of the lifecycle scan. It removes those items that the rules still make due at this entry's time, and skips
+    /// the others and whatever the owner could not delete, such as a locked file.
+    ///
+    /// The outcome counts the items that were examined. If it says `more`, the cursor has not moved, and the remaining items
+    /// need another command.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct ApplyLifecycle as "step of the lifecycle scan" {
+        pub bucket: FileId = 1,
+        /// The revision of the bucket's settings that the scan saw.
+        pub revision: u64 = 2,
+        pub day: LifecycleDay = 3,
+        /// At most 100.
+        pub due: Vec<Expired> = 4,
+        /// `None` ends the pass.
+        pub next: Option<LifecycleCursor> = 5,
+    }
+}
+
+impl Act for ApplyLifecycle {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = false;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let is_valid = self.due.len() <= MAX_ITEMS && self.day.ms > 0;
+        let detail = "a step of the lifecycle scan has at most 100 items, and a day that is longer than zero";
+        require(is_valid, RejectionKind::InvalidRequest, detail)?;
+        let detail = "lifecycle rules are suspended in safe mode";
+        require(!safe_mode::is_on(change.store)?, RejectionKind::StaleState, detail)?;
+        let bucket = rules::lifecycle_bucket(change.store, self.bucket, self.revision)?;
+        let bucket = bucket.ok_or_else(|| reject(RejectionKind::StaleState, "the bucket's settings have changed"))?;
+        let rules = Enforcement::new(change.store, bucket, None, self.day, change.clocks())?;
+
+        let (mut touched, mut newest) = (BTreeSet::new(), None);
+        for (examined, item) in (0..).zip(&self.due) {
+            if touched.len() >= MAX_ROWS {
+                return Ok(Outcome::Progress { rows: examined, more: true });
+            }
+            // An item that is refused halfway must leave nothing behind, and must not hold up the others.
+            let mut overlay = Overlay::new(change.store);
+            let mut alone = Change {
+                store: &mut overlay,
+                now: change.now,
+                wall: change.wall,
+                policy: change.policy.clone(),
+                shown: Vec::new(),
+                keeps_parents: false,
+                replaced: false,
+                unused: Vec::new(),
+            };
+            if settle(remove(&mut alone, &rules, *item, &mut newest))?.is_err() {
+                continue;
+            }
+            for (table, key, value) in overlay.into_changes() {
+                match value {
+                    Some(value) => change.store.put(table, &key, &value)?,
+                    None => change.store.delete(table, &key)?,
+                }
+                touched.insert((table, key));
+            }
+        }
+        match &self.next {
+            Some(next) => tables::put_lifecycle_cursor(change.store, self.bucket, next)?,
+            None => tables::delete_lifecycle_cursor(change.store, self.bucket)?,
+        }
+        Ok(Outcome::Progress { rows: u32::try_from(self.due.len()).unwrap_or(u32::MAX), more: false })
+    }
+}
+
+/// Removes an item if it is due. `newest` keeps the newest versions of the last file, whose items are adjacent.
+fn remove(
+    change: &mut Change<'_>,
+    rules: &Enforcement,
+    item: Expired,
+    newest: &mut Option<(FileId, Vec<Version>)>,
+) -> Result<(), Stop> {
+    match item {
+        Expired::Current { file_id, version } => {
+            let (entry, key) = find(change, rules, file_id)?;
+            match entry.file().filter(|file| file.current.version == version) {
+                Some(file) if rules.current(&key, &entry, file).is_none() => {}
+                Some(file) if file.current.marker => change.destroy_version(entry, version, false)?,
+                Some(_) => delete(change, &entry)?,
+                None => {}
+            }
+        }
+        Expired::Noncurrent { file_id, version, successor } => {
+            let (entry, key) = find(change, rules, file_id)?;
+            let old = tables::version(change.store, file_id, version)?.filter(|_| version < successor);
+            let superseded_at = rules::written_at(change.store, &entry, successor)?;
+            let (Some(file), Some(old), Some(superseded_at)) = (entry.file(), old, superseded_at) else {
+                return Ok(());
+            };
+            let (_, newest) = match newest.take().filter(|(id, _)| *id == file_id) {
+                Some(known) => newest.insert(known),
+                None => newest.insert((file_id, rules.newest(change.store, &entry, file)?)),
+            };
+            if rules.noncurrent(&key, &old.file, superseded_at, newest).is_some() {
+                change.destroy_version(entry, version, false)?;
+            }
+        }
+        Expired::Folder { file_id } => {
+            let (entry, key) = find(change, rules, file_id)?;
+            if rules.folder(change.store, &key, &entry)?.is_some() {
+                delete(change, &entry)?;
+            }
+        }
+        Expired::Upload { user, upload_id } => {
+            if let Some(upload) = tables::upload(change.store, user, upload_id)?
+                && rules.upload(change.store, user, &upload)?.is_some()
+            {
+                change.end_upload(user, upload_id)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// An entry below the bucket, and its key.
+fn find(change: &Change<'_>, rules: &Enforcement, id: FileId) -> Result<(Entry, String), Stop> {
+    let entry = tables::entry(change.store, id)?.ok_or_else(rules::not_found)?;
+    let key = rules.key_of(change.store, &entry)?.ok_or_else(rules::not_found)?;
+    Ok((entry, key))
+}
+
+/// Deletes as the owner's `DeleteObject` does: with a delete marker or into the trash, if the bucket has these.
+fn delete(change: &mut Change<'_>, entry: &Entry) -> Result<(), Stop> {
+    let reached = rules::trace(change.store, entry.owner, entry.file_id)?;
+    let how = Deletion { recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
+    change.delete(entry.owner, reached, &how).map(drop)
+}

@@ -1,0 +1,24 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Outcome, tables};
+
+record! {
+    /// Records both clocks for lifecycle rules where no other command does: in an idle cluster, and after a restore.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct NoteClock as "reading of the clocks" {}
+}
+
+impl Act for NoteClock {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = true;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = false;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        tables::note_clock(change.store, change.now, change.wall)?;
+        Ok(Outcome::Done)
+    }
+}

@@ -1,0 +1,55 @@
+//! The rows of `Meta` that belong to the lifecycle scan. They are not backed up: without them a scan starts again.
+
+use super::{keys, read, write};
+use crate::rows::{ClockSteps, LifecycleCursor};
+use crate::{ClusterTime, Fault, FileId, ReadStore, Store, Table, WallTime};
+
+const CLOCK: &[u8] = b"lifecycle.clock";
+/// Followed by the bucket's id. The row exists only during a pass that takes more than one command.
+const CURSOR: &[u8] = b"lifecycle.cursor.";
+
+fn cursor_key(bucket: FileId) -> Vec<u8> {
+    [CURSOR, &keys::entry(bucket)].concat()
+}
+
+pub(crate) fn lifecycle_cursor(store: &dyn ReadStore, bucket: FileId) -> Result<Option<LifecycleCursor>, Fault> {
+    read(store, Table::Meta, &cursor_key(bucket))
+}
+
+pub(crate) fn put_lifecycle_cursor(store: &mut dyn Store, bucket: FileId, at: &LifecycleCursor) -> Result<(), Fault> {
+    write(store, Table::Meta, &cursor_key(bucket), at)
+}
+
+pub(crate) fn delete_lifecycle_cursor(store: &mut dyn Store, bucket: FileId) -> Result<(), Fault> {
+    store.delete(Table::Meta, &cursor_key(bucket))
+}
+
+pub(crate) fn clock_steps(store: &dyn ReadStore) -> Result<ClockSteps, Fault> {
+    Ok(read(store, Table::Meta, CLOCK)?.unwrap_or_default())
+}
+
+pub(crate) fn note_clock(store: &mut dyn Store, now: ClusterTime, wall: WallTime) -> Result<(), Fault> {
+    let steps = clock_steps(store)?;
+    add_reading(store, steps, now, wall)
+}
+
+fn add_reading(store: &mut dyn Store, mut steps: ClockSteps, now: ClusterTime, wall: WallTime) -> Result<(), Fault> {
+    if steps.note(now, wall) { write(store, Table::Meta, CLOCK, &steps) } else { Ok(()) }
+}
+
+/// As [`note_clock`], once the cluster has had lifecycle rules. Every command calls this, so that no version is written under a
+/// wrong clock that goes unrecorded.
+pub(crate) fn follow_clock(store: &mut dyn Store, now: ClusterTime, wall: WallTime) -> Result<(), Fault> {
+    read(store, Table::Meta, CLOCK)?.map_or(Ok(()), |steps| add_reading(store, steps, now, wall))
+}
+
+/// Follows a change of a bucket's rules: its pass starts again, and the dates of the rules refer to the clock as it is now.
+pub(crate) fn restart_lifecycle(
+    store: &mut dyn Store,
+    bucket: FileId,
+    now: ClusterTime,
+    wall: WallTime,
+) -> Result<(), Fault> {
+    delete_lifecycle_cursor(store, bucket)?;
+    note_clock(store, now, wall)
+}
