@@ -4,7 +4,8 @@
 //! none, and then no byte of it.
 
 use super::record::declare::{numbered, record, single};
-use super::{Md5, WallTime};
+use super::rows::{Acl, ObjectLockMode};
+use super::{ClusterTime, Md5, Schema, WallTime};
 
 record! {
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +21,32 @@ record! {
         pub headers: Vec<NamedText> = 4,
         pub checksums: Vec<Checksum> = 5,
         pub tags: Vec<NamedText> = 6,
+        /// `None` is the private ACL. A copy inherits neither this field nor the ones that follow.
+        pub acl: Option<Acl> = 7 since Schema::SECOND,
+        pub retain_until: Option<RetainUntil> = 8 since Schema::SECOND,
+        /// `None` if a legal hold was never set or lifted.
+        pub legal_hold: Option<bool> = 9 since Schema::SECOND,
+        /// The current version has a version id other than `null`. The state machine sets this and ignores a request's value.
+        pub versioned: bool = 10 since Schema::SECOND,
+    }
+}
+
+record! {
+    /// The time-limited part of an object lock. It ends when both `date` and `deadline` have passed, so that one wrong clock
+    /// unlocks nothing.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub struct RetainUntil as "retain-until date" {
+        pub mode: ObjectLockMode = 1,
+        pub date: WallTime = 2,
+        /// The state machine derives this from `date` and ignores a request's value.
+        pub deadline: ClusterTime = 3,
+    }
+}
+
+impl RetainUntil {
+    /// The form that a request carries.
+    pub const fn new(mode: ObjectLockMode, date: WallTime) -> Self {
+        Self { mode, date, deadline: ClusterTime(0) }
     }
 }
 
@@ -88,6 +115,17 @@ impl Attributes {
         (self != Self::default()).then(|| Box::new(self))
     }
 
+    /// The attributes that a copy inherits.
+    #[must_use]
+    pub(crate) fn inherited(self) -> Self {
+        Self { acl: None, retain_until: None, legal_hold: None, versioned: false, ..self }
+    }
+
+    /// Whether a retain-until date or a legal hold is recorded, in force or not.
+    pub(crate) const fn has_object_lock(&self) -> bool {
+        self.retain_until.is_some() || self.legal_hold.is_some()
+    }
+
     /// These with what was only known later, which counts where both say something.
     #[must_use]
     fn with(mut self, later: &Self) -> Self {
@@ -103,6 +141,9 @@ impl Attributes {
         if !later.checksums.is_empty() {
             self.checksums.clone_from(&later.checksums);
         }
+        self.acl = later.acl.clone().or(self.acl);
+        self.retain_until = later.retain_until.or(self.retain_until);
+        self.legal_hold = later.legal_hold.or(self.legal_hold);
         self
     }
 }

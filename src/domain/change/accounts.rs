@@ -45,6 +45,8 @@ impl Change<'_> {
             implicit: false,
             stays: false,
             folder: None,
+            deleted: false,
+            deletions: 0,
         };
         tables::put_entry(self.store, &directory)?;
         Ok(Outcome::User { user_id, username: user.username, admin })

@@ -1,12 +1,13 @@
 //! Deletes. What goes into the trash hangs there as a whole, whatever is below it: one renamed row. What goes for good goes
-//! at once where that is little, and else hangs among what is doomed, and is worked off by `Reap`.
+//! at once where that is little, and else hangs among what is doomed, and is worked off by `Reap`. A versioned bucket
+//! gets delete markers instead: see `markers`.
 
 use super::{Change, MAX_VERSIONS_AT_ONCE};
-use crate::rows::NO_PARENT;
+use crate::rows::{Entry, NO_PARENT};
 use crate::rules::Reached;
 use crate::stop::{Stop, require};
 use crate::terms::{LockProof, Precondition, Replace};
-use crate::{RejectionKind, UserId, rules, tables};
+use crate::{Fault, RejectionKind, UserId, rules, tables};
 
 /// An entry that was shared with more users than this is not removed in one go.
 const MAX_GRANTS_AT_ONCE: usize = 100;
@@ -23,7 +24,8 @@ pub(crate) struct Deletion<'a> {
 }
 
 impl Change<'_> {
-    pub(crate) fn delete(&mut self, user: UserId, reached: Reached, how: &Deletion<'_>) -> Result<(), Stop> {
+    /// Returns false if this was one step of a delete in a versioned bucket, which must be repeated.
+    pub(crate) fn delete(&mut self, user: UserId, reached: Reached, how: &Deletion<'_>) -> Result<bool, Stop> {
         let entry = &reached.entry;
         require(entry.parent != NO_PARENT, RejectionKind::InvalidRequest, "the root directory cannot be deleted")?;
         require(
@@ -31,13 +33,18 @@ impl Change<'_> {
             RejectionKind::Forbidden,
             "deleting this requires write access to its parent directory: ask the owner",
         )?;
-        let grants = tables::grantees(self.store, entry.file_id, MAX_GRANTS_AT_ONCE + 1)?.len();
         require(
-            reached.is_own || grants == 0,
+            reached.is_own || tables::grantees(self.store, entry.file_id, 1)?.is_empty(),
             RejectionKind::Forbidden,
             "only the owner can delete a shared file or directory: ask the owner",
         )?;
-        let filled = entry.is_directory() && tables::has_children(self.store, entry.file_id)?;
+        let history = rules::history(self.store, reached.directories())?;
+        let is_bucket = history.is_some_and(|history| history.bucket == entry.file_id);
+        // Deleted names keep only the bucket itself from being empty. Other directories become deleted names in turn.
+        let with_history = is_bucket || (how.permanently && how.recursive);
+        let filled = entry.is_directory()
+            && (tables::has_children(self.store, entry.file_id)?
+                || with_history && tables::has_deleted_children(self.store, entry.file_id)?);
         require(
             how.recursive || !filled,
             RejectionKind::NotEmpty,
@@ -52,19 +59,40 @@ impl Change<'_> {
         self.pass_locks(user, &reached, how.lock, how.break_locks)?;
         rules::check_precondition(entry, how.precondition)?;
 
-        let kept = entry.file().map_or(0, |file| file.kept);
-        let much = filled || grants > MAX_GRANTS_AT_ONCE || kept > MAX_VERSIONS_AT_ONCE as u64;
         // There is nothing in an empty directory to be had back.
+        let has_data = filled || !entry.is_directory();
+        if let Some(history) = &history {
+            self.check_not_in_handover(&reached.above)?;
+            if !(is_bucket || how.permanently && has_data) {
+                let complete = self.mark_deleted(user, reached.entry, history)?;
+                self.prune(&reached.above)?;
+                return Ok(complete);
+            }
+            if has_data {
+                let detail = "this bucket has object lock: delete the versions one by one";
+                require(history.object_lock.is_none(), RejectionKind::Forbidden, detail)?;
+                rules::check_may_purge(self.store, reached.is_own)?;
+            }
+        }
         let trash_ms = self.retained(&reached)?.trash_ms;
-        let binned = !how.permanently && trash_ms > 0 && (filled || !entry.is_directory());
-        if binned {
+        if !how.permanently && trash_ms > 0 && has_data {
             self.bin(reached.entry, reached.path, user, trash_ms)?;
-        } else if much {
+        } else if filled {
             self.doom(reached.entry)?;
         } else {
-            self.remove_entry(&reached.entry, MAX_GRANTS_AT_ONCE)?;
+            self.discard(reached.entry)?;
         }
-        Ok(self.prune(&reached.above)?)
+        self.prune(&reached.above)?;
+        Ok(true)
+    }
+
+    /// Permanently removes a file or an empty directory: at once if it has few rows, and otherwise through the reaper.
+    pub(super) fn discard(&mut self, entry: Entry) -> Result<(), Fault> {
+        let grants = tables::grantees(self.store, entry.file_id, MAX_GRANTS_AT_ONCE + 1)?.len();
+        if grants > MAX_GRANTS_AT_ONCE || entry.file().is_some_and(|file| file.kept > MAX_VERSIONS_AT_ONCE as u64) {
+            return self.doom(entry);
+        }
+        self.remove_entry(&entry, MAX_GRANTS_AT_ONCE).map(drop)
     }
 
     /// Deletes what is at a path where `source` comes, with all that is below it.
@@ -82,10 +110,8 @@ impl Change<'_> {
         self.replaced = true;
         let Replace { precondition, lock } = replace;
         let (precondition, lock) = (precondition.as_ref(), lock.as_ref());
-        self.delete(
-            user,
-            there,
-            &Deletion { recursive: true, permanently: false, precondition, lock, break_locks: false },
-        )
+        let how = Deletion { recursive: true, permanently: false, precondition, lock, break_locks: false };
+        let detail = "the destination is too large to replace in a versioned bucket: delete it first";
+        require(self.delete(user, there, &how)?, RejectionKind::NotEmpty, detail)
     }
 }

@@ -5,22 +5,54 @@ use crate::path::MAX_COMPONENTS;
 use crate::response::Access;
 use crate::rows::{BIN, DOOMED, Entry, EntryKind, NO_PARENT, Span, Trashed};
 use crate::rules::{Describer, Spot};
-use crate::stop::{Stop, astray};
+use crate::stop::{Stop, astray, require};
 use crate::tables::{Counter, keys};
-use crate::{ClusterTime, Fault, FileId, FilePath, Outcome, UserId, tables};
+use crate::{ClusterTime, Fault, FileId, FilePath, Outcome, RejectionKind, UserId, tables};
 
 impl Change<'_> {
-    /// Makes an entry, and its parents where they are missing.
+    /// Makes an entry, and its parents where they are missing. A deleted directory of that name is revived instead; for a file,
+    /// `place_file` does that.
     pub(crate) fn create(&mut self, spot: &Spot, kind: EntryKind) -> Result<Entry, Stop> {
         let (parent, name) = self.make_parents(spot, Span::default())?;
+        if matches!(kind, EntryKind::Directory(_))
+            && let Some(id) = tables::deleted_child(self.store, parent, &name, true)?
+        {
+            self.check_not_in_handover(&spot.above)?;
+            let known = tables::known_entry(self.store, id)?;
+            let mut entry = Entry { implicit: false, created_at: self.wall, modified_at: self.wall, ..known };
+            self.revive(&mut entry)?;
+            return Ok(entry);
+        }
         let entry = self.entry(parent, &name, spot.owner, kind)?;
         tables::link(self.store, &entry)?;
         Ok(entry)
     }
 
-    /// Makes the directories that a spot's path still needs, for an entry below which paths reach `below` far. Answers
-    /// with the entry's parent and name.
+    /// The same in `DeletedNames`, for a spot that `rules::locate` has found.
+    pub(super) fn create_deleted(&mut self, spot: &Spot, kind: EntryKind) -> Result<(), Stop> {
+        let (parent, name) = self.make_directories(spot, Span::default(), true)?;
+        let entry = self.entry(parent, &name, spot.owner, kind)?;
+        Ok(tables::link(self.store, &Entry { deleted: true, ..entry })?)
+    }
+
+    /// Creates or revives the directories that a spot's path still needs, for an entry below which paths reach `below` far.
+    /// Returns the entry's parent and name.
     pub(crate) fn make_parents(&mut self, spot: &Spot, below: Span) -> Result<(FileId, String), Stop> {
+        self.make_directories(spot, below, false)
+    }
+
+    /// The same for an entry that is moved to the spot. It may not take the place of a deleted name, since two histories cannot be
+    /// merged.
+    pub(crate) fn relink(&mut self, entry: &mut Entry, spot: &Spot, below: Span) -> Result<(), Stop> {
+        tables::unlink(self.store, entry)?;
+        (entry.parent, entry.name) = self.make_parents(spot, below)?;
+        let taken = tables::deleted_child(self.store, entry.parent, &entry.name, entry.is_directory())?.is_some();
+        let detail = "this name still has the versions of deleted files: choose another name, or copy the files";
+        require(!taken, RejectionKind::AlreadyExists, detail)?;
+        Ok(tables::link(self.store, entry)?)
+    }
+
+    fn make_directories(&mut self, spot: &Spot, below: Span, deleted: bool) -> Result<(FileId, String), Stop> {
         let missing = spot.missing();
         let (name, directories) = missing.split_last().ok_or_else(|| astray("a path is both free and in use"))?;
         // What lies below each of the new directories, and last below the nearest one that is there: from the end.
@@ -32,9 +64,18 @@ impl Change<'_> {
         self.raise_span(spot.nearest.clone(), spans.pop().unwrap_or_default())?;
         for directory in directories {
             let span = spans.pop().unwrap_or_default();
+            let stays = self.keeps_parents && !deleted;
+            if let Some(id) = tables::deleted_child(self.store, parent, directory, true)? {
+                self.check_not_in_handover(&spot.above)?;
+                let mut entry = Entry { stays, ..tables::known_entry(self.store, id)? };
+                self.revive(&mut entry)?;
+                self.raise_span(entry, span)?;
+                parent = id;
+                continue;
+            }
             let entry = self.entry(parent, directory, spot.owner, EntryKind::Directory(span))?;
-            tables::link(self.store, &Entry { implicit: true, stays: self.keeps_parents, ..entry.clone() })?;
             parent = entry.file_id;
+            tables::link(self.store, &Entry { implicit: true, stays, deleted, ..entry })?;
         }
         Ok((parent, name.clone()))
     }
@@ -75,6 +116,8 @@ impl Change<'_> {
             implicit: false,
             stays: false,
             folder: None,
+            deleted: false,
+            deletions: 0,
         })
     }
 
@@ -94,10 +137,13 @@ impl Change<'_> {
                 break;
             }
             let Some(mut directory) = tables::entry(self.store, *id)?.filter(|entry| entry.implicit) else { break };
-            if directory.stays {
+            if directory.deleted && tables::has_deleted_children(self.store, *id)? {
+                break;
+            }
+            if directory.stays || tables::bucket(self.store, *id)?.is_some_and(|row| row.versioning.is_some()) {
                 return self.keep(&mut directory);
             }
-            self.remove_entry(&directory, 0)?;
+            self.retire_directory(directory)?;
         }
         Ok(())
     }

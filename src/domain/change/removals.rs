@@ -9,7 +9,7 @@
 //! Removing the entries and making them anew for the heir was considered: it would lose ids, versions, grants and locks.
 
 use super::Change;
-use crate::rows::{DOOMED, Entry, Lock, NO_PARENT, Removal, Retention, Usage, User};
+use crate::rows::{Bucket, DOOMED, Entry, Lock, NO_PARENT, Removal, Retention, Usage, User};
 use crate::stop::{Stop, reject};
 use crate::tables::{self, keys};
 use crate::terms::PathRef;
@@ -182,21 +182,21 @@ impl Change<'_> {
                 return Ok(());
             }
             let Some(directory) = from.first_chunk::<8>().map(|id| FileId(u64::from_be_bytes(*id))) else { break };
-            let children = tables::children(self.store, directory, &from, LOOK)?;
+            let children = tables::children_with_deleted(self.store, directory, &from, LOOK)?;
             if children.is_empty() {
                 if directory == removal.root {
                     removal.walked = true;
                     return Ok(());
                 }
                 from = match tables::entry(self.store, directory)? {
-                    Some(entry) if entry.parent != NO_PARENT => keys::after(&keys::name(entry.parent, &entry.name)),
+                    Some(entry) if entry.parent != NO_PARENT => keys::after(&tables::name_key(&entry)),
                     // It was removed meanwhile, and with it the way back: once more from the front.
                     _ => start.clone(),
                 };
                 continue;
             }
-            for (name, id) in children {
-                from = keys::after(&keys::name(directory, &name));
+            for (key, id) in children {
+                from = keys::after(&key);
                 let Some(mut entry) = tables::entry(self.store, id)? else { continue };
                 if entry.owner == user {
                     *rows = rows.saturating_add(self.hand_over_entry(&mut entry, user, removal.heir)?);
@@ -233,7 +233,14 @@ impl Change<'_> {
             if let Some(own) = tables::retention(self.store, id)? {
                 tables::put_retention(self.store, id, &Retention { owner: heir, ..own })?;
             }
-            return Ok(4);
+            // It is no longer a bucket. Only versioning stays, because the history below depends on it.
+            let Some(bucket) = tables::bucket(self.store, id)? else { return Ok(4) };
+            let rows = tables::delete_bucket(self.store, id)?;
+            if bucket.versioning.is_some() {
+                let kept = Bucket { owner: heir, versioning: bucket.versioning, ..Bucket::default() };
+                tables::put_bucket(self.store, id, &kept)?;
+            }
+            return Ok(4 + rows);
         }
         self.count_left(user, 1)?;
         Ok(8)

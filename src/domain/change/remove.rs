@@ -46,10 +46,11 @@ impl Change<'_> {
                 tables::put_entry(self.store, &entry)?;
                 return Ok(Removal { rows, complete: false });
             }
-            rows += ROWS + u32::try_from(self.drop_content(file.current.content_id)?).unwrap_or(u32::MAX);
+            let content = if file.current.marker { 0 } else { self.drop_content(file.current.content_id)? };
+            rows += ROWS + u32::try_from(content).unwrap_or(u32::MAX);
             self.free_room(entry.owner, file.current.size, 1)?;
         } else {
-            rows += 3 + u32::from(tables::delete_retention(self.store, id)?);
+            rows += 3 + u32::from(tables::delete_retention(self.store, id)?) + tables::delete_bucket(self.store, id)?;
         }
         if rules::may_be_locked(self.store, entry)? {
             // Each further shared lock has two rows of its own.

@@ -2,11 +2,11 @@
 
 use super::{Change, Deletion};
 use crate::response::Access;
-use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion};
-use crate::rules::{Found, Reached, Retained};
-use crate::stop::{Stop, astray};
+use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion, Span};
+use crate::rules::{Found, Reached, Retained, Spot};
+use crate::stop::{Stop, astray, require};
 use crate::terms::{LockProof, NewContent, NewLock};
-use crate::{ContentId, Fault, FileId, FilePath, Outcome, UserId, Version, rules, tables};
+use crate::{ContentId, Fault, FileId, FilePath, Outcome, RejectionKind, UserId, Version, rules, tables};
 
 /// Old versions that one update drops: more than one only after fewer were to be kept than before.
 const MAX_DROPPED: usize = 8;
@@ -25,6 +25,7 @@ impl Change<'_> {
         user: UserId,
     ) -> Result<Outcome, Stop> {
         rules::check_content(new)?;
+        rules::check_requested_lock(new.attributes.as_deref(), self.clocks())?;
         let (entry, path, access) = self.place_file(found, locked, user, |version| new.version(version, user))?;
         let extent = self.admit(new)?;
         self.put_content(ContentId::of(new.blob_id), entry.file_id, extent)?;
@@ -40,30 +41,83 @@ impl Change<'_> {
         user: UserId,
         file: impl FnOnce(Version) -> FileVersion,
     ) -> Result<(Entry, FilePath, Access), Stop> {
-        let reached = match found {
+        let (mut entry, path, access, above) = match found {
             Found::Nothing(spot) => {
-                let first = file(Version(1));
-                self.count_link_upload(first.size)?;
-                self.use_room(spot.owner, first.size, 1)?;
-                let mut entry = self.create(&spot, EntryKind::File(Box::new(File::new(first))))?;
-                if let Some(new) = locked {
-                    self.take_lock(user, &mut entry, spot.above.iter().rev().copied(), new)?;
-                }
-                return Ok((entry, spot.path, spot.access));
+                let entry = self.add_file(&spot, file(Version(1)))?;
+                (entry, spot.path, spot.access, spot.above.into_iter().rev().collect())
             }
-            Found::Entry(reached) => reached,
+            Found::Entry(reached) => {
+                let retained = self.retained(&reached)?;
+                let Reached { mut entry, path, access, above, .. } = reached;
+                let Some(mut known) = entry.file().cloned() else {
+                    return Err(astray(format!("entry {} is not a file", entry.file_id)));
+                };
+                let next = file(known.next_version());
+                self.admit_acl(next.attributes.as_deref(), above.iter().rev().copied())?;
+                if let Some(history) = rules::history(self.store, above.iter().copied())? {
+                    let size = next.size;
+                    self.end_void_lock(&entry)?;
+                    self.push_version(&mut entry, &history, |_| next)?;
+                    self.use_room(entry.owner, size, 0)?;
+                    tables::put_entry(self.store, &entry)?;
+                } else {
+                    self.supersede(&mut entry, &mut known, self.stamp(next, None)?, &retained, Self::use_room)?;
+                }
+                (entry, path, access, above)
+            }
         };
-        let retained = self.retained(&reached)?;
-        let Reached { mut entry, path, access, above, .. } = reached;
-        let Some(mut known) = entry.file().cloned() else {
-            return Err(astray(format!("entry {} is not a file", entry.file_id)));
-        };
-        let next = file(known.current.version.next());
-        self.supersede(&mut entry, &mut known, next, &retained, Self::use_room)?;
         if let Some(new) = locked {
             self.take_lock(user, &mut entry, above.into_iter(), new)?;
         }
         Ok((entry, path, access))
+    }
+
+    /// Creates a file. In a versioned bucket, a deleted file of that name is revived with `first` as its next version.
+    fn add_file(&mut self, spot: &Spot, first: FileVersion) -> Result<Entry, Stop> {
+        let size = first.size;
+        self.count_link_upload(size)?;
+        self.admit_acl(first.attributes.as_deref(), spot.above.iter().copied())?;
+        let history = rules::history(self.store, spot.above.iter().rev().copied())?;
+        if let Some(history) = &history
+            && let Some(mut entry) = rules::deleted_file(self.store, spot)?
+        {
+            self.check_not_in_handover(&spot.above)?;
+            self.make_parents(spot, Span::default())?;
+            self.drop_properties(&entry)?;
+            (entry.properties, entry.created_at) = (None, self.wall);
+            self.push_version(&mut entry, history, |version| FileVersion { version, ..first })?;
+            self.use_room(spot.owner, size, 0)?;
+            self.revive(&mut entry)?;
+            return Ok(entry);
+        }
+        self.use_room(spot.owner, size, 1)?;
+        let first = self.stamp(first, history.as_ref())?;
+        self.create(spot, EntryKind::File(Box::new(File::new(first))))
+    }
+
+    /// Moves a file into, out of or within a versioned bucket: the destination gains a version, and the source is deleted. The
+    /// caller has checked that the user may write to the destination.
+    pub(crate) fn move_by_copy(
+        &mut self,
+        user: UserId,
+        mut source: Reached,
+        destination: Found,
+        lock: Option<&LockProof>,
+        break_locks: bool,
+    ) -> Result<Outcome, Stop> {
+        let Some(from) = source.entry.file().cloned() else {
+            return Err(astray(format!("entry {} is moved as a file but is not one", source.entry.file_id)));
+        };
+        self.name_content(from.current.content_id)?;
+        let (mut entry, path, access) =
+            self.place_file(destination, None, user, |version| from.current.copied(version, user))?;
+        self.copy_properties(&source.entry, &mut entry)?;
+        let is_versioned = rules::history(self.store, source.directories())?.is_some();
+        let permanently = !is_versioned && !self.keep_only_history(&mut source.entry, from)?;
+        let how = Deletion { recursive: false, permanently, precondition: None, lock, break_locks };
+        let detail = "this file is shared with more than 100 users or groups: remove some of the shares first";
+        require(self.delete(user, source, &how)?, RejectionKind::InvalidRequest, detail)?;
+        self.stat(&entry, path, access)
     }
 
     /// Makes the content and properties of `source` the next version of `destination`, and deletes `source`. Both are files of
@@ -81,7 +135,7 @@ impl Change<'_> {
         let (Some(from), Some(mut to)) = (source.entry.file().cloned(), destination.entry.file().cloned()) else {
             return Err(astray(format!("entry {} is moved into a version but is not a file", source.entry.file_id)));
         };
-        let next = FileVersion { version: to.current.version.next(), made_by: user, ..from.current.clone() };
+        let next = from.current.copied(to.next_version(), user);
         self.name_content(next.content_id)?;
         self.copy_properties(&source.entry, &mut destination.entry)?;
         let permanently = !self.keep_only_history(&mut source.entry, from)?;
@@ -163,8 +217,7 @@ impl Change<'_> {
         while file.kept > keep && dropped < most && looks < most.max(MAX_LOOKS) && file.oldest < file.current.version {
             looks += 1;
             if let Some(old) = tables::version(self.store, id, file.oldest)? {
-                self.drop_version(id, owner, &old)?;
-                file.kept = file.kept.saturating_sub(1);
+                self.drop_version(id, owner, file, &old)?;
                 dropped += 1;
                 file.oldest = Version(file.oldest.0.saturating_add(1));
             } else if file.kept <= FEW {
@@ -198,8 +251,7 @@ impl Change<'_> {
         // The oldest are too far away to be found by their numbers: from the other end.
         let newest = tables::versions_below(self.store, id, file.current.version, most)?;
         for old in &newest {
-            self.drop_version(id, owner, old)?;
-            file.kept = file.kept.saturating_sub(1);
+            self.drop_version(id, owner, file, old)?;
         }
         if newest.is_empty() {
             file.kept = 0;
@@ -207,25 +259,50 @@ impl Change<'_> {
         Ok(newest.len())
     }
 
-    fn drop_version(&mut self, id: FileId, owner: UserId, old: &OldVersion) -> Result<(), Fault> {
-        tables::delete_version(self.store, id, old)?;
-        self.drop_content(old.file.content_id)?;
-        self.free_room(owner, old.file.size, 0)
+    /// The caller writes the entry's row.
+    pub(super) fn drop_version(
+        &mut self,
+        id: FileId,
+        owner: UserId,
+        file: &mut File,
+        old: &OldVersion,
+    ) -> Result<(), Fault> {
+        self.unlist_version(id, file, old)?;
+        self.release_version(owner, &old.file)
     }
 
-    /// The time of an old version has come.
+    /// Takes an old version out of a file's history, without releasing its content.
+    pub(super) fn unlist_version(&mut self, id: FileId, file: &mut File, old: &OldVersion) -> Result<(), Fault> {
+        file.kept = file.kept.saturating_sub(1);
+        if file.kept == 0 {
+            file.oldest = Version(0);
+        }
+        file.null_version.take_if(|null| *null == old.file.version);
+        tables::delete_version(self.store, id, old)
+    }
+
+    /// Releases the content and the quota of a version that has ended.
+    pub(super) fn release_version(&mut self, owner: UserId, version: &FileVersion) -> Result<(), Fault> {
+        if version.marker {
+            return Ok(());
+        }
+        self.drop_content(version.content_id)?;
+        self.free_room(owner, version.size, 0)
+    }
+
+    /// The timer of an old version has fired. If its bucket has become versioned since, only the timer ends.
     pub(crate) fn end_version(&mut self, id: FileId, version: Version) -> Result<(), Fault> {
         let Some(old) = tables::version(self.store, id, version)? else { return Ok(()) };
         let Some(mut entry) = tables::entry(self.store, id)? else { return Ok(()) };
-        self.drop_version(id, entry.owner, &old)?;
-        if let EntryKind::File(file) = &mut entry.kind {
-            file.kept = file.kept.saturating_sub(1);
-            if file.kept == 0 {
-                file.oldest = Version(0);
-            }
-            tables::put_entry(self.store, &entry)?;
+        if rules::history(self.store, rules::ancestors(self.store, &entry)?.into_iter())?.is_some() {
+            return tables::put_version(self.store, id, &OldVersion::indefinite(old.file, old.made_at));
         }
-        Ok(())
+        let EntryKind::File(file) = &mut entry.kind else {
+            tables::delete_version(self.store, id, &old)?;
+            return self.release_version(entry.owner, &old.file);
+        };
+        self.drop_version(id, entry.owner, file, &old)?;
+        tables::put_entry(self.store, &entry)
     }
 
     /// Counts what comes into a user's tree, where it may.

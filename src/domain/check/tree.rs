@@ -1,6 +1,6 @@
 //! Entries and names.
 
-use super::Report;
+use super::{Report, history};
 use crate::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
 use crate::record::Record;
 use crate::rows::{BIN, Children, DOOMED, Entry, EntryKind, FIRST_FILE_ID, NO_PARENT, Number, Span};
@@ -22,14 +22,16 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
                 format!("file {id} had fence {}, but the last one issued is {last}", file.last_fence)
             });
         }
+        history::entry(report, store, &entry)?;
         place(report, store, &entry)
     })?;
-    for table in [Table::Names, Table::Bare] {
+    for table in [Table::Names, Table::Bare, Table::DeletedNames] {
         report.each(table, |report, store, key, value| {
             let (parent, name) = keys::read_name(key)?;
             let id = FileId(Number::from_bytes(value)?.0);
             let entry = tables::entry(store, id)?;
-            let holds = entry.is_some_and(|entry| entry.parent == parent && entry.name == name);
+            let deleted = table == Table::DeletedNames;
+            let holds = entry.is_some_and(|entry| entry.deleted == deleted && tables::name_key(&entry) == key);
             report.expect("names_lead_to_their_entries", holds, || format!("name {name:?} in {parent} refers to {id}"));
             Ok(())
         })?;
@@ -39,7 +41,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
 
 /// Names are in the table in which they are looked for, and as many as the directory's number says.
 fn children(report: &mut Report<'_>) -> Result<(), Fault> {
-    for table in [Table::Names, Table::Bare] {
+    for table in [Table::Names, Table::Bare, Table::DeletedNames] {
         let mut found: Option<(FileId, u64)> = None;
         report.each(table, |report, store, key, value| {
             let (parent, name) = keys::read_name(key)?;
@@ -47,7 +49,7 @@ fn children(report: &mut Report<'_>) -> Result<(), Fault> {
             let leads = tables::entry(store, id)?.map(|entry| tables::is_filled(store, &entry)).transpose()?;
             let named = table == Table::Names;
             let out = parent == DOOMED || parent == BIN;
-            let holds = leads.is_none_or(|leads| leads == named || out && named);
+            let holds = table == Table::DeletedNames || leads.is_none_or(|leads| leads == named || out && named);
             report.expect("names_are_where_they_lead", holds, || format!("name {name:?} in {parent} refers to {id}"));
             match &mut found {
                 Some((directory, count)) if *directory == parent => *count += 1,
@@ -61,22 +63,25 @@ fn children(report: &mut Report<'_>) -> Result<(), Fault> {
         counted(report, table, found)?;
     }
     report.each(Table::Children, |report, store, key, value| {
-        let Children { all, filled } = Children::from_bytes(value)?;
+        let Children { all, filled, deleted } = Children::from_bytes(value)?;
         let any = |table| Ok::<_, Fault>(!store.scan(table, key, keys::end_of(key).as_deref(), 1)?.is_empty());
         let trash = key == keys::entry(DOOMED) || key == keys::entry(BIN);
-        let holds =
-            all > 0 && any(Table::Names)? == (filled > 0 || trash) && any(Table::Bare)? == (all > filled && !trash);
-        report.expect("what_is_counted_is_there", holds, || format!("{key:?}: {all}, {filled}"));
+        let holds = (all > 0 || deleted > 0)
+            && any(Table::Names)? == (filled > 0 || trash)
+            && any(Table::Bare)? == (all > filled && !trash)
+            && any(Table::DeletedNames)? == (deleted > 0);
+        report.expect("what_is_counted_is_there", holds, || format!("{key:?}: {all}, {filled}, {deleted}"));
         Ok(())
     })
 }
 
 fn counted(report: &mut Report<'_>, table: Table, found: Option<(FileId, u64)>) -> Result<(), Fault> {
     let Some((directory, found)) = found else { return Ok(()) };
-    let Children { all, filled } = tables::number_of_children(report.store, directory)?;
+    let Children { all, filled, deleted } = tables::number_of_children(report.store, directory)?;
     let kept = match table {
         Table::Names if directory != DOOMED && directory != BIN => filled,
         Table::Names => all,
+        Table::DeletedNames => deleted,
         _ => all.saturating_sub(filled),
     };
     report.expect("children_are_counted", kept == found, || format!("directory {directory}: {kept}, {found}"));
@@ -92,7 +97,11 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
         report.expect("roots_belong_to_users", holds, || format!("entry {id} has no parent and is no user's root"));
         return Ok(());
     }
-    let named = tables::child(store, entry.parent, &entry.name)?;
+    let named = if entry.deleted {
+        tables::deleted_child(store, entry.parent, &entry.name, entry.is_directory())?
+    } else {
+        tables::child(store, entry.parent, &entry.name)?
+    };
     report
         .expect("entries_have_their_names", named == Some(id), || format!("entry {id}: its name refers to {named:?}"));
     if entry.parent == DOOMED {
@@ -164,7 +173,8 @@ fn ancestors(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> R
         parent = above.parent;
     }
     if parent == NO_PARENT {
-        let holds = !entry.implicit || entry.is_directory() && tables::has_children(store, id)?;
+        let Children { all, deleted, .. } = tables::number_of_children(store, id)?;
+        let holds = !entry.implicit || entry.is_directory() && if entry.deleted { deleted > 0 } else { all > 0 };
         report.expect("implicit_directories_have_something_in_them", holds, || format!("entry {id}"));
     }
     report.expect(

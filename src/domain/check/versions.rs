@@ -2,7 +2,7 @@
 
 use super::refs::Refs;
 use super::uploads::{Sum, Sums, payer};
-use super::{Report, uploads};
+use super::{Report, history, uploads};
 use crate::attributes::Attributes;
 use crate::record::Record;
 use crate::rows::{BIN, Entry, FileVersion, OldVersion, Trashed, Usage};
@@ -17,7 +17,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
         let entry = Entry::from_bytes(value)?;
         let Some(file) = entry.file() else { return Ok(()) };
         version(report, store, entry.file_id, &file.current)?;
-        refs.add(file.current.content_id, 1);
+        refs.add(file.current.content_id, u64::from(!file.current.marker));
         let sum = sums.entry(payer(store, entry.owner)?).or_default();
         sum.bytes = sum.bytes.saturating_add(file.current.size);
         sum.files += 1;
@@ -40,7 +40,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
     report.each(Table::Versions, |report, store, key, value| {
         let (id, number) = keys::read_version(key)?;
         let old = OldVersion::from_bytes(value)?;
-        refs.add(old.file.content_id, 1);
+        refs.add(old.file.content_id, u64::from(!old.file.marker));
         version(report, store, id, &old.file)?;
         let entry = tables::entry(store, id)?;
         let older = entry.as_ref().and_then(Entry::file).is_some_and(|file| number < file.current.version);
@@ -48,11 +48,12 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
             format!("version {number} of file {id}: {old:?}")
         });
         if let Some(entry) = entry {
+            history::version(report, store, &entry, &old.file)?;
             let sum = sums.entry(payer(store, entry.owner)?).or_default();
             sum.bytes = sum.bytes.saturating_add(old.file.size);
         }
         let ends = store.get(Table::Expiries, &keys::expiry(old.until, &Ending::Version(id, number)))?.is_some();
-        report.expect("old_versions_end", ends, || format!("version {number} of file {id}"));
+        report.expect("old_versions_end", ends == old.expires(), || format!("version {number} of file {id}"));
         Ok(())
     })?;
     trash(report)?;
@@ -76,6 +77,12 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
 
 fn version(report: &mut Report<'_>, store: &dyn ReadStore, id: FileId, file: &FileVersion) -> Result<(), Fault> {
     report.expect("versions_start_at_one", file.version.0 >= 1, || format!("file {id} is at {}", file.version));
+    if file.marker {
+        let attributes = Attributes { versioned: file.is_versioned(), ..Attributes::default() }.kept();
+        let bare = FileVersion { attributes, ..FileVersion::delete_marker(file.version, file.made_by) };
+        report.expect("delete_markers_have_no_content", *file == bare, || format!("file {id}: {file:?}"));
+        return Ok(());
+    }
     let described = settle(rules::check_described(file))?.is_ok();
     let empty = file.attributes.as_deref() == Some(&Attributes::default());
     report.expect("versions_are_described_within_bounds", described && !empty, || format!("file {id}: {file:?}"));

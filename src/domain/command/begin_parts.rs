@@ -1,4 +1,4 @@
-use super::begin_upload::{allow, count_begun};
+use super::begin_upload::{allow, check_object_lock, count_begun};
 use super::{Act, Schema};
 use crate::attributes::{Attributes, joined};
 use crate::change::{Change, parts_outcome};
@@ -55,6 +55,7 @@ impl Act for BeginParts {
         let taken = tables::content(change.store, id)?.is_some();
         require(!taken, RejectionKind::AlreadyExists, "this upload has already ended: start a new upload")?;
         allow(change, user, &self.purpose, 0)?;
+        check_object_lock(change, user, &self.purpose, self.attributes.as_deref())?;
         count_begun(change, user)?;
         let started = self.started(change.now, change.wall_in(self.idle_ms));
         let upload = Upload { within: change.store.scope().and_then(|scope| scope.bound_to), ..started.upload };

@@ -58,6 +58,7 @@ impl Act for BeginUpload {
         let taken = tables::content(change.store, id)?.is_some();
         require(!taken, RejectionKind::AlreadyExists, "this upload has already ended: start a new upload")?;
         self.allow(change)?;
+        check_object_lock(change, user, &self.purpose, self.attributes.as_deref())?;
 
         count_begun(change, user)?;
         let upload = Upload {
@@ -95,6 +96,28 @@ impl BeginUpload {
             purpose => allow(change, self.user, purpose, self.length.unwrap_or(0)),
         }
     }
+}
+
+/// Refuses an object lock that the finished upload could not get.
+pub(super) fn check_object_lock(
+    change: &Change<'_>,
+    user: UserId,
+    purpose: &Purpose,
+    attributes: Option<&Attributes>,
+) -> Result<(), Stop> {
+    if !attributes.is_some_and(Attributes::has_object_lock) {
+        return Ok(());
+    }
+    let above = match purpose {
+        Purpose::Write { at, .. } => match rules::look(change.store, user, at)? {
+            Found::Nothing(spot) => spot.above.into_iter().rev().collect(),
+            Found::Entry(reached) => reached.above,
+        },
+        Purpose::Update { file, .. } => rules::reach(change.store, user, file)?.above,
+        Purpose::Restore { .. } | Purpose::Part { .. } => Vec::new(),
+    };
+    rules::check_lock_enabled(rules::history(change.store, above.into_iter())?.as_ref())?;
+    rules::check_requested_lock(attributes, change.clocks())
 }
 
 /// Counts an upload for who begins it.

@@ -1,10 +1,10 @@
 use super::{Act, Schema};
-use crate::attributes::{Attributes, Description, Tags};
+use crate::attributes::{Attributes, Description, RetainUntil, Tags};
 use crate::change::Change;
 use crate::record::declare::record;
-use crate::rows::FileVersion;
+use crate::rows::{Acl, Entry, EntryKind, File, FileVersion, VersionId};
 use crate::rules::{Found, Reached};
-use crate::stop::{Stop, reject};
+use crate::stop::{Stop, reject, require};
 use crate::terms::{FileRef, PathRef, Precondition, Replace};
 use crate::{Outcome, RejectionKind, UserId, rules};
 
@@ -18,12 +18,18 @@ record! {
         /// In the place of what the source says of itself.
         pub described: Option<Description> = 4,
         pub tags: Option<Tags> = 5,
-        /// What the source must be at.
+        /// What the copied version must be.
         pub precondition: Option<Precondition> = 6,
         /// A file that is there gets a new version.
         pub replace: Option<Replace> = 7,
         /// A directory that is there is deleted, with all that is below it.
         pub replace_directory: bool = 8,
+        /// The version to copy instead of the current one. The source may then be a deleted file, if a path names it.
+        pub version: Option<VersionId> = 9 since Schema::SECOND,
+        /// The ACL and the object lock of the copy, which never inherits those of its source.
+        pub acl: Option<Acl> = 10 since Schema::SECOND,
+        pub retain_until: Option<RetainUntil> = 11 since Schema::SECOND,
+        pub legal_hold: Option<bool> = 12 since Schema::SECOND,
     }
 }
 
@@ -35,14 +41,10 @@ impl Act for CopyFile {
     const BY_KEY: bool = true;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let source = rules::reach(change.store, self.user, &self.from)?;
-        let Some(file) = source.entry.file() else {
-            let detail = "this is a directory: copy its files one by one";
-            return Err(reject(RejectionKind::InvalidRequest, detail));
-        };
-        rules::check_precondition(&source.entry, self.precondition.as_ref())?;
-        let copy = self.described(&file.current);
+        let (source, version) = self.source(change)?;
+        let copy = self.described(&version);
         rules::check_described(&copy)?;
+        rules::check_requested_lock(copy.attributes.as_deref(), change.clocks())?;
         let found = self.place(change, &source)?;
         change.name_content(copy.content_id)?;
         let copy = |version| FileVersion { version, made_by: self.user, ..copy };
@@ -64,7 +66,29 @@ impl CopyFile {
             precondition: None,
             replace: None,
             replace_directory: false,
+            version: None,
+            acl: None,
+            retain_until: None,
+            legal_hold: None,
         }
+    }
+
+    fn source(&self, change: &Change<'_>) -> Result<(Reached, FileVersion), Stop> {
+        let source = match (&self.from, self.version) {
+            (FileRef::Path(at), Some(_)) => rules::find_file(change.store, self.user, at)?,
+            (from, _) => rules::reach(change.store, self.user, from)?,
+        };
+        let Some(file) = source.entry.file() else {
+            let detail = "this is a directory: copy its files one by one";
+            return Err(reject(RejectionKind::InvalidRequest, detail));
+        };
+        let version = rules::requested_version(change.store, &source, self.version)?.file;
+        let detail = "old versions require write access to the file: ask the owner";
+        require(version.version == file.current.version || source.may_write(), RejectionKind::Forbidden, detail)?;
+        require(!version.marker, RejectionKind::InvalidRequest, "a delete marker cannot be copied")?;
+        let copied = Entry { kind: EntryKind::File(Box::new(File::new(version.clone()))), ..source.entry.clone() };
+        rules::check_precondition(&copied, self.precondition.as_ref())?;
+        Ok((source, version))
     }
 
     fn place(&self, change: &mut Change<'_>, source: &Reached) -> Result<Found, Stop> {
@@ -90,7 +114,8 @@ impl CopyFile {
         if let Some(Tags(tags)) = &self.tags {
             said.tags.clone_from(tags);
         }
-        copy.attributes = said.kept();
+        let (acl, retain_until, legal_hold) = (self.acl.clone(), self.retain_until, self.legal_hold);
+        copy.attributes = Attributes { acl, retain_until, legal_hold, ..said.inherited() }.kept();
         copy
     }
 }

@@ -6,6 +6,7 @@ use crate::terms::{FileRef, LockProof, Precondition};
 use crate::{Outcome, RejectionKind, UserId, rules};
 
 record! {
+    /// In a versioned bucket it adds delete markers in bounded steps: propose it again while the outcome is `Progress`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Delete as "delete" {
         pub user: UserId = 1,
@@ -39,7 +40,7 @@ impl Act for Delete {
             lock: self.lock.as_ref(),
             break_locks: self.break_locks,
         };
-        change.delete(self.user, reached, &how)?;
-        Ok(Outcome::Done)
+        let complete = change.delete(self.user, reached, &how)?;
+        Ok(if complete { Outcome::Done } else { Outcome::Progress { rows: 1, more: true } })
     }
 }

@@ -190,6 +190,7 @@ impl Taken<'_> {
             content_type: self.upload.content_type.clone(),
             made_by: self.user,
             attributes: self.attributes.clone(),
+            marker: false,
         }
     }
 

@@ -1,4 +1,5 @@
-//! One row of `Names` goes, one comes, and the entry's own changes, whatever is below it.
+//! One row of `Names` goes, one comes, and the entry's own changes, whatever is below it. A file of a versioned bucket is
+//! copied and deleted instead, so that its history stays under its name.
 
 use super::{Act, Schema};
 use crate::change::Change;
@@ -7,7 +8,7 @@ use crate::rows::NO_PARENT;
 use crate::rules::{Found, Reached, Receiver};
 use crate::stop::{Stop, require};
 use crate::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
-use crate::{Outcome, RejectionKind, UserId, rules, tables};
+use crate::{Fault, FileId, Outcome, ReadStore, RejectionKind, UserId, rules};
 
 record! {
     /// Another place or name for an entry, which is locked no more then; what was shared stays shared, under its new path.
@@ -46,16 +47,17 @@ impl Move {
             as_version: false,
         }
     }
+}
 
-    /// A move onto itself or into another tree takes the ordinary path, which refuses it.
-    fn becomes_version(&self, source: &Reached, destination: &Reached) -> bool {
-        let (from, to) = (&source.entry, &destination.entry);
-        self.as_version
-            && !from.is_directory()
-            && !to.is_directory()
-            && from.file_id != to.file_id
-            && from.owner == to.owner
-    }
+/// A move onto itself or into another tree takes the ordinary path, which refuses it.
+fn can_become_version(source: &Reached, destination: &Reached) -> bool {
+    let (from, to) = (&source.entry, &destination.entry);
+    !from.is_directory() && !to.is_directory() && from.file_id != to.file_id && from.owner == to.owner
+}
+
+/// Whether the source, or a destination below these directories, is in a versioned bucket.
+fn involves_history(store: &dyn ReadStore, source: &Reached, above: &[FileId]) -> Result<bool, Fault> {
+    Ok(rules::history(store, source.directories().chain(above.iter().copied()))?.is_some())
 }
 
 impl Act for Move {
@@ -75,6 +77,7 @@ impl Act for Move {
             "moving this requires write access to its parent directory: ask the owner",
         )?;
         rules::check_handed_over(change.store, &reached)?;
+        rules::check_move(change.store, self.user, &reached, &self.to)?;
         rules::check_precondition(&entry, self.precondition.as_ref())?;
         rules::check_held(change.store, self.user, change.tokens(self.lock.as_ref()))?;
         if let Some(replace) = &self.replace {
@@ -83,7 +86,16 @@ impl Act for Move {
                 Found::Entry(there) if there.entry.is_directory() && !self.replace_directory => {
                     return Err(rules::directory_there());
                 }
-                Found::Entry(there) if self.becomes_version(&reached, &there) => {
+                Found::Entry(there)
+                    if can_become_version(&reached, &there)
+                        && involves_history(change.store, &reached, &there.above)? =>
+                {
+                    let tokens = change.tokens(replace.lock.as_ref());
+                    rules::check_update(change.store, self.user, &there, replace.precondition.as_ref(), tokens)?;
+                    let there = Found::Entry(there);
+                    return change.move_by_copy(self.user, reached, there, self.lock.as_ref(), self.break_locks);
+                }
+                Found::Entry(there) if self.as_version && can_become_version(&reached, &there) => {
                     let tokens = change.tokens(replace.lock.as_ref());
                     rules::check_update(change.store, self.user, &there, replace.precondition.as_ref(), tokens)?;
                     return change.move_into_version(self.user, reached, there, self.lock.as_ref(), self.break_locks);
@@ -102,15 +114,19 @@ impl Act for Move {
             RejectionKind::InvalidRequest,
             "a directory cannot be moved into itself: choose another path",
         )?;
+        if entry.is_directory() {
+            rules::check_directory_move(change.store, &reached, &spot)?;
+        } else if involves_history(change.store, &reached, &spot.above)? {
+            return change.move_by_copy(self.user, reached, Found::Nothing(spot), self.lock.as_ref(), self.break_locks);
+        }
         change.pass_locks(self.user, &reached, self.lock.as_ref(), self.break_locks)?;
         let below = rules::check_depth(&spot.path, &entry)?;
         if entry.is_directory() {
             change.revoke_locks_in(entry.owner)?;
         }
-        tables::unlink(change.store, &entry)?;
-        (entry.parent, entry.name) = change.make_parents(&spot, below)?;
         entry.implicit = false;
-        tables::link(change.store, &entry)?;
+        change.relink(&mut entry, &spot, below)?;
+        change.bucket_moved(&entry, &reached.entry.name)?;
         change.prune(&reached.above)?;
         let access = rules::access_below(change.store, &Receiver::new(self.user), spot.access, &entry)?;
         change.stat(&entry, spot.path, access)

@@ -35,11 +35,13 @@ impl Act for PutFolder {
                 rules::check_lock(change.store, self.user, &there, change.tokens(None))?;
                 self.check_condition(!there.entry.implicit)?;
                 change.end_void_lock(&there.entry)?;
+                change.admit_acl(self.metadata.attributes.as_deref(), there.above.iter().rev().copied())?;
                 (there.entry, there.path, there.access)
             }
             _ => {
                 let spot = rules::spot(change.store, self.user, &self.at, &change.shown)?;
                 self.check_condition(false)?;
+                change.admit_acl(self.metadata.attributes.as_deref(), spot.above.iter().copied())?;
                 (change.create(&spot, EntryKind::Directory(Span::default()))?, spot.path, spot.access)
             }
         };

@@ -84,12 +84,11 @@ impl Act for Reap {
 /// One look into the directory at `place`: removes its files, goes into the first directory in it, or, when it is
 /// empty, removes it and goes back up. `false` when nothing is doomed.
 fn reap_from(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut u32) -> Result<bool, Fault> {
-    let children = tables::children(change.store, place.directory, &place.from, page_rows())?;
+    let children = tables::children_with_deleted(change.store, place.directory, &place.from, page_rows())?;
     if children.is_empty() {
         return leave(change, place, limit, rows);
     }
-    for (name, id) in children {
-        let key = keys::name(place.directory, &name);
+    for (key, id) in children {
         let Some(entry) = tables::entry(change.store, id)? else {
             // Who stops at what leads nowhere never comes to what is behind it.
             change.store.delete(Table::Names, &key)?;
@@ -127,7 +126,7 @@ fn leave(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut u32)
         *place = Place::start(DOOMED);
         return Ok(true);
     };
-    let key = keys::name(directory.parent, &directory.name);
+    let key = tables::name_key(&directory);
     let removal = change.remove_entry(&directory, grants_within(limit.saturating_sub(*rows)))?;
     *rows = rows.saturating_add(removal.rows);
     if removal.complete {

@@ -36,6 +36,11 @@ impl Act for RemoveAccount {
         };
         let other = "an account cannot inherit its own files: choose another user, or none";
         require(heir.user_id != user.user_id, RejectionKind::InvalidRequest, other)?;
+        let buckets = tables::buckets(change.store)?;
+        let locked = buckets.iter().any(|(_, bucket)| bucket.owner == user.user_id && bucket.object_lock.is_some());
+        let detail =
+            "this account owns a bucket with object lock: disable the account, or empty and delete that bucket first";
+        require(!locked, RejectionKind::Forbidden, detail)?;
         let removals = tables::removals(change.store)?;
         let busy = removals.len() >= MAX_REMOVALS || removals.iter().any(|(_, other)| other.heir == user.user_id);
         let wait = "16 accounts are already being removed, or this account is receiving the files of a removed account: try \

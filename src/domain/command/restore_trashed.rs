@@ -2,7 +2,7 @@ use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::record;
 use crate::response::Access;
-use crate::stop::{Stop, astray, reject};
+use crate::stop::{Stop, astray, reject, require};
 use crate::terms::PathRef;
 use crate::{FileId, FilePath, Outcome, RejectionKind, UserId, rules, tables};
 
@@ -34,14 +34,16 @@ impl Act for RestoreTrashed {
         let at = PathRef { owner: None, path: self.to.clone().unwrap_or_else(|| row.path.clone()) };
         let spot = rules::spot(change.store, self.user, &at, &change.shown)?;
         change.check_held(self.user)?;
+        let history = rules::history(change.store, spot.above.iter().rev().copied())?;
+        let detail = "nothing can be restored into a bucket with object lock: restore it elsewhere, then copy it";
+        require(history.is_none_or(|history| history.object_lock.is_none()), RejectionKind::Forbidden, detail)?;
         let below = rules::check_depth(&spot.path, &entry)?;
         if entry.is_directory() {
             change.revoke_locks_in(self.user)?;
         }
         tables::delete_trashed(change.store, self.user, deleted_at, id, &row)?;
-        tables::unlink(change.store, &entry)?;
-        (entry.parent, entry.name) = change.make_parents(&spot, below)?;
-        tables::link(change.store, &entry)?;
+        change.relink(&mut entry, &spot, below)?;
+        change.bucket_moved(&entry, row.path.components().last().map_or("", String::as_str))?;
         change.stat(&entry, spot.path, Access::Owner)
     }
 }

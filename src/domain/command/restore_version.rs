@@ -1,7 +1,6 @@
 use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::record;
-use crate::rows::FileVersion;
 use crate::rules::Found;
 use crate::stop::{Stop, astray, reject, require};
 use crate::terms::{FileRef, LockProof, Precondition};
@@ -43,8 +42,10 @@ impl Act for RestoreVersion {
                 "this version does not exist or is no longer retained: check the file's version history",
             )
         })?;
+        let detail = "this version is a delete marker: choose another one";
+        require(!old.file.marker, RejectionKind::InvalidRequest, detail)?;
         change.name_content(old.file.content_id)?;
-        let again = |version| FileVersion { version, made_by: self.user, ..old.file };
+        let again = |version| old.file.copied(version, self.user);
         let (entry, path, access) = change.place_file(Found::Entry(reached), None, self.user, again)?;
         change.stat(&entry, path, access)
     }

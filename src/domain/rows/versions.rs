@@ -2,8 +2,9 @@
 
 use super::{ClusterTime, ContentId, Fence, FilePath, Sha256, UserId, Version, WallTime};
 use crate::attributes::{Attributes, joined};
-use crate::record::declare::record;
-use crate::terms::NewContent;
+use crate::record::declare::{choice, record};
+use crate::terms::{Etag, NewContent};
+use crate::{FileId, Schema};
 
 record! {
     /// A file as it is now.
@@ -16,13 +17,49 @@ record! {
         pub kept: u64 = 3,
         /// None before this one is kept.
         pub oldest: Version = 4,
+        /// The highest version number ever used, if that version has been deleted. Numbers are never reused.
+        pub highest: Option<Version> = 5 since Schema::SECOND,
+        /// The older version whose version id is `null`.
+        pub null_version: Option<Version> = 6 since Schema::SECOND,
     }
 }
 
 impl File {
     /// One that was not changed yet.
     pub fn new(current: FileVersion) -> Self {
-        Self { current, last_fence: Fence(0), kept: 0, oldest: Version(0) }
+        Self { current, last_fence: Fence(0), kept: 0, oldest: Version(0), highest: None, null_version: None }
+    }
+
+    pub(crate) fn next_version(&self) -> Version {
+        self.highest.unwrap_or(self.current.version).next()
+    }
+
+    /// The number of the version whose id is `null`. A file has at most one.
+    pub(crate) fn null(&self) -> Option<Version> {
+        if self.current.is_versioned() { self.null_version } else { Some(self.current.version) }
+    }
+
+    /// The S3 version id of one of this file's versions.
+    pub fn id_of(&self, file_id: FileId, version: Version) -> VersionId {
+        if self.null() == Some(version) { VersionId::Null } else { VersionId::Of(Etag { file_id, version }) }
+    }
+
+    /// The version number that `id` stands for in this file. That version may have been deleted.
+    pub(crate) fn number_of(&self, file_id: FileId, id: VersionId) -> Option<Version> {
+        match id {
+            VersionId::Null => self.null(),
+            VersionId::Of(etag) => (self.id_of(file_id, etag.version) == id).then_some(etag.version),
+        }
+    }
+}
+
+choice! {
+    /// An S3 version id.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum VersionId as "version id" {
+        /// The version that was current when versioning was first enabled, or that was written while it was suspended.
+        Null = 1,
+        Of(Etag) = 2,
     }
 }
 
@@ -38,6 +75,40 @@ record! {
         pub content_type: String = 5,
         pub made_by: UserId = 6,
         pub attributes: Option<Box<Attributes>> = 7,
+        /// A delete marker, which has no content: `content_id` and `size` are 0.
+        pub marker: bool = 8 since Schema::SECOND,
+    }
+}
+
+impl FileVersion {
+    pub(crate) const fn delete_marker(version: Version, made_by: UserId) -> Self {
+        Self {
+            version,
+            content_id: ContentId(0),
+            size: 0,
+            sha256: None,
+            content_type: String::new(),
+            made_by,
+            attributes: None,
+            marker: true,
+        }
+    }
+
+    /// A new version with the same content and description, but without the ACL and the object lock.
+    pub(crate) fn copied(&self, version: Version, made_by: UserId) -> Self {
+        let attributes = self.attributes.clone().and_then(|attributes| attributes.inherited().kept());
+        Self { version, made_by, attributes, ..self.clone() }
+    }
+
+    pub(crate) fn is_versioned(&self) -> bool {
+        self.attributes.as_ref().is_some_and(|attributes| attributes.versioned)
+    }
+
+    /// Changes the attributes and keeps them in their stored form.
+    pub(crate) fn edit(&mut self, change: impl FnOnce(&mut Attributes)) {
+        let mut attributes = self.attributes.take().map(|attributes| *attributes).unwrap_or_default();
+        change(&mut attributes);
+        self.attributes = attributes.kept();
     }
 }
 
@@ -52,6 +123,7 @@ impl NewContent {
             content_type: self.content_type.clone(),
             made_by,
             attributes: joined(self.attributes.as_deref(), None),
+            marker: false,
         }
     }
 }
@@ -62,9 +134,20 @@ record! {
     pub struct OldVersion as "old version" {
         pub file: FileVersion = 1,
         pub made_at: WallTime = 2,
-        /// Kept until then.
+        /// Kept until then. Both times are 0 for a version that a versioned bucket keeps indefinitely.
         pub until: ClusterTime = 3,
         pub wall_until: WallTime = 4,
+    }
+}
+
+impl OldVersion {
+    pub(crate) const fn indefinite(file: FileVersion, made_at: WallTime) -> Self {
+        Self { file, made_at, until: ClusterTime(0), wall_until: WallTime(0) }
+    }
+
+    /// Whether it has an expiry timer.
+    pub fn expires(&self) -> bool {
+        self.until != ClusterTime(0)
     }
 }
 

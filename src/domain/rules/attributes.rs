@@ -6,7 +6,7 @@ use crate::attributes::{Attributes, Checksum, NamedText};
 use crate::rows::{FileVersion, FolderMetadata};
 use crate::stop::{Stop, require};
 use crate::terms::MAX_PARTS;
-use crate::{RejectionKind, WallTime};
+use crate::{RejectionKind, WallTime, iam};
 
 /// Names and values of headers and tags together.
 const MAX_BYTES: usize = 8 * 1024;
@@ -16,7 +16,7 @@ const MAX_TAGS: usize = 10;
 const MAX_TAG_NAME: usize = 128;
 const MAX_TAG_VALUE: usize = 256;
 /// The end of the year 9999, the last one that times are written out for.
-const MAX_TIME: WallTime = WallTime(253_402_300_799_999);
+pub(super) const MAX_TIME: WallTime = WallTime(253_402_300_799_999);
 
 /// What a version says of itself.
 pub(crate) fn check_described(file: &FileVersion) -> Result<(), Stop> {
@@ -27,13 +27,19 @@ pub(crate) fn check_described(file: &FileVersion) -> Result<(), Stop> {
 /// A folder object's metadata has the same limits as a file's.
 pub(crate) fn check_folder(metadata: &FolderMetadata) -> Result<(), Stop> {
     super::check_content_type(&metadata.content_type)?;
+    let locked = metadata.attributes.as_deref().is_some_and(Attributes::has_object_lock);
+    require(!locked, RejectionKind::InvalidRequest, "a folder object has no versions and cannot have an object lock")?;
     check_attributes(metadata.attributes.as_deref())
 }
 
 pub(crate) fn check_attributes(attributes: Option<&Attributes>) -> Result<(), Stop> {
     let Some(attributes) = attributes else { return Ok(()) };
     let invalid = RejectionKind::InvalidRequest;
-    let Attributes { mtime, md5, parts, headers, checksums, tags } = attributes;
+    let Attributes { mtime, md5, parts, headers, checksums, tags, acl, retain_until, legal_hold: _, versioned: _ } =
+        attributes;
+    acl.as_ref().map_or(Ok(()), iam::check_acl)?;
+    let detail = "the retain-until date is after the year 9999: correct it";
+    require(retain_until.is_none_or(|retain| retain.date <= MAX_TIME), invalid, detail)?;
     require(
         mtime.is_none_or(|at| at <= MAX_TIME),
         invalid,
@@ -60,8 +66,7 @@ pub(crate) fn check_attributes(attributes: Option<&Attributes>) -> Result<(), St
 pub(crate) fn check_part_attributes(attributes: Option<&Attributes>) -> Result<(), Stop> {
     check_attributes(attributes)?;
     let digests = attributes.is_none_or(|said| {
-        let Attributes { mtime, md5: _, parts, headers, checksums: _, tags } = said;
-        mtime.is_none() && *parts == 0 && headers.is_empty() && tags.is_empty()
+        *said == Attributes { md5: said.md5, checksums: said.checksums.clone(), ..Attributes::default() }
     });
     require(digests, RejectionKind::InvalidRequest, "a part can have only digests: set other attributes on its upload")
 }
@@ -74,7 +79,7 @@ fn check_checksums(checksums: &[Checksum]) -> Result<(), Stop> {
     require(valid, RejectionKind::InvalidRequest, "a checksum has the wrong length for its algorithm, or is repeated")
 }
 
-fn check_tags(tags: &[NamedText]) -> Result<(), Stop> {
+pub(super) fn check_tags(tags: &[NamedText]) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
     require(tags.len() <= MAX_TAGS, invalid, "a file can have at most 10 tags: remove some")?;
     let shaped = |tag: &NamedText| {

@@ -6,6 +6,8 @@
 //! table of all names that lead to files would do the same and would cost each file one row more. What hangs in the
 //! trash is in `Names`, whatever it is: nobody walks there for files.
 //!
+//! A deleted entry of a versioned bucket is in `DeletedNames` instead, and counts as neither.
+//!
 //! `Children` has the numbers. Whether a directory is empty is one get: a scan would pass over all that was deleted in it.
 
 use super::keys;
@@ -45,8 +47,34 @@ fn delete_name(store: &mut dyn Store, entry: &Entry, filled: bool) -> Result<(),
     store.delete(table_of(entry.parent, filled), &keys::name(entry.parent, &entry.name))
 }
 
+/// `DeletedNames`: parent (8), name, then NUL for a file or `/` for a directory. Names contain neither, so these keys are in S3's
+/// order and differ from every key of `Names`.
+pub(crate) fn deleted_key(parent: FileId, name: &str, is_directory: bool) -> Vec<u8> {
+    let mut key = keys::name(parent, name);
+    key.push(if is_directory { b'/' } else { 0 });
+    key
+}
+
+/// The key of an entry's name in the table that holds it.
+pub(crate) fn name_key(entry: &Entry) -> Vec<u8> {
+    if entry.deleted {
+        return deleted_key(entry.parent, &entry.name, entry.is_directory());
+    }
+    keys::name(entry.parent, &entry.name)
+}
+
+fn count_deleted(store: &mut dyn Store, directory: FileId, change: i64) -> Result<(), Fault> {
+    let mut children = number_of_children(store, directory)?;
+    children.deleted = children.deleted.saturating_add_signed(change);
+    put(store, directory, children)
+}
+
 /// An entry comes under its parent.
 pub(super) fn come(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
+    if entry.deleted {
+        write(store, Table::DeletedNames, &name_key(entry), &Number(entry.file_id.0))?;
+        return count_deleted(store, entry.parent, 1);
+    }
     let filled = is_filled(store, entry)?;
     put_name(store, entry, filled)?;
     let mut children = number_of_children(store, entry.parent)?;
@@ -57,6 +85,10 @@ pub(super) fn come(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
 
 /// An entry goes from under its parent.
 pub(super) fn go(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
+    if entry.deleted {
+        store.delete(Table::DeletedNames, &name_key(entry))?;
+        return count_deleted(store, entry.parent, -1);
+    }
     let filled = is_filled(store, entry)?;
     delete_name(store, entry, filled)?;
     let mut children = number_of_children(store, entry.parent)?;

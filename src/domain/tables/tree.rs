@@ -1,12 +1,17 @@
-//! `Entries` and `Names`.
+//! `Entries`, `Names` and `DeletedNames`.
+
+pub(crate) use super::children::{deleted_key, name_key};
 
 use super::children::{come, go};
 use super::{keys, number_of_children, read, write};
 use crate::record::Record;
-use crate::rows::{Entry, NO_PARENT, Number};
+use crate::rows::{Cursor, Entry, NO_PARENT, Number};
 use crate::stop::{Stop, astray};
 use crate::store::Row;
 use crate::{Fault, FileId, ReadStore, Store, Table};
+
+/// The key in `Meta` of the place where the latest recursive delete in a versioned bucket stopped.
+const MARKED_THROUGH: &[u8] = b"marked_through";
 
 pub(crate) fn entry(store: &dyn ReadStore, id: FileId) -> Result<Option<Entry>, Fault> {
     read(store, Table::Entries, &keys::entry(id))
@@ -95,4 +100,64 @@ fn named(rows: &[Row]) -> Result<Vec<(String, FileId)>, Fault> {
 /// One get: a scan would pass over the names that were deleted in the directory.
 pub(crate) fn has_children(store: &dyn ReadStore, parent: FileId) -> Result<bool, Fault> {
     Ok(number_of_children(store, parent)?.all > 0)
+}
+
+pub(crate) fn has_deleted_children(store: &dyn ReadStore, parent: FileId) -> Result<bool, Fault> {
+    Ok(number_of_children(store, parent)?.deleted > 0)
+}
+
+/// The deleted file or directory with this name. A directory without deleted names costs no read of that table.
+pub(crate) fn deleted_child(
+    store: &dyn ReadStore,
+    parent: FileId,
+    name: &str,
+    is_directory: bool,
+) -> Result<Option<FileId>, Fault> {
+    if !has_deleted_children(store, parent)? {
+        return Ok(None);
+    }
+    let found = read::<Number>(store, Table::DeletedNames, &deleted_key(parent, name, is_directory))?;
+    Ok(found.map(|id| FileId(id.0)))
+}
+
+/// At most `limit` deleted children between two keys of one parent. Each name ends with the suffix of [`deleted_key`].
+pub(crate) fn deleted_between(
+    store: &dyn ReadStore,
+    from: &[u8],
+    to: Option<&[u8]>,
+    limit: usize,
+) -> Result<Vec<(String, FileId)>, Fault> {
+    named(&store.scan(Table::DeletedNames, from, to, limit)?)
+}
+
+/// At most `limit` live and deleted children from the key `from` on, each with its [`name_key`], in the order of these keys.
+pub(crate) fn children_with_deleted(
+    store: &dyn ReadStore,
+    parent: FileId,
+    from: &[u8],
+    limit: usize,
+) -> Result<Vec<(Vec<u8>, FileId)>, Fault> {
+    let mut found = children(store, parent, from, limit)?;
+    if has_deleted_children(store, parent)? {
+        let prefix = keys::entry(parent);
+        found.extend(deleted_between(store, from.max(&prefix), keys::end_of(&prefix).as_deref(), limit)?);
+        found.sort_unstable();
+        found.truncate(limit);
+    }
+    Ok(found.into_iter().map(|(name, id)| (keys::name(parent, &name), id)).collect())
+}
+
+/// The path below `directory` at which its recursive delete stopped. Empty if the row is about another directory.
+pub(crate) fn marked_through(store: &dyn ReadStore, directory: FileId) -> Result<Vec<String>, Fault> {
+    let Some(Cursor(key)) = read(store, Table::Meta, MARKED_THROUGH)? else { return Ok(Vec::new()) };
+    let (id, path) = keys::read_name(&key)?;
+    Ok(if id == directory { path.split('/').map(str::to_owned).collect() } else { Vec::new() })
+}
+
+/// An empty path deletes the row.
+pub(crate) fn put_marked_through(store: &mut dyn Store, directory: FileId, path: &[String]) -> Result<(), Fault> {
+    if path.is_empty() {
+        return store.delete(Table::Meta, MARKED_THROUGH);
+    }
+    write(store, Table::Meta, MARKED_THROUGH, &Cursor(keys::name(directory, &path.join("/"))))
 }

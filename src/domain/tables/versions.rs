@@ -12,11 +12,17 @@ pub(crate) fn version(store: &dyn ReadStore, file: FileId, version: Version) -> 
 
 pub(crate) fn put_version(store: &mut dyn Store, file: FileId, old: &OldVersion) -> Result<(), Fault> {
     write(store, Table::Versions, &keys::version(file, old.file.version), old)?;
+    if !old.expires() {
+        return Ok(());
+    }
     put_expiry(store, old.until, &Ending::Version(file, old.file.version))
 }
 
 pub(crate) fn delete_version(store: &mut dyn Store, file: FileId, old: &OldVersion) -> Result<(), Fault> {
     store.delete(Table::Versions, &keys::version(file, old.file.version))?;
+    if !old.expires() {
+        return Ok(());
+    }
     delete_expiry(store, old.until, &Ending::Version(file, old.file.version))
 }
 

@@ -1,0 +1,142 @@
+//! The versions of a file in a versioned bucket: adding one, and destroying one.
+
+use super::Change;
+use crate::attributes::Attributes;
+use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion, Versioning};
+use crate::rules::{self, Clocks, History};
+use crate::stop::{Stop, astray, reject, require};
+use crate::{FileId, RejectionKind, UserId, Version, iam, tables};
+
+/// Older versions of one file. Delete markers and empty versions count against no quota, so they need their own limit.
+const MAX_VERSIONS: u64 = 1_000_000;
+
+impl Change<'_> {
+    pub(crate) const fn clocks(&self) -> Clocks {
+        Clocks { now: self.now, wall: self.wall }
+    }
+
+    /// Completes a new version with the fields that the state machine decides: its author, the kind of its id and its object lock.
+    pub(super) fn stamp(&self, mut version: FileVersion, history: Option<&History>) -> Result<FileVersion, Stop> {
+        version.made_by = rules::author(self.store, version.made_by);
+        if version.attributes.as_deref().is_some_and(Attributes::has_object_lock) {
+            rules::check_lock_enabled(history)?;
+        }
+        if history.is_none() && !version.is_versioned() {
+            return Ok(version);
+        }
+        let lockable = history.filter(|_| !version.marker);
+        version.edit(|attributes| {
+            attributes.versioned = history.is_some_and(|history| history.versioning == Versioning::Enabled);
+            attributes.retain_until = lockable
+                .and_then(|history| rules::initial_retain_until(attributes.retain_until, history, self.clocks()));
+        });
+        Ok(version)
+    }
+
+    /// Checks the ACL that an object brings against its bucket's settings, and publishes the bucket's name if the ACL admits
+    /// others. `above` lists the object's directories from the root.
+    pub(crate) fn admit_acl(
+        &mut self,
+        attributes: Option<&Attributes>,
+        mut above: impl Iterator<Item = FileId>,
+    ) -> Result<(), Stop> {
+        let Some(acl) = attributes.and_then(|attributes| attributes.acl.as_ref()) else { return Ok(()) };
+        let outside = || reject(RejectionKind::InvalidRequest, "only an object in an existing bucket can have an ACL");
+        let bucket = tables::known_entry(self.store, above.nth(1).ok_or_else(outside)?)?;
+        let row = tables::bucket(self.store, bucket.file_id)?;
+        let block = rules::public_access_block(self.store, row.as_ref())?;
+        iam::check_object_acl(acl, bucket.owner, row.and_then(|row| row.ownership), block)?;
+        if acl.is_shared(bucket.owner) {
+            self.expose_bucket(bucket.file_id, acl.is_public())?;
+        }
+        Ok(())
+    }
+
+    /// Makes `next` the current version and keeps the previous one indefinitely. While versioning is suspended, `next` replaces the
+    /// null version. The caller charges the new bytes and writes the entry's row.
+    pub(super) fn push_version(
+        &mut self,
+        entry: &mut Entry,
+        history: &History,
+        next: impl FnOnce(Version) -> FileVersion,
+    ) -> Result<(), Stop> {
+        let (id, owner) = (entry.file_id, entry.owner);
+        let made_at = std::mem::replace(&mut entry.modified_at, self.wall);
+        let file = file_of(entry)?;
+        let detail = "this file already has the maximum of 1,000,000 versions: delete some, or add a lifecycle rule";
+        require(file.kept < MAX_VERSIONS, RejectionKind::QuotaExceeded, detail)?;
+        let next = self.stamp(next(file.next_version()), Some(history))?;
+        (file.null_version, file.highest) = (file.null(), None);
+        let before = std::mem::replace(&mut file.current, next);
+        if file.kept == 0 {
+            file.oldest = before.version;
+        }
+        file.kept += 1;
+        tables::put_version(self.store, id, &OldVersion::indefinite(before, made_at))?;
+        if let Some(null) = file.null_version.filter(|_| !file.current.is_versioned()) {
+            self.destroy_old_version(id, owner, file, null, false)?;
+        }
+        Ok(())
+    }
+
+    /// Permanently deletes one version or delete marker of a file in a versioned bucket, unless its object lock forbids that. The
+    /// next older version becomes current, which may delete or revive the name. The entry goes with its last version.
+    pub(crate) fn destroy_version(
+        &mut self,
+        mut entry: Entry,
+        version: Version,
+        bypass_governance: bool,
+    ) -> Result<(), Stop> {
+        let (id, owner) = (entry.file_id, entry.owner);
+        let above = rules::ancestors(self.store, &entry)?;
+        self.check_not_in_handover(&above)?;
+        let file = file_of(&mut entry)?;
+        if version != file.current.version {
+            self.destroy_old_version(id, owner, file, version, bypass_governance)?;
+            return Ok(tables::put_entry(self.store, &entry)?);
+        }
+        rules::check_destroy(&file.current, self.clocks(), bypass_governance)?;
+        let older = if file.kept > 0 { tables::versions_below(self.store, id, version, 1)?.pop() } else { None };
+        let Some(older) = older else {
+            self.discard(entry)?;
+            return Ok(self.prune(&above)?);
+        };
+        self.release_version(owner, &file.current)?;
+        let is_null = file.null_version == Some(older.file.version);
+        self.unlist_version(id, file, &older)?;
+        file.highest = file.highest.or(Some(version));
+        file.current = older.file;
+        file.current.edit(|attributes| attributes.versioned = !is_null);
+        let is_marker = file.current.marker;
+        entry.modified_at = older.made_at;
+        match (entry.deleted, is_marker) {
+            (false, true) => {
+                self.end_all_grants(id)?;
+                self.hide(&mut entry)?;
+                Ok(self.prune(&above)?)
+            }
+            (true, false) => self.undelete(&mut entry, &above),
+            _ => Ok(tables::put_entry(self.store, &entry)?),
+        }
+    }
+
+    fn destroy_old_version(
+        &mut self,
+        id: FileId,
+        owner: UserId,
+        file: &mut File,
+        version: Version,
+        bypass_governance: bool,
+    ) -> Result<(), Stop> {
+        let Some(old) = tables::version(self.store, id, version)? else { return Ok(()) };
+        rules::check_destroy(&old.file, self.clocks(), bypass_governance)?;
+        Ok(self.drop_version(id, owner, file, &old)?)
+    }
+}
+
+fn file_of(entry: &mut Entry) -> Result<&mut File, Stop> {
+    match &mut entry.kind {
+        EntryKind::File(file) => Ok(file),
+        EntryKind::Directory(_) => Err(astray(format!("entry {} is not a file", entry.file_id))),
+    }
+}

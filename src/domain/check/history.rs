@@ -1,0 +1,56 @@
+//! Deleted names, version ids and object locks.
+
+use super::Report;
+use crate::attributes::Attributes;
+use crate::rows::{Entry, FileVersion};
+use crate::{Fault, ReadStore, rules, tables};
+
+pub(super) fn entry(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
+    let id = entry.file_id;
+    if entry.deleted {
+        deleted(report, store, entry)?;
+    }
+    let Some(file) = entry.file() else { return Ok(()) };
+    report.expect("files_are_deleted_by_their_markers", entry.deleted == file.current.marker, || format!("file {id}"));
+    let unused = file.highest.is_none_or(|highest| highest > file.current.version);
+    report.expect("version_numbers_are_not_reused", unused, || format!("file {id}: {file:?}"));
+    if let Some(null) = file.null_version {
+        let holds = file.current.is_versioned() && tables::version(store, id, null)?.is_some();
+        report.expect("files_have_one_null_version", holds, || format!("file {id}: {file:?}"));
+    }
+    version(report, store, entry, &file.current)
+}
+
+fn deleted(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
+    let id = entry.file_id;
+    let versioned = rules::history(store, rules::ancestors(store, entry)?.into_iter())?.is_some();
+    report.expect("deleted_names_are_in_versioned_buckets", versioned, || format!("entry {id}"));
+    let live = tables::child(store, entry.parent, &entry.name)?.map(|id| tables::entry(store, id)).transpose()?;
+    let unique = live.flatten().is_none_or(|live| live.is_directory() != entry.is_directory());
+    report.expect("names_have_one_history", unique, || format!("entry {id} is named {:?}", entry.name));
+    let unreachable = !tables::has_children(store, id)?
+        && tables::grantees(store, id, 1)?.is_empty()
+        && tables::locks(store, id)?.is_empty();
+    report.expect("deleted_entries_have_nothing_live", unreachable, || format!("entry {id}"));
+    Ok(())
+}
+
+/// A version with an object lock is in a bucket that enforces it, and so neither in the trash nor waiting for the reaper.
+pub(super) fn version(
+    report: &mut Report<'_>,
+    store: &dyn ReadStore,
+    entry: &Entry,
+    version: &FileVersion,
+) -> Result<(), Fault> {
+    if !version.attributes.as_deref().is_some_and(Attributes::has_object_lock) {
+        return Ok(());
+    }
+    let history = rules::history(store, rules::ancestors(store, entry)?.into_iter())?;
+    let bucket = history.filter(|history| history.object_lock.is_some());
+    let bucket = bucket.map(|history| tables::entry(store, history.bucket)).transpose()?.flatten();
+    let holds = bucket.map(|bucket| rules::is_top_level(store, &bucket)).transpose()? == Some(true);
+    report.expect("object_locks_are_in_their_buckets", holds, || {
+        format!("version {} of file {}", version.version, entry.file_id)
+    });
+    Ok(())
+}

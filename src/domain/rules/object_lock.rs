@@ -1,0 +1,110 @@
+//! Object lock: whether a version may be destroyed, and how its retain-until date may change.
+//!
+//! Only a bucket with object lock holds locked versions. There, every change that ends a version calls [`check_destroy`]. The
+//! trash, the reaper and expiry timers never see such a version, because the operations that would hand them one are refused;
+//! `check` verifies this as `object_locks_are_in_their_buckets`.
+
+use super::attributes::MAX_TIME;
+use super::history::History;
+use crate::attributes::{Attributes, RetainUntil};
+use crate::rows::{FileVersion, ObjectLockMode};
+use crate::stop::{Stop, require};
+use crate::{ClusterTime, RejectionKind, WallTime};
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+/// Cluster time and wall time are sampled separately and drift a little. Without this allowance, a client that waits exactly until
+/// the date could still find the version locked.
+const CLOCK_TOLERANCE_MS: u64 = 1000;
+
+/// Both clocks at one log entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Clocks {
+    pub(crate) now: ClusterTime,
+    pub(crate) wall: WallTime,
+}
+
+impl Clocks {
+    fn has_passed(self, retain: &RetainUntil) -> bool {
+        self.wall >= retain.date && self.now >= retain.deadline
+    }
+
+    fn until(self, mode: ObjectLockMode, date: WallTime) -> RetainUntil {
+        let span = date.0.saturating_sub(self.wall.0).saturating_sub(CLOCK_TOLERANCE_MS);
+        RetainUntil { mode, date, deadline: self.now.plus_ms(span) }
+    }
+}
+
+/// Decides whether a version may be destroyed. The caller has authorised `bypass_governance`.
+pub(crate) fn check_destroy(version: &FileVersion, clocks: Clocks, bypass_governance: bool) -> Result<(), Stop> {
+    let Some(attributes) = &version.attributes else { return Ok(()) };
+    let detail = "this version is under a legal hold: lift the hold first";
+    require(attributes.legal_hold != Some(true), RejectionKind::Forbidden, detail)?;
+    attributes.retain_until.map_or(Ok(()), |retain| check_release(&retain, clocks, bypass_governance))
+}
+
+/// Whether a retain-until date may be removed or weakened.
+fn check_release(retain: &RetainUntil, clocks: Clocks, bypass_governance: bool) -> Result<(), Stop> {
+    let (bypassed, detail) = match retain.mode {
+        ObjectLockMode::Governance => (
+            bypass_governance,
+            "this version is protected by object lock in governance mode: wait until its retain-until date, or bypass \
+             governance with a key that has the manage right",
+        ),
+        ObjectLockMode::Compliance => {
+            (false, "this version is protected by object lock in compliance mode: wait until its retain-until date")
+        }
+    };
+    require(bypassed || clocks.has_passed(retain), RejectionKind::Forbidden, detail)
+}
+
+pub(crate) fn check_lock_enabled(history: Option<&History>) -> Result<(), Stop> {
+    let detail = "object lock is not enabled for this bucket: enable it first";
+    require(history.is_some_and(|history| history.object_lock.is_some()), RejectionKind::InvalidRequest, detail)
+}
+
+/// Refuses a requested retain-until date that is not in the future. An upload is checked when it begins, since the date may pass
+/// before it ends.
+pub(crate) fn check_requested_lock(attributes: Option<&Attributes>, clocks: Clocks) -> Result<(), Stop> {
+    attributes.and_then(|attributes| attributes.retain_until).map_or(Ok(()), |retain| check_date(&retain, clocks))
+}
+
+fn check_date(retain: &RetainUntil, clocks: Clocks) -> Result<(), Stop> {
+    require(retain.date > clocks.wall, RejectionKind::InvalidRequest, "the retain-until date must be in the future")
+}
+
+/// The retain-until date of a new version: the requested one, or else the bucket's default.
+pub(crate) fn initial_retain_until(
+    requested: Option<RetainUntil>,
+    history: &History,
+    clocks: Clocks,
+) -> Option<RetainUntil> {
+    if let Some(retain) = requested {
+        return Some(clocks.until(retain.mode, retain.date));
+    }
+    let default = history.object_lock?.default?;
+    // Leap days are rounded up, so the period is never shorter than the calendar years.
+    let years = u64::from(default.years);
+    let days = u64::from(default.days) + years * 365 + years.div_ceil(4);
+    let date = WallTime(clocks.wall.0.saturating_add(days.saturating_mul(DAY_MS)));
+    Some(clocks.until(default.mode, date.min(MAX_TIME)))
+}
+
+/// The value to store when `requested` replaces `present`. Any change but an extension in the same mode must be able to release
+/// the present lock.
+pub(crate) fn changed_retain_until(
+    present: Option<RetainUntil>,
+    requested: Option<RetainUntil>,
+    clocks: Clocks,
+    bypass_governance: bool,
+) -> Result<Option<RetainUntil>, Stop> {
+    requested.map_or(Ok(()), |retain| check_date(&retain, clocks))?;
+    let next = requested.map(|retain| clocks.until(retain.mode, retain.date));
+    match (present, next) {
+        // The later deadline stays: an extension made while the wall clock is ahead must not shorten the lock.
+        (Some(present), Some(next)) if next.mode == present.mode && next.date >= present.date => {
+            Ok(Some(RetainUntil { deadline: next.deadline.max(present.deadline), ..next }))
+        }
+        (Some(present), _) => check_release(&present, clocks, bypass_governance).map(|()| next),
+        (None, _) => Ok(next),
+    }
+}
