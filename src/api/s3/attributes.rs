@@ -4,12 +4,10 @@ use bytes::Bytes;
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
 
-use super::buckets::{file_at, missing};
 use super::metadata::{put_checksum, written};
-use super::reading::{check_version, stat};
 use super::session::S3Session;
 use super::time::stamp;
-use super::{etag, names};
+use super::{etag, names, version_ids, versions};
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::PieceStat;
 use ringmaster_domain::response::ContentStat;
@@ -18,8 +16,8 @@ use ringmaster_domain::response::ContentStat;
 const PAGE: i32 = 1000;
 
 pub(super) async fn get(door: &S3Session, input: GetObjectAttributesInput) -> S3Result<GetObjectAttributesOutput> {
-    check_version(input.version_id.as_deref())?;
-    let stat = stat(door, &input.bucket, &input.key).await?;
+    let versions::Found { stat, version_id } =
+        versions::find(door, &input.bucket, &input.key, input.version_id.as_deref()).await?;
     let content = stat.content.as_ref().ok_or_else(names::no_key)?;
     // The header has them in one line.
     let asked = input.object_attributes.iter().flat_map(|asked| asked.as_str().split(','));
@@ -45,6 +43,7 @@ pub(super) async fn get(door: &S3Session, input: GetObjectAttributesInput) -> S3
         object_size: i64::try_from(content.size).ok().filter(|_| wants(ObjectAttributes::OBJECT_SIZE)),
         storage_class: Some(StorageClass::from_static(StorageClass::STANDARD))
             .filter(|_| wants(ObjectAttributes::STORAGE_CLASS)),
+        version_id,
         ..GetObjectAttributesOutput::default()
     })
 }
@@ -59,12 +58,13 @@ async fn parts(
     let after = u32::try_from(input.part_number_marker.unwrap_or(0)).map_err(wrong)?;
     let limit = usize::try_from(input.max_parts.unwrap_or(PAGE).min(PAGE)).map_err(wrong)?;
     let object = names::existing(&input.bucket, &input.key)?;
-    let found = door.caller.pieces(file_at(&object.path), after, limit).await;
+    let id = version_ids::parse(input.version_id.as_deref())?;
+    let found = door.caller.pieces(door.at(&object.path), id, after, limit).await;
     let found = match found {
         // It was replaced meanwhile: what is told is of what was there, and its parts are not to be had any more.
         Ok((of, _)) if of != content.content_id => Vec::new(),
         Ok((_, found)) => found,
-        Err(error) => return Err(missing(door, &input.bucket, error).await),
+        Err(error) => return Err(versions::unreadable(door, &input.bucket, &object, id, error).await),
     };
     let last = found.last().map_or(after, |last| last.number);
     let more = !found.is_empty() && last < said.parts;

@@ -132,6 +132,11 @@ struct Told {
 }
 
 impl End {
+    /// Records why a body was cut off.
+    pub(super) fn fail(&self, error: S3Error) {
+        self.tell(Err(error));
+    }
+
     /// Nothing before the last byte has come.
     pub(super) fn sums(&self) -> Option<Sums> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).sums.clone()

@@ -4,21 +4,22 @@ use std::ops::Range;
 
 use http::{HeaderMap, HeaderName, header};
 use s3s::dto::*;
-use s3s::{S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::body::Claims;
-use super::buckets::{at, file_at, find, missing};
+use super::buckets::find;
 use super::etag::{self, Conditions};
 use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_promises, written};
 use super::names::{self, Object};
-use super::reading::{check_version, stat, streamed};
+use super::reading::streamed;
 use super::session::S3Session;
 use super::time::stamp;
-use super::uploads;
-use super::writing::{Cause, Condition, NewObject, store, target};
+use super::writing::{Cause, Condition, NewObject, protection, store, target};
+use super::{lifecycle, uploads, version_ids, versions};
 use ringmaster_directory::service::files::{Copy, Over, Target};
 use ringmaster_domain::attributes::{Algorithm, Attributes, Description, Tags};
 use ringmaster_domain::response::{ContentStat, Stat};
+use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{Etag, Precondition};
 use ringmaster_protocol::problem::Code;
 
@@ -27,19 +28,31 @@ const ATTEMPTS: u32 = 8;
 
 /// The source of a copy, with the conditions on it.
 pub(super) struct Source {
+    /// Reads the source, whose bucket may have another owner than the destination's.
+    door: S3Session,
     bucket: String,
-    key: String,
     object: Object,
+    version: Option<VersionId>,
     conditions: Conditions,
 }
 
 impl Source {
-    pub(super) fn new(from: &CopySource, conditions: Conditions) -> S3Result<Self> {
+    pub(super) async fn new(door: &S3Session, from: &CopySource, conditions: Conditions) -> S3Result<Self> {
         let CopySource::Bucket { bucket, key, version_id } = from else {
             return Err(s3_error!(NotImplemented, "the source of a copy must be given as a bucket and a key"));
         };
-        check_version(version_id.as_deref())?;
-        Ok(Self { bucket: bucket.to_string(), key: key.to_string(), object: names::existing(bucket, key)?, conditions })
+        let version = version_ids::parse(version_id.as_deref())?;
+        let door = door.source(bucket, key, version).await?;
+        Ok(Self { door, bucket: bucket.to_string(), object: names::existing(bucket, key)?, version, conditions })
+    }
+
+    /// The `x-amz-copy-source-version-id` of a copy that has read `found`.
+    pub(super) fn version_id(&self, found: &Stat) -> Option<String> {
+        versions::read(&self.door, self.version, found)
+    }
+
+    async fn stat(&self) -> S3Result<Stat> {
+        versions::stat(&self.door, &self.bucket, &self.object, self.version).await.map_err(not_copyable)
     }
 
     fn is_conditional(&self) -> bool {
@@ -62,14 +75,10 @@ impl Source {
     }
 
     /// Opens the version that meets the conditions. Returns its description, the number of bytes selected, and those bytes.
-    pub(super) async fn open(
-        &self,
-        door: &S3Session,
-        range: Option<&Range<u64>>,
-    ) -> S3Result<(Stat, Option<i64>, StreamingBlob)> {
+    pub(super) async fn open(&self, range: Option<&Range<u64>>) -> S3Result<(Stat, Option<i64>, StreamingBlob)> {
         let empty = || StreamingBlob::from(s3s::Body::empty());
         if self.object.is_directory {
-            let stat = stat(door, &self.bucket, &self.key).await?;
+            let stat = self.stat().await?;
             return self.select(&stat, range).map(|_| (stat, Some(0), empty()));
         }
         let choose = |stat: &Stat, _: &ContentStat| {
@@ -78,15 +87,23 @@ impl Source {
                 Err(error) => (Err(error), 0..0),
             })
         };
-        match door.caller.open(file_at(&self.object.path), None, choose).await {
+        match self.door.caller.open_object(self.door.at(&self.object.path), self.version, choose).await {
             Ok((chosen, bytes)) => {
                 chosen.map(|(stat, length)| (stat, i64::try_from(length).ok(), bytes.map_or_else(empty, streamed)))
             }
-            // The path is a directory, whose key would end in a slash.
-            Err(error) if error.code == Code::InvalidRequest => Err(names::no_key()),
-            Err(error) => Err(missing(door, &self.bucket, error).await),
+            Err(error) => Err(not_copyable(
+                versions::unreadable(&self.door, &self.bucket, &self.object, self.version, error).await,
+            )),
         }
     }
+}
+
+/// Amazon has another code for a delete marker when it is the source of a copy.
+fn not_copyable(error: S3Error) -> S3Error {
+    if *error.code() != S3ErrorCode::MethodNotAllowed {
+        return error;
+    }
+    s3_error!(InvalidRequest, "the source of a copy must not be a delete marker: name another version")
 }
 
 /// A parsed `CopyObject` request.
@@ -100,20 +117,36 @@ struct CopyRequest {
     described: Option<Description>,
     tags: Option<Tags>,
     algorithm: Option<Algorithm>,
+    /// The ACL and the object lock of the copy, which never come from the source.
+    protection: Attributes,
+}
+
+/// A finished copy.
+struct Copied {
+    stat: Stat,
+    source_version: Option<String>,
 }
 
 pub(super) async fn copy(
     door: &S3Session,
     request: S3Request<CopyObjectInput>,
 ) -> S3Result<S3Response<CopyObjectOutput>> {
-    // Computing a checksum takes as long as reading the object.
-    let may_read = request.input.checksum_algorithm.is_some();
-    let copied = Box::pin(async move { CopyRequest::parse(request)?.run(door).await.map(|stat| output(&stat)) });
-    if may_read { door.long(copied).await } else { door.soon(copied).await }
+    let copied = Box::pin(async move {
+        let key = request.input.key.clone();
+        let Copied { stat, source_version } = CopyRequest::parse(door, request).await?.run(door).await?;
+        Ok(CopyObjectOutput {
+            copy_object_result: Some(result(&stat)),
+            copy_source_version_id: source_version,
+            expiration: lifecycle::expiration(door, &key, &stat).await,
+            version_id: versions::written(&stat),
+            ..CopyObjectOutput::default()
+        })
+    });
+    door.long(copied).await
 }
 
 impl CopyRequest {
-    fn parse(request: S3Request<CopyObjectInput>) -> S3Result<Self> {
+    async fn parse(door: &S3Session, request: S3Request<CopyObjectInput>) -> S3Result<Self> {
         refuse_promises(&request.headers)?;
         let S3Request { input, headers, .. } = request;
         let on_source = Conditions {
@@ -122,7 +155,7 @@ impl CopyRequest {
             changed_since: input.copy_source_if_modified_since,
             unchanged_since: input.copy_source_if_unmodified_since,
         };
-        let source = Source::new(&input.copy_source, on_source)?;
+        let source = Source::new(door, &input.copy_source, on_source).await?;
         let object = names::object(&input.bucket, &input.key)?;
         let described = replaces(input.metadata_directive.as_ref().map(MetadataDirective::as_str))?.then(|| {
             let given = attributes(&headers, input.metadata, Vec::new());
@@ -136,7 +169,8 @@ impl CopyRequest {
         let tagged = replaces(input.tagging_directive.as_ref().map(TaggingDirective::as_str))?;
         let tags = if tagged { Some(Tags(read_tags(input.tagging.as_deref())?)) } else { None };
         let algorithm = input.checksum_algorithm.map(|name| uploads::algorithm(name.as_str())).transpose()?;
-        if source.object == object && described.is_none() && !tagged && algorithm.is_none() {
+        let is_same = source.object == object && source.version.is_none();
+        if is_same && described.is_none() && !tagged && algorithm.is_none() {
             return Err(s3_error!(
                 InvalidRequest,
                 "This copy request is illegal because it is trying to copy an object to itself without changing the object's \
@@ -144,16 +178,28 @@ impl CopyRequest {
             ));
         }
         let conditions = (condition(&headers, &header::IF_MATCH)?, condition(&headers, &header::IF_NONE_MATCH)?);
-        Ok(Self { source, bucket: input.bucket, object, conditions, described, tags, algorithm })
+        let protection = protection(door, &headers, Attributes::default()).await?;
+        Ok(Self { source, bucket: input.bucket, object, conditions, described, tags, algorithm, protection })
     }
 
-    async fn run(self, door: &S3Session) -> S3Result<Stat> {
+    async fn run(self, door: &S3Session) -> S3Result<Copied> {
+        let can_link =
+            door.can_link(&self.source.door) && !self.source.object.is_directory && !self.object.is_directory;
+        if can_link && let Some(copied) = door.soon(self.link(door)).await?.output {
+            return Ok(copied);
+        }
+        self.rewrite(door).await
+    }
+
+    /// Copies by sharing the source's content. Returns `None` if the bytes must be read for a checksum.
+    async fn link(&self, door: &S3Session) -> S3Result<Option<Copied>> {
         for _ in 0..ATTEMPTS {
-            let found = stat(door, &self.source.bucket, &self.source.key).await?;
+            let found = self.source.stat().await?;
             self.source.select(&found, None)?;
+            let source_version = self.source.version_id(&found);
             let content = found.content.ok_or_else(names::no_key)?;
-            if self.source.object.is_directory || self.object.is_directory || self.lacks_checksum(&content) {
-                return self.rewrite(door).await;
+            if self.lacks_checksum(&content) {
+                return Ok(None);
             }
             find(door, &self.bucket).await?;
             let (target, condition) = target(door, &self.bucket, &self.object.path, self.conditions.clone()).await?;
@@ -162,20 +208,21 @@ impl CopyRequest {
                 _ => Over::Nothing,
             };
             // If nothing was decided by looking at the source, the commit copies whichever version is current.
-            let is_pinned = self.source.is_conditional() || self.algorithm.is_some();
+            let is_pinned = self.source.is_conditional() || self.algorithm.is_some() || source_version.is_some();
             let one_of = vec![Etag { file_id: found.file_id, version: content.version }];
             let copy = Copy {
-                from: file_at(&self.source.object.path),
-                to: at(&self.object.path),
+                from: self.source.door.file_at(&self.source.object.path),
+                to: door.at(&self.object.path),
                 described: self.described.clone(),
                 tags: self.tags.clone(),
                 precondition: is_pinned.then_some(Precondition { exists: false, one_of }),
                 over,
             };
-            match door.caller.copy(copy).await {
+            match door.caller.copy_version(copy, self.source.version, self.protection.clone()).await {
                 Err(error) if error.code == Code::VersionConflict => {}
                 Err(error) if error.code == Code::AlreadyExists && condition == Condition::Compared => {}
-                copied => return copied.map_err(|error| condition.explain(Cause::Ours(error))),
+                Err(error) => return Err(condition.explain(Cause::Ours(error))),
+                Ok(stat) => return Ok(Some(Copied { stat, source_version })),
             }
         }
         Err(s3_error!(
@@ -191,8 +238,9 @@ impl CopyRequest {
     }
 
     /// Copies by reading and storing the bytes, where the destination cannot share the source's content.
-    async fn rewrite(self, door: &S3Session) -> S3Result<Stat> {
-        let (found, length, body) = self.source.open(door, None).await?;
+    async fn rewrite(self, door: &S3Session) -> S3Result<Copied> {
+        let (found, length, body) = self.source.open(None).await?;
+        let source_version = self.source.version_id(&found);
         let content = found.content.ok_or_else(names::no_key)?;
         let Attributes { mtime, headers, tags, checksums, .. } = *content.attributes.unwrap_or_default();
         let Description { content_type, mtime, headers } =
@@ -201,13 +249,13 @@ impl CopyRequest {
         let algorithm = self.algorithm.or(checksums.first().map(|checksum| checksum.algorithm));
         let new = NewObject {
             content_type: Some(content_type),
-            attributes: Attributes { mtime, headers, tags, ..Attributes::default() },
+            attributes: Attributes { mtime, headers, tags, ..self.protection },
             conditions: self.conditions,
             claims: Claims::of(&HeaderMap::new(), length)?.or_computed(algorithm),
             body,
             trailers: None,
         };
-        store(door, &self.bucket, &self.object, new).await
+        Ok(Copied { stat: store(door, &self.bucket, &self.object, new).await?, source_version })
     }
 }
 
@@ -228,7 +276,7 @@ fn condition(headers: &HeaderMap, name: &HeaderName) -> S3Result<Option<ETagCond
     parsed.map(Some).ok_or_else(|| s3_error!(InvalidArgument, "{name} must be sent once, with an ETag or *"))
 }
 
-fn output(copy: &Stat) -> CopyObjectOutput {
+fn result(copy: &Stat) -> CopyObjectResult {
     let content = copy.content.as_ref();
     let mut result = CopyObjectResult {
         e_tag: content.map(etag::of),
@@ -242,5 +290,5 @@ fn output(copy: &Stat) -> CopyObjectOutput {
         put_checksum!(result, checksum.algorithm, Some(value));
         result.checksum_type = Some(kind);
     }
-    CopyObjectOutput { copy_object_result: Some(result), ..CopyObjectOutput::default() }
+    result
 }

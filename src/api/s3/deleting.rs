@@ -1,20 +1,19 @@
-//! Objects that go.
+//! `DeleteObject` and `DeleteObjects`. Deleting a key or a version that does not exist succeeds, also under conditions.
 
 use futures_util::{StreamExt, stream};
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
-use super::buckets::{at, deletion, file_at, find};
 use super::error::{About, of};
 use super::etag::{self, names as is_named};
-use super::folders;
 use super::names::{self, Object};
-use super::reading::check_version;
 use super::session::S3Session;
 use super::time::seconds;
-use ringmaster_directory::service::files::Deletion;
+use super::{folders, version_ids};
+use ringmaster_directory::service::files::{ChangedVersion, ObjectDeletion};
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::terms::{Etag, Precondition};
+use ringmaster_domain::rows::VersionId;
+use ringmaster_domain::terms::Precondition;
 use ringmaster_protocol::problem::Code;
 
 /// Objects of one request that are deleted at once.
@@ -25,13 +24,20 @@ const MOST_DELETED: usize = 1000;
 const LOOKS: u32 = 4;
 
 pub(super) async fn delete(door: &S3Session, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {
-    check_version(input.version_id.as_deref())?;
+    let version = version_ids::parse(input.version_id.as_deref())?;
     let expected = Expected {
         tag: input.if_match,
         changed_at: input.if_match_last_modified_time.as_ref().map(seconds),
         size: input.if_match_size,
     };
-    remove(door, &input.bucket, &input.key, &expected).await.map(|()| DeleteObjectOutput::default())
+    let bypass_governance = input.bypass_governance_retention == Some(true);
+    let removal = Removal { bucket: &input.bucket, key: &input.key, version, expected, bypass_governance };
+    let deleted = removal.run(door).await?;
+    Ok(DeleteObjectOutput {
+        delete_marker: deleted.is_marker.then_some(true),
+        version_id: deleted.id.map(version_ids::text),
+        request_charged: None,
+    })
 }
 
 /// What an object has to be for its deletion.
@@ -46,7 +52,11 @@ impl Expected {
     fn is(&self, stat: &Stat) -> bool {
         let changed_at = i64::try_from(stat.modified_at.0 / 1000).ok();
         let size = stat.content.as_ref().map_or(Some(0), |content| i64::try_from(content.size).ok());
-        let named = |tag: &ETagCondition| stat.content.as_ref().is_none_or(|content| is_named(tag, &etag::of(content)));
+        let named = |tag: &ETagCondition| match &stat.content {
+            Some(content) => is_named(tag, &etag::of(content)),
+            // A delete marker has no ETag.
+            None => matches!(tag, ETagCondition::Any),
+        };
         self.tag.as_ref().is_none_or(named)
             && (self.changed_at.is_none() || self.changed_at == changed_at)
             && (self.size.is_none() || self.size == size)
@@ -62,65 +72,67 @@ impl Expected {
         }
         Err(s3_error!(PreconditionFailed, "the object does not meet the conditions of the request"))
     }
-
-    fn absent(&self) -> S3Result<()> {
-        if self.tag.is_some() { Err(names::no_key()) } else { Ok(()) }
-    }
 }
 
-/// Deletes an object. Deleting one that does not exist succeeds.
-async fn remove(door: &S3Session, bucket: &str, key: &str, expected: &Expected) -> S3Result<()> {
-    match names::existing(bucket, key) {
-        Ok(object) if object.is_directory => remove_folder(door, bucket, &object, expected).await,
-        Ok(object) => remove_file(door, bucket, &object, expected).await,
-        Err(error) if *error.code() == S3ErrorCode::NoSuchKey => expected.absent(),
-        Err(error) => Err(error),
-    }
+/// The deletion of one key, or of one of its versions.
+struct Removal<'a> {
+    bucket: &'a str,
+    key: &'a str,
+    version: Option<VersionId>,
+    expected: Expected,
+    bypass_governance: bool,
 }
 
-async fn remove_file(door: &S3Session, bucket: &str, object: &Object, expected: &Expected) -> S3Result<()> {
-    for look in 1..=LOOKS {
-        let stat = match door.caller.stat(file_at(&object.path)).await {
-            Ok(stat) => stat,
-            Err(error) if error.code == Code::NotFound => {
-                return find(door, bucket).await.and_then(|_| expected.absent());
-            }
-            Err(error) => return Err(of(error, About::Object)),
+impl Removal<'_> {
+    async fn run(&self, door: &S3Session) -> S3Result<ChangedVersion> {
+        let deleted = match names::existing(self.bucket, self.key) {
+            Ok(object) if object.is_directory => self.folder(door, &object).await.map(|()| ChangedVersion::default()),
+            Ok(object) => self.file(door, &object).await,
+            Err(error) => Err(error),
         };
-        let Some(content) = &stat.content else { return expected.absent() };
-        expected.check(&stat)?;
-        // The precondition also spares a directory that has taken the file's place. An unconditional request drops it at
-        // last, so that it succeeds while the object is being replaced.
-        let one_of = vec![Etag { file_id: stat.file_id, version: content.version }];
-        let precondition =
-            (look < LOOKS || expected.is_conditional()).then_some(Precondition { exists: false, one_of });
-        match door.caller.delete(Deletion { precondition, ..deletion(file_at(&object.path)) }).await {
-            Err(error) if matches!(error.code, Code::VersionConflict | Code::NotEmpty) => {}
-            Err(error) if error.code == Code::NotFound => return Ok(()),
-            deleted => return deleted.map_err(|error| of(error, About::Object)),
+        match deleted {
+            Err(error) if *error.code() == S3ErrorCode::NoSuchKey => Ok(ChangedVersion::default()),
+            deleted => deleted,
         }
     }
-    Err(kept_changing())
-}
 
-async fn remove_folder(door: &S3Session, bucket: &str, object: &Object, expected: &Expected) -> S3Result<()> {
-    for _ in 0..LOOKS {
-        let mut modified_at = None;
-        if expected.is_conditional() {
-            let stat = match folders::stat(door, bucket, object).await {
-                Err(error) if *error.code() == S3ErrorCode::NoSuchKey => return expected.absent(),
-                found => found?,
-            };
-            expected.check(&stat)?;
-            modified_at = Some(stat.modified_at);
+    async fn file(&self, door: &S3Session, object: &Object) -> S3Result<ChangedVersion> {
+        let Self { version, bypass_governance, .. } = *self;
+        for _ in 0..LOOKS {
+            let (at, mut precondition) = (door.at(&object.path), None);
+            if self.expected.is_conditional() {
+                let found = door.caller.object_version(at.clone(), version).await;
+                let found = found.map_err(|error| of(error, About::Object))?;
+                self.expected.check(&found.stat)?;
+                precondition = Some(Precondition { exists: false, one_of: vec![found.etag] });
+            }
+            match door.caller.delete_object(ObjectDeletion { at, version, precondition, bypass_governance }).await {
+                Err(error) if error.code == Code::VersionConflict => {}
+                deleted => return deleted.map_err(|error| of(error, About::Object)),
+            }
         }
-        match door.caller.delete_folder(at(&object.path), modified_at).await {
-            Err(error) if error.code == Code::VersionConflict => {}
-            Err(error) if error.code == Code::NotFound => return find(door, bucket).await.map(drop),
-            deleted => return deleted.map_err(|error| of(error, About::Object)),
-        }
+        Err(kept_changing())
     }
-    Err(kept_changing())
+
+    /// A folder object has only the null version, and leaves no delete marker.
+    async fn folder(&self, door: &S3Session, object: &Object) -> S3Result<()> {
+        if matches!(self.version, Some(VersionId::Of(_))) {
+            return Ok(());
+        }
+        for _ in 0..LOOKS {
+            let mut modified_at = None;
+            if self.expected.is_conditional() {
+                let stat = folders::stat(door, self.bucket, object).await?;
+                self.expected.check(&stat)?;
+                modified_at = Some(stat.modified_at);
+            }
+            match door.caller.delete_folder(door.at(&object.path), modified_at).await {
+                Err(error) if error.code == Code::VersionConflict => {}
+                deleted => return deleted.map_err(|error| of(error, About::Object)),
+            }
+        }
+        Err(kept_changing())
+    }
 }
 
 fn kept_changing() -> S3Error {
@@ -128,38 +140,44 @@ fn kept_changing() -> S3Error {
 }
 
 pub(super) async fn delete_many(door: &S3Session, input: DeleteObjectsInput) -> S3Result<DeleteObjectsOutput> {
-    let DeleteObjectsInput { bucket, delete: Delete { objects, quiet }, .. } = input;
+    let DeleteObjectsInput { bucket, delete: Delete { objects, quiet }, bypass_governance_retention, .. } = input;
     if objects.is_empty() || objects.len() > MOST_DELETED {
         return Err(s3_error!(
             MalformedXML,
             "a request must delete 1 to {MOST_DELETED} objects: split larger deletions into several requests"
         ));
     }
-    find(door, &bucket).await?;
-    let bucket = bucket.as_str();
+    let (bucket, bypass_governance) = (bucket.as_str(), bypass_governance_retention == Some(true));
     let gone = stream::iter(objects).map(|object| async move {
+        let ObjectIdentifier { key, version_id, e_tag, last_modified_time, size } = object;
         let expected = Expected {
-            tag: object.e_tag.map(ETagCondition::ETag),
-            changed_at: object.last_modified_time.as_ref().map(seconds),
-            size: object.size,
+            tag: e_tag.map(ETagCondition::ETag),
+            changed_at: last_modified_time.as_ref().map(seconds),
+            size,
         };
-        let gone = match check_version(object.version_id.as_deref()) {
-            Ok(()) => remove(door, bucket, &object.key, &expected).await,
-            Err(error) => Err(error),
+        let gone = async {
+            let version = version_ids::parse(version_id.as_deref())?;
+            let door = door.for_deletion(&key, version).await?;
+            Removal { bucket, key: &key, version, expected, bypass_governance }.run(&door).await
         };
-        (gone, object.key)
+        (gone.await, Some(key), version_id)
     });
-    let gone: Vec<(S3Result<()>, String)> = gone.buffered(DELETED_AT_ONCE).collect().await;
+    let gone: Vec<_> = gone.buffered(DELETED_AT_ONCE).collect().await;
     let (mut deleted, mut errors) = (Vec::new(), Vec::new());
-    for (outcome, key) in gone {
+    for (outcome, key, version_id) in gone {
         match outcome {
-            Ok(()) if quiet == Some(true) => {}
-            Ok(()) => deleted.push(DeletedObject { key: Some(key), ..DeletedObject::default() }),
+            Ok(_) if quiet == Some(true) => {}
+            Ok(ChangedVersion { id, is_marker }) => deleted.push(DeletedObject {
+                delete_marker: is_marker.then_some(true),
+                delete_marker_version_id: id.filter(|_| is_marker).map(version_ids::text),
+                key,
+                version_id,
+            }),
             Err(error) => errors.push(s3s::dto::Error {
                 code: Some(error.code().as_str().to_owned()),
-                key: Some(key),
+                key,
                 message: error.message().map(str::to_owned),
-                version_id: None,
+                version_id,
             }),
         }
     }

@@ -3,7 +3,7 @@
 use s3s::dto::{ETag, ETagCondition};
 use s3s::{S3Result, s3_error};
 
-use super::buckets::{at, missing};
+use super::buckets::missing;
 use super::error::{About, of};
 use super::etag::{self, of_md5};
 use super::names::{self, Object};
@@ -19,6 +19,9 @@ const EMPTY_MD5: Md5 = Md5(0xd41d_8cd9_8f00_b204_e980_0998_ecf8_427e);
 /// The content type of a folder object that was stored without one, or created by another API.
 const DIRECTORY: &str = "application/x-directory";
 
+/// The content id of every folder object.
+pub(super) const NO_CONTENT: ContentId = ContentId(0);
+
 /// The ETag of every folder object.
 pub(super) fn tag() -> ETag {
     ETag::Strong(of_md5(EMPTY_MD5))
@@ -26,7 +29,7 @@ pub(super) fn tag() -> ETag {
 
 /// Finds a folder object and describes it as an empty file, so that headers and conditions are handled as for any object.
 pub(super) async fn stat(door: &S3Session, bucket: &str, object: &Object) -> S3Result<Stat> {
-    match door.caller.folder(at(&object.path)).await {
+    match door.caller.folder(door.at(&object.path)).await {
         Ok((stat, metadata)) => Ok(as_empty_file(stat, metadata)),
         Err(error) => Err(missing(door, bucket, error).await),
     }
@@ -38,7 +41,7 @@ fn as_empty_file(stat: Stat, FolderMetadata { content_type, attributes }: Folder
         size: 0,
         sha256: None,
         content_type: if content_type.is_empty() { DIRECTORY.to_owned() } else { content_type },
-        content_id: ContentId(0),
+        content_id: NO_CONTENT,
         extents: 0,
         blob_id: BlobId(0),
         replicas: Vec::new(),
@@ -64,7 +67,7 @@ pub(super) async fn put(
         Some(_) => Some(true),
         None => must_be_absent.then_some(false),
     };
-    match door.caller.put_folder(at(&object.path), metadata.clone(), exists).await {
+    match door.caller.put_folder(door.at(&object.path), metadata.clone(), exists).await {
         Ok(stat) => Ok(as_empty_file(stat, metadata)),
         Err(error) if error.code != Code::VersionConflict => Err(of(error, About::Object)),
         Err(_) if must_be_absent => Err(failed()),

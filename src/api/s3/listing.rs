@@ -1,20 +1,25 @@
 //! Lists objects and unfinished multipart uploads by their keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use s3s::dto::*;
-use s3s::{S3Result, s3_error};
+use s3s::{S3Error, S3Response, S3Result, s3_error};
 
-use super::buckets::{at, find, owner};
+use super::buckets::{find, owner};
 use super::error::{About, of};
-use super::reading::ONLY_VERSION;
 use super::session::S3Session;
 use super::time::stamp;
-use super::{etag, folders, names, uploads};
+use super::{etag, folders, names, uploads, version_ids};
+use ringmaster_directory::error::ApiError;
+use ringmaster_domain::UserId;
+use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{ObjectPage, Wanted};
+use ringmaster_domain::response::Stat;
+use ringmaster_domain::rows::Ownership;
 use ringmaster_protocol::problem::Code;
 
 /// The most objects and prefixes of a page, and as many as one has where nobody says how many.
@@ -50,33 +55,74 @@ fn most(asked: Option<i32>) -> S3Result<i32> {
     }
 }
 
-async fn page(door: &S3Session, bucket: &str, wanted: Wanted) -> S3Result<ObjectPage> {
-    let path = names::bucket(bucket)?;
-    door.caller.objects(at(&path), wanted).await.map_err(|error| match error.code {
+fn refusal(error: ApiError) -> S3Error {
+    match error.code {
         // A file at the root of a tree is no bucket.
         Code::InvalidRequest => names::no_bucket(),
         _ => of(error, About::Bucket),
-    })
+    }
 }
 
-fn told(page: &ObjectPage, written: Written, with_owner: bool) -> (Vec<Object>, Vec<CommonPrefix>) {
+async fn page(door: &S3Session, bucket: &str, wanted: Wanted) -> S3Result<ObjectPage> {
+    door.caller.objects(door.at(&names::bucket(bucket)?), wanted).await.map_err(refusal)
+}
+
+/// The users other than the bucket's owner who own objects or uploads of a page.
+struct Writers(BTreeMap<UserId, Option<String>>);
+
+impl Writers {
+    async fn find(door: &S3Session, described: Vec<Option<&Attributes>>) -> S3Result<Self> {
+        let bucket = door.bucket()?;
+        let owners = described.into_iter().filter_map(|attributes| Some(attributes?.acl.as_ref()?.owner));
+        let ids: BTreeSet<UserId> = owners.filter(|owner| *owner != bucket.owner_id).collect();
+        if ids.is_empty() || bucket.settings.ownership == Some(Ownership::BucketOwnerEnforced) {
+            return Ok(Self(BTreeMap::new()));
+        }
+        let names = door.caller.account_names(ids.iter().copied().collect()).await.map_err(refusal)?;
+        Ok(Self(ids.into_iter().zip(names).collect()))
+    }
+
+    fn get(&self, attributes: Option<&Attributes>) -> Option<Owner> {
+        let id = attributes?.acl.as_ref()?.owner;
+        Some(Owner { display_name: self.0.get(&id)?.clone(), id: Some(id.to_string()) })
+    }
+
+    fn owner(&self, stat: &Stat) -> Owner {
+        self.get(attributes(stat)).unwrap_or_else(|| owner(stat))
+    }
+}
+
+fn attributes(stat: &Stat) -> Option<&Attributes> {
+    stat.content.as_ref()?.attributes.as_deref()
+}
+
+fn tag_and_size(stat: &Stat) -> (Option<ETag>, Option<i64>) {
+    let (tag, size) = stat.content.as_ref().map_or_else(|| (folders::tag(), 0), |it| (etag::of(it), it.size));
+    (Some(tag), i64::try_from(size).ok())
+}
+
+async fn told(
+    door: &S3Session,
+    page: &ObjectPage,
+    written: Written,
+    with_owner: bool,
+) -> S3Result<(Vec<Object>, Vec<CommonPrefix>)> {
+    let owned = page.objects.iter().filter(|_| with_owner).map(|object| attributes(&object.stat)).collect();
+    let writers = Writers::find(door, owned).await?;
     let object = |found: &ringmaster_domain::query::Object| {
-        let (tag, size) = match &found.stat.content {
-            Some(content) => (etag::of(content), content.size),
-            None => (folders::tag(), 0),
-        };
+        let (e_tag, size) = tag_and_size(&found.stat);
         Object {
-            e_tag: Some(tag),
+            e_tag,
             key: Some(written.text(found.key.clone())),
             last_modified: Some(stamp(found.stat.modified_at)),
-            owner: with_owner.then(|| owner(&found.stat)),
-            size: i64::try_from(size).ok(),
+            owner: with_owner.then(|| writers.owner(&found.stat)),
+            size,
             storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),
             ..Object::default()
         }
     };
     let groups = page.groups.iter().map(|group| CommonPrefix { prefix: Some(written.text(group.clone())) });
-    (page.objects.iter().map(object).collect(), groups.collect())
+    Ok((page.objects.iter().map(object).collect(), groups.collect()))
 }
 
 pub(super) async fn list(door: &S3Session, mut input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
@@ -89,7 +135,7 @@ pub(super) async fn list(door: &S3Session, mut input: ListObjectsInput) -> S3Res
         limit: usize::try_from(limit).unwrap_or(0),
     };
     let page = page(door, &input.bucket, wanted).await?;
-    let (objects, groups) = told(&page, written, true);
+    let (objects, groups) = told(door, &page, written, true).await?;
     Ok(ListObjectsOutput {
         common_prefixes: Some(groups),
         contents: Some(objects),
@@ -123,7 +169,7 @@ pub(super) async fn list_v2(door: &S3Session, mut input: ListObjectsV2Input) -> 
         limit: usize::try_from(limit).unwrap_or(0),
     };
     let page = page(door, &input.bucket, wanted).await?;
-    let (objects, groups) = told(&page, written, input.fetch_owner == Some(true));
+    let (objects, groups) = told(door, &page, written, input.fetch_owner == Some(true)).await?;
     Ok(ListObjectsV2Output {
         key_count: i32::try_from(objects.len() + groups.len()).ok(),
         common_prefixes: Some(groups),
@@ -141,43 +187,101 @@ pub(super) async fn list_v2(door: &S3Session, mut input: ListObjectsV2Input) -> 
     })
 }
 
-/// What clients empty a bucket by: each object has the one version of a bucket that never kept any.
-pub(super) async fn versions(door: &S3Session, input: ListObjectVersionsInput) -> S3Result<ListObjectVersionsOutput> {
-    let objects = ListObjectsInput {
-        bucket: input.bucket,
-        delimiter: input.delimiter,
+/// For each entry of a `ListObjectVersions` page, whether it is a delete marker. s3s writes markers and versions as two lists,
+/// but Amazon interleaves them, and minio-go relies on that order.
+#[derive(Clone)]
+pub(super) struct VersionOrder(Vec<bool>);
+
+impl VersionOrder {
+    /// Reorders the document, or returns `None` if it has no marker. Its text is escaped, so every tag in it is markup.
+    pub(super) fn apply(&self, document: &[u8]) -> Option<Bytes> {
+        let text = std::str::from_utf8(document).ok()?;
+        let span = |name: &str| {
+            let end = format!("</{name}>");
+            Some(text.find(&format!("<{name}>"))?..text.rfind(&end)? + end.len())
+        };
+        let (markers, versions) = (span("DeleteMarker")?, span("Version")?);
+        let mut ordered = [text.get(..markers.start)?, text.get(markers.end..versions.start)?].concat();
+        let rest = text.get(versions.end..)?;
+        let mut markers = text.get(markers)?.split_inclusive("</DeleteMarker>");
+        let mut versions = text.get(versions)?.split_inclusive("</Version>");
+        for is_marker in &self.0 {
+            ordered.push_str(if *is_marker { markers.next()? } else { versions.next()? });
+        }
+        Some((ordered + rest).into())
+    }
+}
+
+/// `ListObjectVersions`.
+pub(super) async fn versions(
+    door: &S3Session,
+    input: ListObjectVersionsInput,
+) -> S3Result<S3Response<ListObjectVersionsOutput>> {
+    let (output, order) = door.soon(version_page(door, input)).await?.output;
+    let mut response = S3Response::new(output);
+    response.extensions.insert(order);
+    Ok(response)
+}
+
+async fn version_page(
+    door: &S3Session,
+    input: ListObjectVersionsInput,
+) -> S3Result<(ListObjectVersionsOutput, VersionOrder)> {
+    let (written, limit) = (Written::new(input.encoding_type.as_ref())?, most(input.max_keys)?);
+    let wanted = Wanted {
+        prefix: input.prefix.unwrap_or_default(),
+        delimiter: input.delimiter.filter(|text| !text.is_empty()),
+        after: input.key_marker.unwrap_or_default(),
+        limit: usize::try_from(limit).unwrap_or(0),
+    };
+    let after = version_ids::parse(input.version_id_marker.as_deref())?;
+    if after.is_some() && wanted.after.is_empty() {
+        return Err(s3_error!(InvalidArgument, "a version-id-marker needs a key-marker"));
+    }
+    let bucket = door.at(&names::bucket(&input.bucket)?);
+    let page = door.caller.object_versions(bucket, wanted.clone(), after).await.map_err(refusal)?;
+    let writers = Writers::find(door, page.versions.iter().map(|(_, found)| attributes(&found.stat)).collect()).await?;
+    let order = VersionOrder(page.versions.iter().map(|(_, found)| found.is_marker).collect());
+    let (mut listed, mut markers) = (Vec::new(), Vec::new());
+    for (key, found) in page.versions {
+        let (key, version_id) = (Some(written.text(key)), Some(version_ids::text(found.id)));
+        let (is_latest, owner) = (Some(found.is_latest), Some(writers.owner(&found.stat)));
+        let last_modified = Some(stamp(found.stat.modified_at));
+        if found.is_marker {
+            markers.push(DeleteMarkerEntry { is_latest, key, last_modified, owner, version_id });
+            continue;
+        }
+        let (e_tag, size) = tag_and_size(&found.stat);
+        listed.push(ObjectVersion {
+            e_tag,
+            is_latest,
+            key,
+            last_modified,
+            owner,
+            size,
+            storage_class: Some(ObjectVersionStorageClass::from_static(ObjectVersionStorageClass::STANDARD)),
+            version_id,
+            ..ObjectVersion::default()
+        });
+    }
+    let groups = page.groups.into_iter().map(|group| CommonPrefix { prefix: Some(written.text(group)) });
+    let output = ListObjectVersionsOutput {
+        common_prefixes: Some(groups.collect()),
+        delete_markers: Some(markers),
+        delimiter: wanted.delimiter.map(|text| written.text(text)),
         encoding_type: input.encoding_type,
-        marker: input.key_marker,
-        max_keys: input.max_keys,
-        prefix: input.prefix,
-        ..ListObjectsInput::default()
+        is_truncated: Some(page.next.is_some()),
+        key_marker: Some(written.text(wanted.after)),
+        max_keys: Some(limit),
+        name: Some(input.bucket),
+        next_version_id_marker: page.next.as_ref().map(|(_, id)| version_ids::text(*id)),
+        next_key_marker: page.next.map(|(key, _)| written.text(key)),
+        prefix: Some(written.text(wanted.prefix)),
+        request_charged: None,
+        version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
+        versions: Some(listed),
     };
-    let listed = list(door, objects).await?;
-    let version = |object: Object| ObjectVersion {
-        e_tag: object.e_tag,
-        is_latest: Some(true),
-        key: object.key,
-        last_modified: object.last_modified,
-        owner: object.owner,
-        size: object.size,
-        storage_class: Some(ObjectVersionStorageClass::from_static(ObjectVersionStorageClass::STANDARD)),
-        version_id: Some(ONLY_VERSION.to_owned()),
-        ..ObjectVersion::default()
-    };
-    Ok(ListObjectVersionsOutput {
-        common_prefixes: listed.common_prefixes,
-        delimiter: listed.delimiter,
-        encoding_type: listed.encoding_type,
-        next_version_id_marker: listed.next_marker.is_some().then(|| ONLY_VERSION.to_owned()),
-        is_truncated: listed.is_truncated,
-        key_marker: listed.marker,
-        max_keys: listed.max_keys,
-        name: listed.name,
-        next_key_marker: listed.next_marker,
-        prefix: listed.prefix,
-        versions: Some(listed.contents.unwrap_or_default().into_iter().map(version).collect()),
-        ..ListObjectVersionsOutput::default()
-    })
+    Ok((output, order))
 }
 
 /// `ListMultipartUploads`, ordered by key and then by upload id.
@@ -188,6 +292,7 @@ pub(super) async fn multipart_uploads(
     let (written, limit) = (Written::new(input.encoding_type.as_ref())?, most(input.max_uploads)?);
     let owner = owner(&find(door, &input.bucket).await?);
     let found = uploads::in_bucket(door, &names::bucket(&input.bucket)?).await?;
+    let writers = Writers::find(door, found.iter().map(|(_, it)| it.upload.attributes.as_deref()).collect()).await?;
     let (prefix, delimiter) = (input.prefix.as_deref().unwrap_or_default(), input.delimiter.as_deref());
     let key_marker = input.key_marker.as_deref().unwrap_or_default();
     let id_marker = input.upload_id_marker.as_deref().filter(|marker| !marker.is_empty());
@@ -201,23 +306,24 @@ pub(super) async fn multipart_uploads(
             None => (key.as_str(), Some(stat.upload_id.to_string())),
         };
         if key > key_marker || (key == key_marker && id_marker.is_some() && id.as_deref() > id_marker) {
-            rows.insert((key, id), uploads::initiated(&stat.upload));
+            rows.insert((key, id), &stat.upload);
         }
     }
     let length = usize::try_from(limit).unwrap_or(0);
     let next = rows.keys().take(length).next_back().filter(|_| rows.len() > length).cloned();
     let (mut listed, mut groups) = (Vec::new(), Vec::new());
-    for ((key, upload_id), initiated) in rows.into_iter().take(length) {
+    for ((key, upload_id), upload) in rows.into_iter().take(length) {
         let key = Some(written.text(key.to_owned()));
         if upload_id.is_none() {
             groups.push(CommonPrefix { prefix: key });
             continue;
         }
+        let owner = writers.get(upload.attributes.as_deref()).unwrap_or_else(|| owner.clone());
         listed.push(MultipartUpload {
-            initiated: Some(stamp(initiated)),
+            initiated: Some(stamp(uploads::initiated(upload))),
             initiator: Some(Initiator { display_name: owner.display_name.clone(), id: owner.id.clone() }),
             key,
-            owner: Some(owner.clone()),
+            owner: Some(owner),
             storage_class: Some(StorageClass::from_static(StorageClass::STANDARD)),
             upload_id,
             ..MultipartUpload::default()

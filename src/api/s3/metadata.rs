@@ -103,22 +103,10 @@ pub(super) fn media_type(said: Option<String>) -> String {
 
 /// Refuses what would be a promise that nobody keeps.
 pub(super) fn refuse_promises(headers: &HeaderMap) -> S3Result<()> {
-    let names = || headers.keys().map(http::HeaderName::as_str);
-    if names().any(|name| {
+    if headers.keys().map(http::HeaderName::as_str).any(|name| {
         name.starts_with("x-amz-server-side-encryption") || name.contains("-server-side-encryption-customer-")
     }) {
         return Err(s3_error!(NotImplemented, "server-side encryption is not supported: omit the encryption headers"));
-    }
-    if names().any(|name| name.starts_with("x-amz-object-lock-")) {
-        return Err(s3_error!(NotImplemented, "Object Lock is not supported: omit the object lock settings"));
-    }
-    let acl = headers.get("x-amz-acl").map_or(&b"private"[..], |value| value.as_bytes());
-    let is_private = matches!(acl, b"private" | b"bucket-owner-read" | b"bucket-owner-full-control" | b"");
-    if !is_private || names().any(|name| name.starts_with("x-amz-grant-")) {
-        return Err(s3_error!(
-            AccessControlListNotSupported,
-            "only the private ACL is supported: share the file or directory with a user, or create a presigned URL"
-        ));
     }
     Ok(())
 }
@@ -224,7 +212,12 @@ pub(super) fn only_head(got: GetObjectOutput) -> HeadObjectOutput {
         e_tag: got.e_tag,
         last_modified: got.last_modified,
         metadata: got.metadata,
+        expiration: got.expiration,
+        object_lock_legal_hold_status: got.object_lock_legal_hold_status,
+        object_lock_mode: got.object_lock_mode,
+        object_lock_retain_until_date: got.object_lock_retain_until_date,
         parts_count: got.parts_count,
+        version_id: got.version_id,
         website_redirect_location: got.website_redirect_location,
         ..HeadObjectOutput::default()
     }

@@ -7,16 +7,9 @@ use s3s::path::check_bucket_name;
 use s3s::validation::NameValidation;
 use s3s::{S3Error, S3Result, s3_error};
 
-use ringmaster_domain::FilePath;
 use ringmaster_domain::path::{MAX_COMPONENT_BYTES, MAX_COMPONENTS};
 use ringmaster_domain::query::{EMPTY_SEGMENT, key_segment, stored_key};
-
-/// Which directories at the root of a tree are buckets: whatever they were made by, their names have to stand in a url
-/// without being encoded.
-pub(super) fn is_bucket(name: &str) -> bool {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
-    !matches!(name, "" | "." | "..") && name.len() <= 255 && name.bytes().all(plain)
-}
+use ringmaster_domain::{FilePath, is_bucket_name};
 
 /// S3's own rules for names, for buckets that are made through it: other clients than the one that made it must be able to
 /// use it.
@@ -36,7 +29,7 @@ pub(super) struct Buckets;
 
 impl NameValidation for Buckets {
     fn validate_bucket_name(&self, name: &str) -> bool {
-        is_bucket(name)
+        is_bucket_name(name)
     }
 }
 
@@ -50,7 +43,7 @@ pub(super) struct Object {
 
 /// The place of a bucket.
 pub(super) fn bucket(name: &str) -> S3Result<FilePath> {
-    if is_bucket(name) { FilePath::parse(name).map_err(|_| no_bucket()) } else { Err(no_bucket()) }
+    if is_bucket_name(name) { FilePath::parse(name).map_err(|_| no_bucket()) } else { Err(no_bucket()) }
 }
 
 pub(super) fn no_bucket() -> S3Error {
@@ -62,7 +55,7 @@ pub(super) fn no_bucket() -> S3Error {
 /// # Errors
 /// When a tree cannot hold it. The message says why.
 pub(super) fn object(bucket: &str, key: &str) -> S3Result<Object> {
-    if !is_bucket(bucket) {
+    if !is_bucket_name(bucket) {
         return Err(no_bucket());
     }
     check_segments(key).map_err(|reason| unfit(key, &reason))?;
@@ -166,10 +159,10 @@ mod tests {
     #[test]
     fn any_directory_with_a_plain_name_is_a_bucket_but_new_ones_keep_the_rules() {
         for name in ["photos", "Photos_2026", "a", ".hidden", &"x".repeat(255)] {
-            assert!(is_bucket(name), "{name}");
+            assert!(is_bucket_name(name), "{name}");
         }
         for name in ["", ".", "..", "my photos", "fotos-für-alle", "a/b"] {
-            assert!(!is_bucket(name), "{name}");
+            assert!(!is_bucket_name(name), "{name}");
             assert_eq!(bucket(name).expect_err("no bucket").code().as_str(), "NoSuchBucket", "{name}");
         }
         assert!(check_new("photos-2026").is_ok());

@@ -13,12 +13,12 @@ use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_pr
 use super::session::S3Session;
 use super::time::{seconds, stamp};
 use super::uploads::{self, no_upload};
-use super::writing::{Cause, Condition, said_at_last, target};
-use super::{checksums, names};
+use super::writing::{Cause, Condition, protection, said_at_last, target};
+use super::{checksums, lifecycle, names, versions};
 use ringmaster_directory::service::files::{Described, NewPart, Target};
 use ringmaster_domain::attributes::{Algorithm, Attributes, NamedText};
 use ringmaster_domain::rows::{PartDigest, Upload};
-use ringmaster_domain::terms::{PathRef, Replace};
+use ringmaster_domain::terms::Replace;
 use ringmaster_domain::{ContentId, Md5};
 use ringmaster_listener::Origin;
 use ringmaster_protocol::problem::Code;
@@ -37,7 +37,8 @@ pub(super) async fn begin(
         return Err(s3_error!(InvalidArgument, "a key that ends in a slash is a directory and cannot have content"));
     }
     find(door, &input.bucket).await?;
-    let mut said = attributes(&headers, input.metadata, read_tags(input.tagging.as_deref())?);
+    let said = attributes(&headers, input.metadata, read_tags(input.tagging.as_deref())?);
+    let mut said = protection(door, &headers, said).await?;
     if let Some(kind) = &input.checksum_type {
         said.headers.push(NamedText { name: checksums::KIND.to_owned(), value: kind.as_str().to_owned() });
     }
@@ -46,7 +47,7 @@ pub(super) async fn begin(
         said.headers.push(NamedText { name: uploads::ALGORITHM.to_owned(), value: name.as_str().to_owned() });
     }
     let described = Described::new(media_type(input.content_type), std::sync::Arc::new(move || said.clone()));
-    let target = Target::Replacing(PathRef { owner: None, path: object.path }, Replace::default());
+    let target = Target::Replacing(door.at(&object.path), Replace::default());
     let begun = door.caller.begin_parts(&target, described).await.map_err(|error| of(error, About::Object))?;
     Ok(CreateMultipartUploadOutput {
         bucket: Some(input.bucket),
@@ -111,10 +112,10 @@ pub(super) async fn copy(door: &S3Session, input: UploadPartCopyInput) -> S3Resu
         changed_since: input.copy_source_if_modified_since,
         unchanged_since: input.copy_source_if_unmodified_since,
     };
-    let source = Source::new(&input.copy_source, conditions)?;
+    let source = Source::new(door, &input.copy_source, conditions).await?;
     let asked = input.copy_source_range.as_deref().map(range).transpose()?;
     let (upload_id, upload) = uploads::named(door, &input.bucket, &input.key, &input.upload_id).await?;
-    let (_, length, body) = source.open(door, asked.as_ref()).await?;
+    let (found, length, body) = source.open(asked.as_ref()).await?;
     let claims = Claims::of(&HeaderMap::new(), length)?.or_computed(algorithm(&upload)?);
     let part = numbered(upload_id, input.part_number, claims.length)?;
     let said = store(door, part, body, claims, None).await?;
@@ -123,7 +124,8 @@ pub(super) async fn copy(door: &S3Session, input: UploadPartCopyInput) -> S3Resu
     if let Some(checksum) = said.checksums.first() {
         put_checksum!(result, checksum.algorithm, Some(written(checksum, 0).0));
     }
-    Ok(UploadPartCopyOutput { copy_part_result: Some(result), ..Default::default() })
+    let copy_source_version_id = source.version_id(&found);
+    Ok(UploadPartCopyOutput { copy_part_result: Some(result), copy_source_version_id, ..Default::default() })
 }
 
 /// `bytes=0-9`, both ends included, as S3 has it for copies alone.
@@ -231,6 +233,8 @@ pub(super) async fn complete(
     let mut output = CompleteMultipartUploadOutput {
         bucket: Some(input.bucket.clone()),
         e_tag: stat.content.as_ref().map(etag::of),
+        expiration: lifecycle::expiration(door, &input.key, &stat).await,
+        version_id: versions::written(&stat),
         location,
         key: Some(input.key),
         ..Default::default()

@@ -7,34 +7,26 @@ use http_body_util::StreamBody;
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
-use super::buckets::{file_at, missing, owner, private};
-use super::error::custom;
 use super::etag::{self, Conditions, Verdict};
-use super::folders;
 use super::metadata::{cache_headers, head as head_of, only_head, put_checksum, written};
 use super::names::{self, Object};
 use super::session::S3Session;
+use super::{folders, lifecycle, object_lock, version_ids, versions};
 use crate::headers::range::{self, Wanted};
-use ringmaster_directory::error::ApiError;
 use ringmaster_directory::transfer::download::Download;
+use ringmaster_domain::iam::Action;
 use ringmaster_domain::query::PieceStat;
 use ringmaster_domain::response::{ContentStat, Stat};
-use ringmaster_protocol::problem::Code;
+use ringmaster_domain::rows::VersionId;
 
 const TAGGING_COUNT: HeaderName = HeaderName::from_static("x-amz-tagging-count");
 
-/// What the version of an object is called in a bucket that never kept any.
-pub(super) const ONLY_VERSION: &str = "null";
-
-/// There is one version of each object.
-pub(super) fn check_version(version: Option<&str>) -> S3Result<()> {
-    match version {
-        None | Some("" | ONLY_VERSION) => Ok(()),
-        Some(_) => Err(s3_error!(
-            NoSuchVersion,
-            "S3 versioning is not supported: use the web page or the command line to access old versions"
-        )),
-    }
+/// The object and the version that a read names.
+struct Named {
+    bucket: String,
+    key: String,
+    object: Object,
+    version: Option<VersionId>,
 }
 
 /// What a read wants of whatever it meets.
@@ -58,6 +50,7 @@ struct Part {
 struct Head {
     output: GetObjectOutput,
     headers: HeaderMap,
+    stat: Stat,
 }
 
 impl Asked {
@@ -115,7 +108,7 @@ impl Asked {
             put_checksum!(head, checksum.algorithm, Some(written(checksum, 0).0));
             head.checksum_type = of_whole.map(|whole| written(whole, 0).1);
         }
-        Ok((Head { output: head, headers: cache_headers(content) }, wanted))
+        Ok((Head { output: head, headers: cache_headers(content), stat: stat.clone() }, wanted))
     }
 }
 
@@ -134,8 +127,7 @@ impl Part {
 }
 
 fn no_part(number: i64) -> S3Error {
-    let message = format!("the object has no part {number}: request an existing part");
-    custom("InvalidPartNumber", http::StatusCode::RANGE_NOT_SATISFIABLE, message)
+    s3_error!(InvalidPart, "the object has no part {number}: request an existing part")
 }
 
 fn not_modified(tag: &ETag, stat: &Stat, content: &ContentStat) -> S3Error {
@@ -160,12 +152,46 @@ fn outside(size: u64) -> S3Error {
     error
 }
 
-/// Which bytes a part of an object has.
-async fn part(door: &S3Session, object: &Object, number: Option<i32>) -> Result<Option<Part>, ApiError> {
-    let Some(number) = number else { return Ok(None) };
-    let number = u32::try_from(number).unwrap_or(0);
-    let (of, found) = door.caller.pieces(file_at(&object.path), number.saturating_sub(1), 1).await?;
-    Ok(Some(Part { number, of, found: found.into_iter().next().filter(|found| found.number == number) }))
+impl Named {
+    fn new(bucket: String, key: String, version: Option<&str>) -> S3Result<Self> {
+        Ok(Self { version: version_ids::parse(version)?, object: names::existing(&bucket, &key)?, bucket, key })
+    }
+
+    /// Which bytes a part of the object has.
+    async fn part(&self, door: &S3Session, number: Option<i32>) -> S3Result<Option<Part>> {
+        let Some(number) = number else { return Ok(None) };
+        let number = u32::try_from(number).unwrap_or(0);
+        if self.object.is_directory {
+            return Ok(Some(Part { number, of: folders::NO_CONTENT, found: None }));
+        }
+        match door.caller.pieces(door.at(&self.object.path), self.version, number.saturating_sub(1), 1).await {
+            Ok((of, found)) => Ok(Some(Part { number, of, found: found.into_iter().find(|it| it.number == number) })),
+            Err(error) => Err(versions::unreadable(door, &self.bucket, &self.object, self.version, error).await),
+        }
+    }
+
+    /// Responds without a body.
+    async fn look(&self, door: &S3Session, asked: &Asked) -> S3Result<Head> {
+        let stat = versions::stat(door, &self.bucket, &self.object, self.version).await?;
+        let (head, _) = asked.choose(&stat, stat.content.as_ref().ok_or_else(names::no_key)?)?;
+        Ok(self.finish(door, head).await)
+    }
+
+    /// Adds the headers that depend on the bucket's settings and on the requester's rights.
+    async fn finish(&self, door: &S3Session, mut head: Head) -> Head {
+        let Head { output, stat, .. } = &mut head;
+        output.version_id = versions::read(door, self.version, stat);
+        if self.version.is_none() {
+            output.expiration = lifecycle::expiration(door, &self.key, stat).await;
+        }
+        if output.tag_count.is_some() && !door.may(Action::GetObjectTagging).await {
+            output.tag_count = None;
+        }
+        if let Some(attributes) = stat.content.as_ref().and_then(|content| content.attributes.as_deref()) {
+            object_lock::describe(door, attributes, output).await;
+        }
+        head
+    }
 }
 
 impl Head {
@@ -180,42 +206,31 @@ pub(super) async fn get(door: &S3Session, request: S3Request<GetObjectInput>) ->
 
 async fn open(door: &S3Session, request: S3Request<GetObjectInput>) -> S3Result<Head> {
     let S3Request { input, headers, .. } = request;
-    check_version(input.version_id.as_deref())?;
-    let object = names::existing(&input.bucket, &input.key)?;
+    let named = Named::new(input.bucket, input.key, input.version_id.as_deref())?;
     let conditions = Conditions {
         matches: input.if_match,
         differs: input.if_none_match,
         changed_since: input.if_modified_since,
         unchanged_since: input.if_unmodified_since,
     };
-    let with_checksum = input.checksum_mode.is_some();
-    if object.is_directory {
-        let asked = Asked::new(&headers, conditions, None, with_checksum)?;
-        return folder(door, &input.bucket, &object, &asked, input.part_number).await;
+    let part = named.part(door, input.part_number).await?;
+    let asked = Asked::new(&headers, conditions, part, input.checksum_mode.is_some())?;
+    if named.object.is_directory {
+        return named.look(door, &asked).await;
     }
-    let part = match part(door, &object, input.part_number).await {
-        Ok(part) => part,
-        Err(error) => return Err(unreadable(door, &input.bucket, error).await),
-    };
-    let asked = Asked::new(&headers, conditions, part, with_checksum)?;
     let choose = |stat: &Stat, content: &ContentStat| {
         Ok(match asked.choose(stat, content) {
             Ok((head, range)) => (Ok(head), range),
             Err(error) => (Err(error), 0..0),
         })
     };
-    let (head, bytes) = match door.caller.open(file_at(&object.path), None, choose).await {
+    let (head, bytes) = match door.caller.open_object(door.at(&named.object.path), named.version, choose).await {
         Ok(opened) => opened,
-        Err(error) => return Err(unreadable(door, &input.bucket, error).await),
+        Err(error) => return Err(versions::unreadable(door, &named.bucket, &named.object, named.version, error).await),
     };
-    let mut head = head?;
+    let mut head = named.finish(door, head?).await;
     head.output.body = Some(bytes.map_or_else(|| s3s::Body::empty().into(), streamed));
     Ok(head)
-}
-
-/// A directory is no object of that name: one of its name and a slash is.
-async fn unreadable(door: &S3Session, bucket: &str, error: ApiError) -> S3Error {
-    if error.code == Code::InvalidRequest { names::no_key() } else { missing(door, bucket, error).await }
 }
 
 pub(super) fn streamed(bytes: Download) -> StreamingBlob {
@@ -240,56 +255,13 @@ pub(super) async fn head(
 
 async fn look(door: &S3Session, request: S3Request<HeadObjectInput>) -> S3Result<Head> {
     let S3Request { input, headers, .. } = request;
-    check_version(input.version_id.as_deref())?;
-    let object = names::existing(&input.bucket, &input.key)?;
+    let named = Named::new(input.bucket, input.key, input.version_id.as_deref())?;
     let conditions = Conditions {
         matches: input.if_match,
         differs: input.if_none_match,
         changed_since: input.if_modified_since,
         unchanged_since: input.if_unmodified_since,
     };
-    let with_checksum = input.checksum_mode.is_some();
-    if object.is_directory {
-        let asked = Asked::new(&headers, conditions, None, with_checksum)?;
-        return folder(door, &input.bucket, &object, &asked, input.part_number).await;
-    }
-    let found = async {
-        let part = part(door, &object, input.part_number).await?;
-        Ok((part, door.caller.stat(file_at(&object.path)).await?))
-    };
-    let (part, stat) = match found.await {
-        Ok(found) => found,
-        Err(error) => return Err(unreadable(door, &input.bucket, error).await),
-    };
-    let content = stat.content.as_ref().ok_or_else(names::no_key)?;
-    Asked::new(&headers, conditions, part, with_checksum)?.choose(&stat, content).map(|(head, _)| head)
-}
-
-/// Reads a folder object, which is empty and has one part.
-async fn folder(door: &S3Session, bucket: &str, object: &Object, asked: &Asked, part: Option<i32>) -> S3Result<Head> {
-    let stat = folders::stat(door, bucket, object).await?;
-    let (head, _) = asked.choose(&stat, stat.content.as_ref().ok_or_else(names::no_key)?)?;
-    match part {
-        None | Some(1) => Ok(head),
-        Some(number) => Err(no_part(number.into())),
-    }
-}
-
-pub(super) async fn acl(door: &S3Session, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
-    check_version(input.version_id.as_deref())?;
-    let stat = stat(door, &input.bucket, &input.key).await?;
-    Ok(GetObjectAclOutput { grants: Some(vec![private(&stat)]), owner: Some(owner(&stat)), request_charged: None })
-}
-
-/// An object that is there.
-pub(super) async fn stat(door: &S3Session, bucket: &str, key: &str) -> S3Result<Stat> {
-    let object = names::existing(bucket, key)?;
-    if object.is_directory {
-        return folders::stat(door, bucket, &object).await;
-    }
-    match door.caller.stat(file_at(&object.path)).await {
-        Ok(stat) if stat.content.is_some() => Ok(stat),
-        Ok(_) => Err(names::no_key()),
-        Err(error) => Err(missing(door, bucket, error).await),
-    }
+    let part = named.part(door, input.part_number).await?;
+    named.look(door, &Asked::new(&headers, conditions, part, input.checksum_mode.is_some())?).await
 }

@@ -8,6 +8,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use super::attributes;
 use super::buckets::REGION;
 use super::context::{RequestContext, Subject};
+use super::listing::VersionOrder;
 use crate::markup::{escaped, is_allowed};
 
 /// Sets the headers that the `response-*` parameters of `GetObject` or `HeadObject` ask for, and the status of a range.
@@ -36,7 +37,7 @@ pub(super) fn finish(mut response: s3s::HttpResponse, context: &RequestContext) 
         } else if context.call() == "GetObjectAttributes" {
             attributes::unquoted(&document)
         } else {
-            None
+            response.extensions().get::<VersionOrder>()?.apply(&document)
         }
     });
     if is_error {

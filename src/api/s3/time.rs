@@ -18,6 +18,16 @@ pub(super) fn seconds(stamp: &Timestamp) -> i64 {
     written.ok().and_then(|()| whole.parse().ok()).unwrap_or_default()
 }
 
+/// The time in whole milliseconds, or `None` before 1970.
+pub(super) fn wall_time(stamp: &Timestamp) -> Option<WallTime> {
+    let mut text = Vec::new();
+    // The other formats of s3s drop the time zone.
+    stamp.format(TimestampFormat::EpochSeconds, &mut text).ok()?;
+    let text = String::from_utf8(text).ok()?;
+    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+    format!("{whole}{fraction:0<3.3}").parse().ok().map(WallTime)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -29,5 +39,7 @@ mod tests {
         at.format(TimestampFormat::DateTime, &mut text).expect("it is written");
         assert_eq!(text, b"2020-01-01T00:00:00.042Z");
         assert_eq!(seconds(&at), 1_577_836_800);
+        let zoned = Timestamp::parse(TimestampFormat::DateTime, "2020-01-01T01:00:00.042999+01:00").expect("a time");
+        assert_eq!(wall_time(&zoned), Some(WallTime(1_577_836_800_042)));
     }
 }

@@ -56,11 +56,15 @@ pub(super) fn initiated(upload: &Upload) -> WallTime {
     WallTime(upload.wall_expires_at.0.saturating_sub(upload.expires_at.0.saturating_sub(upload.since.0)))
 }
 
-fn destination(upload: &Upload) -> Option<&FilePath> {
-    match &upload.purpose {
-        Purpose::Write { at, .. } if at.owner.is_none() && upload.parts.is_some() => Some(&at.path),
-        _ => None,
-    }
+/// The path that a multipart upload writes to, if that is in the tree of the request's bucket.
+fn destination<'a>(door: &S3Session, upload: &'a Upload) -> Option<&'a FilePath> {
+    let (Purpose::Write { at, .. }, Ok(bucket)) = (&upload.purpose, door.bucket()) else { return None };
+    let is_in_tree = match &at.owner {
+        Some(owner) => *owner == bucket.owner,
+        // The upload is in its own user's tree. Everybody but a grantee acts as the bucket's owner.
+        None => door.guest().is_some() || door.requester().is_none_or(|user| user == bucket.owner_id),
+    };
+    (is_in_tree && upload.parts.is_some()).then_some(&at.path)
 }
 
 /// The path of the file that an upload to this key becomes.
@@ -72,7 +76,7 @@ pub(super) fn path(bucket: &str, key: &str) -> S3Result<FilePath> {
 /// An unfinished upload, or `None` if there is none with this id. An upload to another path is `NoSuchUpload`.
 pub(super) async fn find(door: &S3Session, id: ContentId, path: &FilePath) -> S3Result<Option<Upload>> {
     match door.caller.upload_in_parts(id).await {
-        Ok(found) if destination(&found.upload) == Some(path) => Ok(Some(found.upload)),
+        Ok(found) if destination(door, &found.upload) == Some(path) => Ok(Some(found.upload)),
         Ok(_) => Err(no_upload()),
         Err(error) if error.code == Code::NotFound => Ok(None),
         Err(error) => Err(of(error, About::Upload)),
@@ -91,7 +95,7 @@ pub(super) async fn in_bucket(door: &S3Session, bucket: &FilePath) -> S3Result<V
     for _ in 0..MAX_PAGES {
         let page = door.caller.uploads(Paging { cursor, limit: MAX_PAGE }).await;
         let page = page.map_err(|error| of(error, About::Bucket))?;
-        let keyed = |stat: UploadStat| Some((names::key(bucket, destination(&stat.upload)?)?, stat));
+        let keyed = |stat: UploadStat| Some((names::key(bucket, destination(door, &stat.upload)?)?, stat));
         found.extend(page.uploads.into_iter().filter_map(keyed));
         cursor = page.next;
         if cursor.is_none() {

@@ -6,19 +6,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use http::HeaderMap;
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Result, TrailingHeaders, s3_error};
 use tokio::time::Instant;
 
 use super::body::{Arriving, Claims, End};
-use super::buckets::{at, check_policy, file_at, find};
+use super::buckets::find;
 use super::error::{About, of};
 use super::etag::{self, names as is_named};
-use super::folders;
 use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_promises, written};
 use super::names::{self, Object};
-use super::reading::stat;
 use super::session::S3Session;
+use super::{acl, folders, lifecycle, object_lock, versions};
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::service::files::{Described, Length, Storing, Target};
 use ringmaster_domain::FilePath;
@@ -53,23 +53,35 @@ pub(super) async fn put(door: &S3Session, request: S3Request<PutObjectInput>) ->
         ));
     }
     let object = names::object(&input.bucket, &input.key)?;
+    let attributes = attributes(&headers, input.metadata, read_tags(input.tagging.as_deref())?);
     let new = NewObject {
         claims: Claims::of(&headers, input.content_length)?,
         content_type: input.content_type,
-        attributes: attributes(&headers, input.metadata, read_tags(input.tagging.as_deref())?),
+        attributes: protection(door, &headers, attributes).await?,
         conditions: (input.if_match, input.if_none_match),
         body: input.body.unwrap_or_else(|| s3s::Body::empty().into()),
         trailers: trailing_headers,
     };
     let stat = store(door, &input.bucket, &object, new).await?;
     let content = stat.content.as_ref().ok_or_else(names::no_key)?;
-    let mut output = PutObjectOutput { e_tag: Some(etag::of(content)), ..PutObjectOutput::default() };
+    let mut output = PutObjectOutput {
+        e_tag: Some(etag::of(content)),
+        expiration: lifecycle::expiration(door, &input.key, &stat).await,
+        version_id: versions::written(&stat),
+        ..PutObjectOutput::default()
+    };
     if let Some(checksum) = content.attributes.as_ref().and_then(|said| said.checksums.first()) {
         let (value, kind) = written(checksum, 0);
         put_checksum!(output, checksum.algorithm, Some(value));
         output.checksum_type = Some(kind);
     }
     Ok(output)
+}
+
+/// Adds the ACL and the object lock that a write asks for.
+pub(super) async fn protection(door: &S3Session, headers: &HeaderMap, attributes: Attributes) -> S3Result<Attributes> {
+    let (retain_until, legal_hold) = object_lock::from_headers(door, headers)?;
+    Ok(Attributes { acl: acl::from_headers(door, headers).await?, retain_until, legal_hold, ..attributes })
 }
 
 /// Stores a file or a folder object.
@@ -192,13 +204,13 @@ pub(super) async fn target(
     path: &FilePath,
     (matches, differs): (Option<ETagCondition>, Option<ETagCondition>),
 ) -> S3Result<(Target, Condition)> {
-    let at = at(path);
+    let at = door.at(path);
     match (&matches, &differs) {
         (None, None) => return Ok((Target::Replacing(at, Replace::default()), Condition::None)),
         (None, Some(ETagCondition::Any)) => return Ok((Target::New(at), Condition::Absent)),
         _ => {}
     }
-    let found = match door.caller.stat(file_at(path)).await {
+    let found = match door.caller.stat(door.file_at(path)).await {
         Ok(stat) => stat.content.map(|content| (stat.file_id, content)),
         Err(error) if error.code == Code::NotFound => {
             find(door, bucket).await?;
@@ -219,11 +231,4 @@ pub(super) async fn target(
     let one_of = vec![Etag { file_id, version: content.version }];
     let replace = Replace { precondition: Some(Precondition { exists: false, one_of }), lock: None };
     Ok((Target::Replacing(at, replace), Condition::Compared))
-}
-
-pub(super) async fn set_acl(door: &S3Session, request: S3Request<PutObjectAclInput>) -> S3Result<PutObjectAclOutput> {
-    refuse_promises(&request.headers)?;
-    let found = stat(door, &request.input.bucket, &request.input.key).await?;
-    check_policy(request.input.access_control_policy.as_ref(), &found)?;
-    Ok(PutObjectAclOutput::default())
 }

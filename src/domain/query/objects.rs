@@ -1,26 +1,22 @@
 //! Files by keys, as stores of objects list them: in the order of the bytes of whole paths.
 //!
-//! A directory's names are in the order of their own bytes, which is nearly the same: `a` comes before `a-b`, but what is in
-//! `a` comes behind that, since a dash is less than a slash. So a directory that is met waits for the names that begin with
-//! its own and go on with a lesser byte. What waits begins with one another, and is as much as a name is long at most.
+//! A listing of objects never reads `DeletedNames`, so deleted keys cost it nothing. A listing of versions is the same walk
+//! with those names merged in.
 
-mod segments;
+mod level;
 
-use std::collections::VecDeque;
-
-pub use self::segments::{EMPTY_SEGMENT, key_segment, stored_key};
+use self::level::{Child, Level, Top};
 use super::budget::Budget;
+use super::object_versions::{ObjectVersion, check_history, is_versioned};
 use super::{Asked, MAX_PAGE};
 use crate::response::{Access, Stat};
-use crate::rows::Entry;
-use crate::rules::{self, Describer, Reached, Receiver};
+use crate::rows::{Entry, VersionId};
+use crate::rules::{self, Describer, Receiver};
+pub use crate::segments::{EMPTY_SEGMENT, key_segment, stored_key};
 use crate::stop::{Stop, require, settle};
-use crate::tables::{self, keys};
+use crate::tables;
 use crate::terms::{FileRef, PathRef};
-use crate::{Fault, FileId, FilePath, ReadStore, RejectionKind, UserId};
-
-/// Names that one look into a directory reads at most.
-const LOOK: usize = 256;
+use crate::{FilePath, ReadStore, RejectionKind, UserId, Version};
 
 /// What is to be listed of a directory.
 #[derive(Clone, Debug, Default)]
@@ -51,15 +47,58 @@ pub struct ObjectPage {
     pub next: Option<String>,
 }
 
+/// A page of versions and delete markers: by key, and the newest of each key first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ObjectVersionPage {
+    pub versions: Vec<(String, ObjectVersion)>,
+    /// The common prefixes.
+    pub groups: Vec<String>,
+    /// The key and the version after which the next page starts. That version is a position, which stays valid when the
+    /// version is deleted, so it is not `Null` for a file in a versioned bucket.
+    pub next: Option<(String, VersionId)>,
+}
+
 /// The objects below a directory, whose keys are their paths from there.
 ///
 /// # Errors
 /// When the storage fails.
 pub fn objects(store: &dyn ReadStore, user: UserId, directory: &PathRef, wanted: &Wanted) -> Asked<ObjectPage> {
-    settle(page(&Budget::new(store), user, directory, wanted))
+    let page = settle(page(&Budget::new(store), user, directory, wanted, Listed::Objects))?;
+    Ok(page.map(|ObjectVersionPage { versions, groups, next }| ObjectPage {
+        objects: versions.into_iter().map(|(key, version)| Object { key, stat: version.stat }).collect(),
+        groups,
+        next: next.map(|(key, _)| key),
+    }))
 }
 
-fn page(store: &Budget<'_>, user: UserId, directory: &PathRef, wanted: &Wanted) -> Result<ObjectPage, Stop> {
+/// The versions of the objects in a bucket. With `after`, the page starts with the older versions of the key `wanted.after`.
+/// In a bucket without versioning each object has one version.
+///
+/// # Errors
+/// When the storage fails.
+pub fn object_versions(
+    store: &dyn ReadStore,
+    user: UserId,
+    bucket: &PathRef,
+    wanted: &Wanted,
+    after: Option<VersionId>,
+) -> Asked<ObjectVersionPage> {
+    settle(page(&Budget::new(store), user, bucket, wanted, Listed::Versions { after }))
+}
+
+#[derive(Clone, Copy)]
+enum Listed {
+    Objects,
+    Versions { after: Option<VersionId> },
+}
+
+fn page(
+    store: &Budget<'_>,
+    user: UserId,
+    directory: &PathRef,
+    wanted: &Wanted,
+    listed: Listed,
+) -> Result<ObjectVersionPage, Stop> {
     let (reached, only) = rules::reach_or_pass(store, user, &FileRef::Path(directory.clone()))?;
     let detail = "this is a file, not a directory: list its parent directory";
     require(reached.entry.is_directory(), RejectionKind::InvalidRequest, detail)?;
@@ -70,148 +109,30 @@ fn page(store: &Budget<'_>, user: UserId, directory: &PathRef, wanted: &Wanted) 
         wanted,
         after: stored_key(&wanted.after).into_owned(),
         limit: wanted.limit.min(MAX_PAGE),
+        with_history: matches!(listed, Listed::Versions { .. }) && is_versioned(store, &reached)?,
         describer: Describer::new(store),
-        page: ObjectPage::default(),
+        page: ObjectVersionPage::default(),
         levels: Vec::new(),
         last: String::new(),
     };
-    if search.limit > 0 {
+    if search.limit == 0 {
+        return Ok(search.page);
+    }
+    let has_room = match listed {
+        Listed::Versions { after: Some(after) } if search.with_history => search.resume(directory, after)?,
+        _ => true,
+    };
+    if has_room {
         search.begin(Top::new(&reached, only), directory)?;
         search.run()?;
     }
     Ok(search.page)
 }
 
-/// A directory that is to be looked into.
-struct Top {
-    directory: FileId,
-    access: Access,
-    /// From the root of its tree.
-    path: Vec<String>,
-    /// The one entry that may be told of it, where it only leads to what an access key is bound to.
-    only: Option<FileId>,
-}
-
-impl Top {
-    fn new(reached: &Reached, only: Option<FileId>) -> Self {
-        let path = reached.path.components().to_vec();
-        Self { directory: reached.entry.file_id, access: reached.access, path, only }
-    }
-}
-
-enum Child {
-    File(String, Entry),
-    Directory(String, Entry),
-}
-
-/// A directory on the way, and what is left to be seen in it.
-struct Level {
-    directory: FileId,
-    access: Access,
-    /// From the root of its tree.
-    path: Vec<String>,
-    /// What the keys in it begin with.
-    key: String,
-    /// Where the next look begins; nothing after the last one.
-    from: Option<Vec<u8>>,
-    to: Option<Vec<u8>>,
-    seen: VecDeque<(String, FileId)>,
-    /// Directories whose turn has not come. Each begins with the name of the one before.
-    waiting: Vec<(String, Entry)>,
-    /// It only leads to what an access key is bound to.
-    passed: bool,
-}
-
-/// Whether a name, which comes behind that of a directory, comes before what is in there.
-fn is_before(name: &str, directory: &str) -> bool {
-    name.strip_prefix(directory).is_some_and(|rest| rest.as_bytes().first().is_some_and(|next| *next < b'/'))
-}
-
-impl Level {
-    /// What in a directory begins with `prefix`, a part of a name.
-    fn new(store: &dyn ReadStore, top: Top, key: String, prefix: &str) -> Result<Self, Fault> {
-        let Top { directory, access, path, only } = top;
-        let start = keys::name(directory, prefix);
-        let (to, passed) = (keys::end_of(&start), only.is_some());
-        let (mut from, mut seen) = (Some(start), VecDeque::new());
-        if let Some(only) = only {
-            from = None;
-            let entry = tables::entry(store, only)?.filter(|entry| entry.name.starts_with(prefix));
-            seen.extend(entry.map(|entry| (entry.name, only)));
-        }
-        Ok(Self { directory, access, path, key, from, to, seen, waiting: Vec::new(), passed })
-    }
-
-    /// The key of a directory in this one.
-    fn key_of(&self, directory: &str) -> String {
-        format!("{}{}/", self.key, key_segment(directory))
-    }
-
-    /// Passes over what comes up to `after`, a text behind the directory's own key. Answers with the directory in which that
-    /// is, and what of the text is left for it.
-    fn pass<'a>(
-        &mut self,
-        store: &dyn ReadStore,
-        prefix: &str,
-        after: &'a str,
-    ) -> Result<Option<(Entry, &'a str)>, Fault> {
-        let (name, rest) = match after.split_once('/') {
-            Some((name, rest)) => (name, Some(rest)),
-            None => (after, None),
-        };
-        let mut inside = None;
-        // What waits: directories whose names the text begins with, and in which everything comes behind it.
-        let lesser = name.char_indices().filter(|(at, next)| *at > 0 && *next < '/').map(|(at, _)| &name[..at]);
-        for name in lesser.chain([name]).filter(|name| !name.is_empty() && name.starts_with(prefix)) {
-            let child = match self.passed {
-                true => self.seen.iter().find(|(seen, _)| seen == name).map(|(_, id)| *id),
-                false => tables::child(store, self.directory, name)?,
-            };
-            let Some(child) = child else { continue };
-            let Some(entry) = tables::entry(store, child)?.filter(Entry::is_directory) else { continue };
-            match rest {
-                Some(rest) if name.len() == after.len() - rest.len() - 1 => inside = Some((entry, rest)),
-                _ => self.waiting.push((name.to_owned(), entry)),
-            }
-        }
-        let behind = match rest {
-            // No name has a slash, and this is behind all that come before what is in the directory.
-            Some(_) => keys::name(self.directory, &format!("{name}/")),
-            None => keys::after(&keys::name(self.directory, name)),
-        };
-        if let Some(from) = &mut self.from
-            && *from < behind
-        {
-            *from = behind.clone();
-        }
-        let directory = self.directory;
-        self.seen.retain(|(name, _)| keys::name(directory, name) >= behind);
-        Ok(inside)
-    }
-
-    fn next(&mut self, store: &dyn ReadStore) -> Result<Option<Child>, Fault> {
-        loop {
-            if self.seen.is_empty()
-                && let Some(from) = self.from.take()
-                && self.to.as_ref().is_none_or(|to| from < *to)
-            {
-                let found = tables::children_between(store, &from, self.to.as_deref(), LOOK)?;
-                self.from = found.last().map(|(name, _)| keys::after(&keys::name(self.directory, name)));
-                self.seen = found.into();
-            }
-            let next = self.seen.front().map(|(name, _)| name.as_str());
-            let turn = |(directory, _): &mut (String, Entry)| next.is_none_or(|name| !is_before(name, directory));
-            if let Some((name, entry)) = self.waiting.pop_if(turn) {
-                return Ok(Some(Child::Directory(name, entry)));
-            }
-            let Some((name, id)) = self.seen.pop_front() else { return Ok(None) };
-            match tables::entry(store, id)? {
-                Some(entry) if entry.is_directory() => self.waiting.push((name, entry)),
-                Some(entry) => return Ok(Some(Child::File(name, entry))),
-                None => {}
-            }
-        }
-    }
+/// The path of a stored key, if a path can represent it.
+fn path_of(directory: &PathRef, key: &str) -> Option<PathRef> {
+    let names = directory.path.components().iter().cloned().chain(key.split('/').map(str::to_owned));
+    Some(PathRef { owner: directory.owner.clone(), path: FilePath::from_components(names.collect())? })
 }
 
 struct Search<'a> {
@@ -222,14 +143,33 @@ struct Search<'a> {
     /// `wanted.after` in its stored form. Positions are compared in that form, because it is the order of the walk.
     after: String,
     limit: usize,
+    /// Old versions and deleted names are listed too.
+    with_history: bool,
     describer: Describer<'a>,
-    page: ObjectPage,
+    page: ObjectVersionPage,
     levels: Vec<Level>,
     /// All up to this text was told, or is not to be.
     last: String,
 }
 
 impl Search<'_> {
+    /// Lists the versions of the key `wanted.after` that are older than `after`. Returns whether they all fitted.
+    fn resume(&mut self, directory: &PathRef, after: VersionId) -> Result<bool, Stop> {
+        let key = &self.wanted.after;
+        let Some(at) = path_of(directory, &self.after).filter(|_| self.may_enter(key)) else { return Ok(true) };
+        let Ok(reached) = settle(rules::find_file(self.store, self.user, &at))? else { return Ok(true) };
+        let Some(file) = reached.entry.file() else { return Ok(true) };
+        let below = match after {
+            VersionId::Of(etag) if etag.file_id == reached.entry.file_id => Some(etag.version),
+            // The key has been removed and written again, so all its versions are newer.
+            VersionId::Of(_) => return Ok(true),
+            // If the null version is gone, so is its position. Repeating versions is safer than leaving some out.
+            VersionId::Null => file.null(),
+        };
+        let stat = self.describer.stat(&reached.entry, reached.path, reached.access)?;
+        self.add_versions(key, &reached.entry, stat, below)
+    }
+
     /// Goes to the directory that the prefix leads to, and there to what comes behind `after`.
     fn begin(&mut self, mut top: Top, directory: &PathRef) -> Result<(), Stop> {
         let wanted = self.wanted;
@@ -239,22 +179,11 @@ impl Search<'_> {
         }
         let (stored_above, stored_after) = (stored_key(above), self.after.clone());
         if let Some(names) = stored_above.strip_suffix('/') {
-            let names = names.split('/').map(str::to_owned);
-            // What no path can name is nowhere.
-            let path = FilePath::from_components(directory.path.components().iter().cloned().chain(names).collect());
-            let Some(path) = path else { return Ok(()) };
-            let file = FileRef::Path(PathRef { owner: directory.owner.clone(), path });
-            let (reached, only) = match rules::reach_or_pass(self.store, self.user, &file) {
-                Ok(found) => found,
-                Err(Stop::Rejected(refused)) if refused.kind == RejectionKind::NotFound => return Ok(()),
-                Err(stop) => return Err(stop),
-            };
-            if !reached.entry.is_directory() {
-                return Ok(());
-            }
-            top = Top::new(&reached, only);
-            if prefix.is_empty() && only.is_none() && !reached.entry.implicit {
-                self.tell(above.to_owned(), &reached.entry, top.path.clone(), top.access)?;
+            let Some(at) = path_of(directory, names) else { return Ok(()) };
+            let Some((found, entry)) = self.directory(at)? else { return Ok(()) };
+            top = found;
+            if prefix.is_empty() && top.only.is_none() && is_object(&entry) {
+                self.tell(above.to_owned(), &entry, top.path.clone(), top.access)?;
             }
         }
         let mut after = match stored_after.strip_prefix(&*stored_above) {
@@ -262,7 +191,7 @@ impl Search<'_> {
             None if *stored_after > *stored_above => return Ok(()),
             None => "",
         };
-        let mut level = Level::new(self.store, top, above.to_owned(), prefix)?;
+        let mut level = self.level(top, above.to_owned(), prefix)?;
         loop {
             let inside = if after.is_empty() { None } else { level.pass(self.store, prefix, after)? };
             // What is told together was told with the first of it.
@@ -272,6 +201,42 @@ impl Search<'_> {
             let Some((next, rest)) = below else { return Ok(()) };
             (level, prefix, after) = (next, "", rest);
         }
+    }
+
+    /// The directory at a path, if the user can see one. A listing of versions also finds a deleted one.
+    fn directory(&self, mut at: PathRef) -> Result<Option<(Top, Entry)>, Stop> {
+        // The names below the deepest live directory, the last one first.
+        let mut deleted = Vec::new();
+        let (reached, only) = loop {
+            match rules::reach_or_pass(self.store, self.user, &FileRef::Path(at.clone())) {
+                Ok(found) if found.0.entry.is_directory() => break found,
+                Err(Stop::Rejected(refused)) if refused.kind == RejectionKind::NotFound => {}
+                Err(stop) => return Err(stop),
+                Ok(_) => {}
+            }
+            let mut names = at.path.components().to_vec();
+            let Some(name) = names.pop().filter(|_| self.with_history) else { return Ok(None) };
+            let Some(parent) = FilePath::from_components(names) else { return Ok(None) };
+            deleted.push(name);
+            at.path = parent;
+        };
+        let (mut top, mut entry) = (Top::new(&reached, only), reached.entry);
+        for name in deleted.into_iter().rev() {
+            let found = tables::deleted_child(self.store, top.directory, &name, true)?;
+            let Some(id) = found.filter(|_| only.is_none()) else { return Ok(None) };
+            (top.directory, entry) = (id, tables::known_entry(self.store, id)?);
+            top.path.push(name);
+        }
+        Ok(Some((top, entry)))
+    }
+
+    fn level(&self, top: Top, key: String, prefix: &str) -> Result<Level, Stop> {
+        let mut level = Level::new(self.store, top, key, prefix)?;
+        if self.with_history && !level.passed {
+            check_history(self.store, level.access)?;
+            level.include_deleted(self.store)?;
+        }
+        Ok(level)
     }
 
     /// Whether the keys in a directory match the prefix and are listed one by one.
@@ -296,13 +261,13 @@ impl Search<'_> {
             let path = level.path.iter().chain([&entry.name]).cloned().collect();
             Top { directory: entry.file_id, access, path, only: None }
         };
-        Ok(Level::new(self.store, top, key, "")?)
+        self.level(top, key, "")
     }
 
     fn run(&mut self) -> Result<(), Stop> {
         while let Some(level) = self.levels.last_mut() {
             if self.store.is_spent() && !self.last.is_empty() {
-                self.page.next = Some(std::mem::take(&mut self.last));
+                self.end_page();
                 break;
             }
             let Some(child) = level.next(self.store)? else {
@@ -330,7 +295,7 @@ impl Search<'_> {
                     }
                     let Some(level) = self.levels.last() else { break };
                     let below = self.below(level, &entry)?;
-                    let (key, told) = (below.key.clone(), !level.passed && !entry.implicit);
+                    let (key, told) = (below.key.clone(), !level.passed && is_object(&entry));
                     let path = level.path.iter().cloned().chain([name]).collect();
                     let on = !told || self.tell(key.clone(), &entry, path, access)?;
                     if on {
@@ -362,8 +327,34 @@ impl Search<'_> {
         }
         let access = rules::access_below(self.store, &self.receiver, access, entry)?;
         let stat = self.describer.stat(entry, path, access)?;
+        if self.with_history && !entry.is_directory() {
+            return self.add_versions(&key, entry, stat, None);
+        }
         self.last.clone_from(&key);
-        self.page.objects.push(Object { key, stat });
+        self.page.versions.push((key, ObjectVersion::only(entry, stat)));
+        Ok(true)
+    }
+
+    /// Puts the versions of a file on the page, or those older than `below`. Returns whether they all fitted.
+    fn add_versions(&mut self, key: &str, entry: &Entry, stat: Stat, below: Option<Version>) -> Result<bool, Stop> {
+        check_history(self.store, stat.access)?;
+        let Some(file) = entry.file() else { return Ok(true) };
+        let room = self.limit.saturating_sub(self.listed());
+        let start = below.map_or(file.current.version, |below| below.min(file.current.version));
+        let older = match file.kept {
+            0 => Vec::new(),
+            _ => tables::versions_below(self.store, entry.file_id, start, room + 1)?,
+        };
+        let current = below.is_none_or(|below| file.current.version < below);
+        let current = current.then_some((&file.current, entry.modified_at));
+        for (version, made_at) in current.into_iter().chain(older.iter().map(|old| (&old.file, old.made_at))) {
+            if !self.has_room() {
+                return Ok(false);
+            }
+            let version = ObjectVersion::of(&mut self.describer, stat.clone(), file, version, made_at)?;
+            key.clone_into(&mut self.last);
+            self.page.versions.push((key.to_owned(), version));
+        }
         Ok(true)
     }
 
@@ -380,12 +371,27 @@ impl Search<'_> {
 
     /// Ends the page where it is full.
     fn has_room(&mut self) -> bool {
-        let full = self.page.objects.len() + self.page.groups.len() >= self.limit;
+        let full = self.listed() >= self.limit;
         if full {
-            self.page.next = Some(std::mem::take(&mut self.last));
+            self.end_page();
         }
         !full
     }
+
+    fn listed(&self) -> usize {
+        self.page.versions.len() + self.page.groups.len()
+    }
+
+    fn end_page(&mut self) {
+        let key = std::mem::take(&mut self.last);
+        let last = self.page.versions.last().filter(|(last, _)| self.with_history && *last == key);
+        self.page.next = Some((key, last.map_or(VersionId::Null, |(_, version)| VersionId::Of(version.etag))));
+    }
+}
+
+/// Whether a directory is listed as the object `name/`.
+fn is_object(directory: &Entry) -> bool {
+    directory.is_folder_object() && !directory.deleted
 }
 
 #[cfg(test)]

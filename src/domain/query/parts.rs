@@ -3,14 +3,14 @@
 use std::ops::Range;
 
 use super::cursor::{Cursor, Paged};
-use super::{Asked, ExtentStat, MAX_PAGE};
+use super::{Asked, ExtentStat, MAX_PAGE, object_versions};
 use crate::attributes::Checksum;
 use crate::response::{Outcome, Stat};
-use crate::rows::{Done, Layout, Part, PartDigest, PartsStat};
+use crate::rows::{Done, Layout, Part, PartDigest, PartsStat, VersionId};
 use crate::rules;
 use crate::stop::{Stop, reject, settle};
 use crate::tables;
-use crate::terms::{FileRef, NewPiece};
+use crate::terms::{FileRef, NewPiece, PathRef};
 use crate::{Command, ContentId, ExtentAt, Fault, ReadStore, RejectionKind, Sha256, UserId, command, idempotency};
 
 /// Parts that are read at once.
@@ -226,19 +226,39 @@ pub fn pieces(
     after: u32,
     limit: usize,
 ) -> Asked<(ContentId, Vec<PieceStat>)> {
-    settle(find_pieces(store, user, file, (after, limit.min(PAGE))))
+    let find = || {
+        let entry = rules::reach(store, user, file)?.entry;
+        let detail = "this is a directory: specify a file";
+        let file = entry.file().ok_or_else(|| reject(RejectionKind::InvalidRequest, detail))?;
+        find_pieces(store, file.current.content_id, after, limit)
+    };
+    settle(find())
+}
+
+/// As [`pieces`], for the version of an object that [`object_version`](super::object_version) finds.
+///
+/// # Errors
+/// When the storage fails.
+pub fn pieces_of_version(
+    store: &dyn ReadStore,
+    user: UserId,
+    at: &PathRef,
+    id: VersionId,
+    after: u32,
+    limit: usize,
+) -> Asked<(ContentId, Vec<PieceStat>)> {
+    settle(object_versions::find(store, user, at, Some(id)).and_then(|found| {
+        find_pieces(store, found.stat.content.ok_or_else(rules::not_found)?.content_id, after, limit)
+    }))
 }
 
 fn find_pieces(
     store: &dyn ReadStore,
-    user: UserId,
-    file: &FileRef,
-    (after, limit): (u32, usize),
+    id: ContentId,
+    after: u32,
+    limit: usize,
 ) -> Result<(ContentId, Vec<PieceStat>), Stop> {
-    let entry = rules::reach(store, user, file)?.entry;
-    let detail = "this is a directory: specify a file";
-    let file = entry.file().ok_or_else(|| reject(RejectionKind::InvalidRequest, detail))?;
-    let id = file.current.content_id;
+    let limit = limit.min(PAGE);
     let mut found = Vec::new();
     let layout = tables::content(store, id)?.map(|content| content.layout);
     if !matches!(layout, Some(Layout::Pieces(_))) {

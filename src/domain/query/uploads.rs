@@ -7,7 +7,7 @@ use crate::rows::{ContentState, Extent, Layout, Upload};
 use crate::rules::{self, Describer};
 use crate::stop::{Stop, reject, settle};
 use crate::tables;
-use crate::terms::FileRef;
+use crate::terms::{FileRef, Purpose};
 use crate::{ContentId, ExtentAt, Fault, ReadStore, RejectionKind, ServerId, UserId, idempotency};
 
 /// An upload as whoever sends it sees it.
@@ -101,7 +101,16 @@ fn upload_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit:
         rows.truncate(limit);
         page.next = rows.last().map(|(id, _)| Cursor::new(Paged::Uploads, 0, vec![id.to_string()]).write());
     }
-    for (id, upload) in rows.into_iter().filter(|(_, upload)| rules::is_in_reach(store, user, upload)) {
+    // A bucket policy or ACL that allows the listing shows all of the owner's uploads to that bucket.
+    let bucket = store.scope().filter(|scope| scope.is_delegated()).and_then(|scope| scope.bound_to);
+    let bucket = bucket.map(|id| tables::known_entry(store, id)).transpose()?;
+    let is_listed = |upload: &Upload| match (&bucket, &upload.purpose) {
+        (Some(bucket), Purpose::Write { at, .. }) if at.owner.is_none() => {
+            at.path.components().first() == Some(&bucket.name)
+        }
+        _ => rules::is_in_reach(store, user, upload),
+    };
+    for (id, upload) in rows.into_iter().filter(|(_, upload)| is_listed(upload)) {
         page.uploads.push(described(store, id, upload)?);
     }
     Ok(page)

@@ -1,14 +1,19 @@
 //! What files were, what waits in the trash, and how much of it there is.
 
 use super::cursor::{Cursor, Paged};
+use super::object_versions::{check_history, no_version};
 use super::{Asked, MAX_PAGE};
+use crate::iam::Action;
 use crate::response::Stat;
 use crate::rows::{Entry, File, FileVersion, Usage};
 use crate::rules::{self, Describer, Reached};
-use crate::stop::{Stop, reject, require, settle};
+use crate::stop::{Stop, reject, settle};
 use crate::tables::{self, keys};
 use crate::terms::{FileRef, Policy};
 use crate::{ClusterTime, Fault, FileId, FilePath, ReadStore, RejectionKind, Sha256, UserId, Version, WallTime};
+
+/// 9999-01-01. Released clients take a version without a date for the current one.
+const INDEFINITELY: WallTime = WallTime(253_370_764_800_000);
 
 /// One state of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +26,7 @@ pub struct VersionStat {
     /// A username.
     pub made_by: String,
     pub made_at: WallTime,
-    /// Until when it is kept; nothing for the current one.
+    /// Until when it is kept: `None` for the current version, and the year 9999 if a versioned bucket keeps it indefinitely.
     pub kept_until: Option<WallTime>,
 }
 
@@ -68,15 +73,11 @@ fn history(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<(Reach
     let Some(file) = reached.entry.file().cloned() else {
         return Err(reject(RejectionKind::InvalidRequest, "this is a directory: only files have versions"));
     };
-    require(
-        reached.may_write(),
-        RejectionKind::Forbidden,
-        "old versions require write access to the file: ask the owner",
-    )?;
+    check_history(store, reached.access)?;
     Ok((reached, file))
 }
 
-/// The versions of a file, the newest first.
+/// The versions of a file, the newest first. Delete markers are left out, so a page may be short and still have a successor.
 ///
 /// # Errors
 /// When the storage fails.
@@ -106,13 +107,16 @@ fn version_page(
         below = file.current.version;
         page.versions.push(shown(&mut names, file.current, reached.entry.modified_at, None)?);
     }
-    for old in tables::versions_below(store, reached.entry.file_id, below, limit + 1)? {
-        if page.versions.len() == limit {
-            let last = page.versions.last().map_or(0, |last| last.version.0);
-            page.next = Some(Cursor::new(Paged::Versions, last, Vec::new()).write());
-            break;
-        }
-        page.versions.push(shown(&mut names, old.file, old.made_at, Some(old.wall_until))?);
+    let room = limit - page.versions.len();
+    let mut older = tables::versions_below(store, reached.entry.file_id, below, room + 1)?;
+    if older.len() > room {
+        older.truncate(room);
+        let last = older.last().map_or(below, |last| last.file.version);
+        page.next = Some(Cursor::new(Paged::Versions, last.0, Vec::new()).write());
+    }
+    for old in older.into_iter().filter(|old| !old.file.marker) {
+        let kept_until = Some(if old.expires() { old.wall_until } else { INDEFINITELY });
+        page.versions.push(shown(&mut names, old.file, old.made_at, kept_until)?);
     }
     Ok(page)
 }
@@ -150,12 +154,9 @@ fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Ve
     let mut stat = names.stat(&reached.entry, reached.path, reached.access)?;
     if !is_current {
         let (reached, _) = history(store, user, file)?;
-        let old = tables::version(store, reached.entry.file_id, version)?.ok_or_else(|| {
-            reject(
-                RejectionKind::NotFound,
-                "this version does not exist or is no longer retained: check the file's version history",
-            )
-        })?;
+        rules::check_not_denied(store, user, &reached, Action::GetObjectVersion)?;
+        let old = tables::version(store, reached.entry.file_id, version)?;
+        let old = old.filter(|old| !old.file.marker).ok_or_else(no_version)?;
         stat.content = Some(names.content(&old.file)?);
         stat.modified_at = old.made_at;
     }

@@ -42,10 +42,6 @@ fn what_would_not_be_kept_is_refused() {
     let code =
         |name, value| refuse_promises(&headers(&[(name, value)])).err().map(|error| error.code().as_str().to_owned());
     assert_eq!(code("x-amz-server-side-encryption", "AES256").as_deref(), Some("NotImplemented"));
-    assert_eq!(code("x-amz-object-lock-mode", "COMPLIANCE").as_deref(), Some("NotImplemented"));
-    assert_eq!(code("x-amz-acl", "public-read").as_deref(), Some("AccessControlListNotSupported"));
-    assert_eq!(code("x-amz-grant-read", "id=1").as_deref(), Some("AccessControlListNotSupported"));
-    assert_eq!(code("x-amz-acl", "private"), None);
     assert_eq!(code("x-amz-storage-class", "STANDARD"), None);
 }
 

@@ -3,10 +3,10 @@
 //! Their commands need schema 2. Until a cluster has it, a folder object is a plain directory: it has no metadata, and it
 //! cannot be deleted while it has entries.
 
+use super::objects::not_upgraded;
 use super::tree::Deletion;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::attributes::NamedText;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::FolderMetadata;
 use ringmaster_domain::terms::{FileRef, PathRef};
@@ -27,8 +27,11 @@ impl Caller {
     /// # Errors
     /// `VersionConflict` if `exists` does not hold, and `AlreadyExists` if a file is in the way.
     pub async fn put_folder(&self, at: PathRef, metadata: FolderMetadata, exists: Option<bool>) -> ApiResult<Stat> {
-        if self.has_folder_commands().await? {
+        if self.has_second_schema().await? {
             return self.change_entry(|user| command::PutFolder { user, at, metadata, exists }.into()).await;
+        }
+        if metadata.attributes.as_ref().is_some_and(|attributes| attributes.acl.is_some()) {
+            return Err(not_upgraded());
         }
         let found = if exists == Some(true) {
             None
@@ -49,24 +52,13 @@ impl Caller {
         }
     }
 
-    /// Replaces the tags of a folder object.
-    ///
-    /// # Errors
-    /// When there is no such object, it is locked, or the caller may not change it.
-    pub async fn tag_folder(&self, at: PathRef, tags: Vec<NamedText>) -> ApiResult<()> {
-        if !self.has_folder_commands().await? {
-            return Err(ApiError::invalid("folder objects cannot be tagged until every directory node is upgraded"));
-        }
-        self.change(|user| command::TagFolder { user, directory: FileRef::Path(at), tags }.into()).await.map(drop)
-    }
-
     /// Deletes a folder object and nothing below it. `modified_at` requires that it still has this modification time.
     ///
     /// # Errors
     /// `NotFound` if there is no such directory, and `VersionConflict` if `modified_at` does not hold.
     pub async fn delete_folder(&self, at: PathRef, modified_at: Option<WallTime>) -> ApiResult<()> {
         let directory = FileRef::Path(at.clone());
-        if self.has_folder_commands().await? {
+        if self.has_second_schema().await? {
             return self.change(|user| command::DeleteFolder { user, directory, modified_at }.into()).await.map(drop);
         }
         let file = FileRef::Id(self.folder(at).await?.0.file_id);
@@ -79,7 +71,7 @@ impl Caller {
     }
 
     /// A node that lags behind may not have applied the new schema yet, so "no" is confirmed by a linearizable read.
-    async fn has_folder_commands(&self) -> ApiResult<bool> {
+    pub(super) async fn has_second_schema(&self) -> ApiResult<bool> {
         if self.node().handle().schema() >= Schema::SECOND {
             return Ok(true);
         }

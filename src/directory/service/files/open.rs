@@ -15,7 +15,7 @@ use futures_util::{FutureExt, StreamExt};
 
 use crate::error::{ApiError, ApiResult};
 use crate::hooks::{Bug, RarePath};
-use crate::service::caller::Caller;
+use crate::service::caller::{Caller, Known};
 use crate::service::shedding::Class;
 use crate::transfer::download::{Download, DownloadError};
 use crate::transfer::read_file::{Places, ReadFile};
@@ -23,12 +23,22 @@ use ringmaster_client::request_id::carried;
 use ringmaster_consensus::Seen;
 use ringmaster_domain::query;
 use ringmaster_domain::response::{ContentStat, Stat};
-use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::rows::VersionId;
+use ringmaster_domain::terms::{FileRef, PathRef};
 use ringmaster_domain::{ClusterTime, ContentId, ReadStore, UserId, Version};
 use ringmaster_protocol::problem::Code;
 
 /// How often a file is looked up whose bytes cannot be opened.
 const ATTEMPTS: u32 = 2;
+
+/// The bytes that a read names.
+#[derive(Clone)]
+enum Source {
+    Current(FileRef),
+    Numbered(FileRef, Version),
+    /// By S3 version id, which also finds the versions behind a delete marker.
+    Object(PathRef, VersionId),
+}
 
 /// A file that may be read, and where its first extent is.
 struct Found {
@@ -36,6 +46,8 @@ struct Found {
     content: ContentStat,
     places: Places,
     user: UserId,
+    /// Whose limit of downloads it counts against. For a request that a policy allows, `user` is the owner.
+    sender: UserId,
     /// The cluster time of the state in which it was found.
     seen_at: ClusterTime,
 }
@@ -64,12 +76,41 @@ impl Caller {
         version: Option<Version>,
         choose: impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
     ) -> ApiResult<(T, Option<Download>)> {
+        let source = match version {
+            Some(version) => Source::Numbered(file, version),
+            None => Source::Current(file),
+        };
+        self.open_source(source, choose).await
+    }
+
+    /// As [`Self::open`], by S3 version id.
+    ///
+    /// # Errors
+    /// As for [`Self::open`]. A delete marker is refused like a directory.
+    pub async fn open_object<T>(
+        &self,
+        at: PathRef,
+        version: Option<VersionId>,
+        choose: impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
+    ) -> ApiResult<(T, Option<Download>)> {
+        let source = match version {
+            Some(id) => Source::Object(at, id),
+            None => Source::Current(FileRef::Path(at)),
+        };
+        self.open_source(source, choose).await
+    }
+
+    async fn open_source<T>(
+        &self,
+        source: Source,
+        choose: impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
+    ) -> ApiResult<(T, Option<Download>)> {
         let mut failed = None;
-        let mut early = self.open_early(&file, version, &choose);
+        let mut early = self.open_early(source.clone(), &choose);
         for _ in 0..ATTEMPTS {
             let (found, opened) = match early.take() {
-                Some(early) => self.confirm(early, file.clone(), version).await?,
-                None => (self.find(file.clone(), version).await?, None),
+                Some(early) => self.confirm(early, source.clone()).await?,
+                None => (self.find(source.clone()).await?, None),
             };
             let (head, range) = choose(&found.stat, &found.content)?;
             if range.is_empty() {
@@ -95,13 +136,13 @@ impl Caller {
         Err(unavailable(failed.unwrap_or(DownloadError::NoReplica)))
     }
 
-    async fn find(&self, file: FileRef, version: Option<Version>) -> ApiResult<Arc<Found>> {
-        file_of(self.read(move |store, who| find(store, who.user, &file, version)).await??)
+    async fn find(&self, source: Source) -> ApiResult<Arc<Found>> {
+        file_of(self.read(move |store, who| find(store, who, &source)).await??)
     }
 
     async fn open_found(&self, found: &Found, range: Range<u64>) -> ApiResult<Opened> {
         let node = self.node();
-        let in_hand = node.shedding.begin_for(Class::Downloads, found.user)?;
+        let in_hand = node.shedding.begin_for(Class::Downloads, found.sender)?;
         let Found { content, places, user, .. } = found;
         let reading = ReadFile { user: *user, content_id: content.content_id, extents: content.extents };
         let opened = reading.open(node, places, range).await;
@@ -111,12 +152,10 @@ impl Caller {
     /// Nothing where this node does not know the file, or not at once.
     fn open_early<T>(
         &self,
-        file: &FileRef,
-        version: Option<Version>,
+        source: Source,
         choose: &impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
     ) -> Option<Early<'_>> {
-        let file = file.clone();
-        let (found, seen) = self.glance(move |store, who| find(store, who.user, &file, version))?;
+        let (found, seen) = self.glance(move |store, who| find(store, who, &source))?;
         let found = Arc::new(found?);
         let (_, range) = choose(&found.stat, &found.content).ok()?;
         let (opens, wanted) = (Arc::clone(&found), range.clone());
@@ -129,14 +168,9 @@ impl Caller {
     }
 
     /// What the file is now; and what was opened early, if those are its bytes.
-    async fn confirm(
-        &self,
-        early: Early<'_>,
-        file: FileRef,
-        version: Option<Version>,
-    ) -> ApiResult<(Arc<Found>, Option<(Range<u64>, Opened)>)> {
+    async fn confirm(&self, early: Early<'_>, source: Source) -> ApiResult<(Arc<Found>, Option<(Range<u64>, Opened)>)> {
         let opened = Arc::clone(&early.found);
-        let now = pin!(self.read_since(early.seen, move |store, who| find(store, who.user, &file, version)));
+        let now = pin!(self.read_since(early.seen, move |store, who| find(store, who, &source)));
         let (now, opening) = match select(now, early.opening).await {
             Either::Left((now, opening)) => (now?, opening),
             Either::Right((bytes, now)) => (now.await?, ready(bytes).boxed()),
@@ -176,20 +210,22 @@ fn file_of(found: Option<Found>) -> ApiResult<Arc<Found>> {
     found.map(Arc::new).ok_or_else(|| ApiError::invalid("this is a directory, not a file: list its contents instead"))
 }
 
-/// Nothing where it is a directory.
-fn find(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Option<Version>) -> query::Asked<Option<Found>> {
-    let stat = match version {
-        Some(version) => query::stat_version(store, user, file, version),
-        None => query::stat(store, user, file),
+/// `None` for a directory or a delete marker.
+fn find(store: &dyn ReadStore, who: &Known, source: &Source) -> query::Asked<Option<Found>> {
+    let user = who.user;
+    let stat = match source {
+        Source::Current(file) => query::stat(store, user, file)?,
+        Source::Numbered(file, version) => query::stat_version(store, user, file, *version)?,
+        Source::Object(at, id) => query::object_version(store, user, at, Some(*id))?.map(|found| found.stat),
     };
-    let stat = match stat? {
+    let stat = match stat {
         Ok(stat) => stat,
         Err(rejection) => return Ok(Err(rejection)),
     };
     let Some(content) = stat.content.clone() else { return Ok(Ok(None)) };
     let places = Places::first(store, &content)?;
     let seen_at = query::cluster_time(store)?;
-    Ok(Ok(Some(Found { stat, content, places, user, seen_at })))
+    Ok(Ok(Some(Found { stat, content, places, user, sender: who.sender(), seen_at })))
 }
 
 fn unavailable(error: DownloadError) -> ApiError {

@@ -16,8 +16,8 @@ use crate::transfer::store_file::{self, Last, StoredPart, complete_parts, put_pa
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{self, PartPage, PartsStat, PieceStat};
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::rows::{Part, PartDigest};
-use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::rows::{Part, PartDigest, VersionId};
+use ringmaster_domain::terms::{FileRef, PathRef};
 use ringmaster_domain::{ContentId, Sha256, command};
 
 /// A part, and what is known of it before its bytes come.
@@ -120,8 +120,18 @@ impl Caller {
     ///
     /// # Errors
     /// When the file is not there, not to be seen or a directory.
-    pub async fn pieces(&self, file: FileRef, after: u32, limit: usize) -> ApiResult<(ContentId, Vec<PieceStat>)> {
-        Ok(self.read_many(move |store, who| query::pieces(store, who.user, &file, after, limit)).await??)
+    pub async fn pieces(
+        &self,
+        at: PathRef,
+        version: Option<VersionId>,
+        after: u32,
+        limit: usize,
+    ) -> ApiResult<(ContentId, Vec<PieceStat>)> {
+        let pieces = self.read_many(move |store, who| match version {
+            Some(id) => query::pieces_of_version(store, who.user, &at, id, after, limit),
+            None => query::pieces(store, who.user, &FileRef::Path(at), after, limit),
+        });
+        Ok(pieces.await??)
     }
 
     /// Makes a file of the parts of a list, each with its digest. The same list goes on with what was begun, and hears what
@@ -146,6 +156,6 @@ impl Caller {
             let last = self.finishing(&self.fresh_name(), actor.user, upload_id, None);
             Last { operation: last.operation.filter(|it| it.keeps_parents || !it.shown.is_empty()), ..last }
         };
-        complete_parts(self.node(), actor, upload_id, list, attributes, purpose, &last).await
+        complete_parts(self.node(), actor.clone(), upload_id, list, attributes, purpose, &last).await
     }
 }

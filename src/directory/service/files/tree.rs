@@ -2,10 +2,12 @@
 
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
-use ringmaster_domain::attributes::{Description, Tags};
+use ringmaster_domain::attributes::{Attributes, Description, Tags};
 use ringmaster_domain::response::Stat;
+use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
-use ringmaster_domain::{Schema, command};
+use ringmaster_domain::{Asked, Command, Outcome, Schema, command};
+use ringmaster_protocol::problem::Code;
 
 /// An entry that gets another name, or another place.
 #[derive(Clone, Debug)]
@@ -76,12 +78,8 @@ impl Caller {
         self.make_directory(at, false).await
     }
 
-    /// As [`Self::mkdir`]. Of what is below such a directory neither older versions nor what is deleted are kept.
-    pub async fn mkdir_keeping_nothing(&self, at: PathRef) -> ApiResult<Stat> {
-        self.make_directory(at, true).await
-    }
-
-    async fn make_directory(&self, at: PathRef, keeps_nothing: bool) -> ApiResult<Stat> {
+    /// With `keeps_nothing`, neither old versions nor deleted entries are kept below the directory.
+    pub(super) async fn make_directory(&self, at: PathRef, keeps_nothing: bool) -> ApiResult<Stat> {
         let make = |user| command::Mkdir {
             user,
             at,
@@ -131,20 +129,64 @@ impl Caller {
     /// # Errors
     /// When something is where it is to go, or the caller may not.
     pub async fn copy(&self, copy: Copy) -> ApiResult<Stat> {
+        self.copy_version(copy, None, Attributes::default()).await
+    }
+
+    /// As [`Self::copy`], from one version of the source. The copy gets the ACL and the object lock of `protection`.
+    ///
+    /// # Errors
+    /// As for [`Self::copy`], and when there is no such version.
+    pub async fn copy_version(
+        &self,
+        copy: Copy,
+        mut version: Option<VersionId>,
+        protection: Attributes,
+    ) -> ApiResult<Stat> {
+        if version == Some(VersionId::Null) && !self.has_second_schema().await? {
+            version = None;
+        }
         let Copy { from, to, described, tags, precondition, over } = copy;
+        let Attributes { acl, retain_until, legal_hold, .. } = protection;
         let (replace, replace_directory) = over.said();
-        let copy =
-            |user| command::CopyFile { user, from, to, described, tags, precondition, replace, replace_directory };
+        let copy = |user| command::CopyFile {
+            user,
+            from,
+            to,
+            described,
+            tags,
+            precondition,
+            replace,
+            replace_directory,
+            version,
+            acl,
+            retain_until,
+            legal_hold,
+        };
         self.change_entry(|user| copy(user).into()).await
     }
 
-    /// Deletes a file or a directory.
+    /// Deletes a file or a directory. In a versioned bucket a directory takes several commits, so a failure can leave it partly
+    /// deleted.
     ///
     /// # Errors
     /// When it is not as the precondition has it, is locked, has something below it, or the caller may not.
     pub async fn delete(&self, deletion: Deletion) -> ApiResult<()> {
         let Deletion { file, recursive, permanently, precondition, lock, break_locks } = deletion;
         let delete = |user| command::Delete { user, file, recursive, precondition, lock, permanently, break_locks };
-        self.change(|user| delete(user).into()).await.map(drop)
+        let mut outcome = self.change(|user| delete.clone()(user).into()).await?;
+        let (mut name, node) = (self.name(), self.node());
+        while matches!(outcome, Outcome::Progress { more: true, .. }) {
+            let user = self.user().await?;
+            let command = Command::from(delete.clone()(user));
+            // Each step has its own operation, so that a client's retry replays the finished steps and runs only the others.
+            name.id = format!("d:{}", hex::encode(node.data_key().mac("step of a deletion", &[name.id.as_bytes()])));
+            let operation = name.operation(node, user, &Asked::change(command.clone()));
+            outcome = match self.propose(operation, command).await {
+                // Another request has deleted the rest.
+                Err(error) if error.code == Code::NotFound => return Ok(()),
+                outcome => outcome?,
+            };
+        }
+        Ok(())
     }
 }

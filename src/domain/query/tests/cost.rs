@@ -5,14 +5,14 @@ use std::cell::Cell;
 use crate::query::budget::MAX_READS;
 use crate::query::*;
 use crate::store::Row;
-use crate::terms::{FileRef, NewContent, NewLock, PathRef, Policy, Receipt};
+use crate::terms::{FileRef, NewContent, NewLock, PathRef, Policy, Receipt, Replace};
 use crate::{
     BlobId, ClusterId, Command, CopyId, Epoch, MemoryStore, Outcome, Permission, Proposal, ReadStore, Scope,
     ServerUuid, Sha256, Stamped, Table, apply, command,
 };
 
-const ADA: UserId = UserId(1);
-const BOB: UserId = UserId(2);
+pub(super) const ADA: UserId = UserId(1);
+pub(super) const BOB: UserId = UserId(2);
 /// What one step of a query may read beyond its budget: a path of 128 components, twice, and what is found there.
 const STEP: usize = 2 * 128 + 64;
 
@@ -36,11 +36,12 @@ impl ReadStore for Counting<'_> {
     }
 }
 
-struct Stage(MemoryStore);
+/// A state, and the number of blobs written.
+pub(super) struct Stage(pub(super) MemoryStore, u128);
 
 impl Stage {
-    fn new() -> Self {
-        let mut stage = Self(MemoryStore::new());
+    pub(super) fn new() -> Self {
+        let mut stage = Self(MemoryStore::new(), 0);
         stage.run(Command::Bootstrap(command::Bootstrap {
             cluster_id: ClusterId(1),
             name: "cost".to_owned(),
@@ -62,18 +63,19 @@ impl Stage {
         stage
     }
 
-    fn run(&mut self, command: Command) -> Outcome {
-        let proposal = Proposal { operation: None, key: None, session: None, command };
+    pub(super) fn run(&mut self, command: Command) -> Outcome {
+        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command };
         let stamped = Stamped { at: ClusterTime(0), wall: WallTime(0), proposal };
         apply(&mut self.0, 1, &stamped).expect("no fault in memory").expect("the command is allowed")
     }
 
-    fn path(path: &str) -> PathRef {
+    pub(super) fn path(path: &str) -> PathRef {
         PathRef { owner: None, path: FilePath::parse(path).expect("a path") }
     }
 
-    fn write(&mut self, path: &str) -> FileId {
-        let id = u128::from(self.0.rows().count() as u64);
+    pub(super) fn write(&mut self, path: &str) -> FileId {
+        self.1 += 1;
+        let id = self.1;
         let (server_id, epoch, copy_id) = (ServerId(1), Epoch(1), CopyId(id));
         let receipts = vec![Receipt { server_id, epoch, copy_id, received_at: ClusterTime(0) }];
         let content = NewContent {
@@ -84,18 +86,21 @@ impl Stage {
             receipts,
             attributes: None,
         };
-        match self.run(Command::Write(command::Write::new(ADA, Self::path(path), content))) {
+        let replace = Some(Replace::default());
+        match self
+            .run(Command::Write(command::Write { replace, ..command::Write::new(ADA, Self::path(path), content) }))
+        {
             Outcome::Stat(stat) => stat.file_id,
             other => panic!("a write was answered {other:?}"),
         }
     }
 
-    fn mkdir(&mut self, path: &str) {
+    pub(super) fn mkdir(&mut self, path: &str) {
         self.run(Command::Mkdir(command::Mkdir { user: ADA, at: Self::path(path), keeps_nothing: false }));
     }
 
     /// The answer, and what it read.
-    fn ask<T: std::fmt::Debug>(&self, ask: impl FnOnce(&dyn ReadStore) -> Asked<T>) -> (T, usize) {
+    pub(super) fn ask<T: std::fmt::Debug>(&self, ask: impl FnOnce(&dyn ReadStore) -> Asked<T>) -> (T, usize) {
         let store = Counting(&self.0, Cell::new(0));
         let answer = ask(&store).expect("no fault in memory").expect("it is allowed");
         (answer, store.1.get())

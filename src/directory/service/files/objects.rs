@@ -1,0 +1,120 @@
+//! Files as S3 objects: addressed by path and version id.
+//!
+//! The commands on versions need schema 2. Until a cluster has it, no bucket has versioning, and the older commands serve the
+//! one version that each object has.
+
+use super::tree::Deletion;
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use ringmaster_domain::Outcome;
+use ringmaster_domain::attributes::Tags;
+use ringmaster_domain::command::{self, VersionChange};
+use ringmaster_domain::query::{self, ObjectVersion, ObjectVersionPage, Wanted};
+use ringmaster_domain::rows::VersionId;
+use ringmaster_domain::terms::{FileRef, PathRef, Precondition};
+use ringmaster_protocol::problem::Code;
+
+/// The deletion of an object, or of one version of it.
+#[derive(Clone, Debug)]
+pub struct ObjectDeletion {
+    pub at: PathRef,
+    /// Without one, a versioned bucket gains a delete marker.
+    pub version: Option<VersionId>,
+    /// Applies to the named version, or else to the latest one.
+    pub precondition: Option<Precondition>,
+    pub bypass_governance: bool,
+}
+
+/// The version that a request created, changed or deleted.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ChangedVersion {
+    /// `None` in a bucket without versioning.
+    pub id: Option<VersionId>,
+    pub is_marker: bool,
+}
+
+fn changed(outcome: Outcome) -> ApiResult<ChangedVersion> {
+    match outcome {
+        Outcome::Version { id, marker } => Ok(ChangedVersion { id, is_marker: marker }),
+        other => Err(ApiError::unexpected(&other)),
+    }
+}
+
+pub(super) fn not_upgraded() -> ApiError {
+    ApiError::invalid("this is not possible until every directory node is upgraded")
+}
+
+impl Caller {
+    /// The version with this id, or else the latest one. It may be a delete marker.
+    ///
+    /// # Errors
+    /// `NotFound` if there is no such file or version, and `Forbidden` if the caller may not read old versions.
+    pub async fn object_version(&self, at: PathRef, id: Option<VersionId>) -> ApiResult<ObjectVersion> {
+        Ok(self.read(move |store, who| query::object_version(store, who.user, &at, id)).await??)
+    }
+
+    /// A page of the versions and delete markers in a bucket.
+    ///
+    /// # Errors
+    /// As for [`Self::objects`], and `Forbidden` if the caller may not read old versions.
+    pub async fn object_versions(
+        &self,
+        bucket: PathRef,
+        wanted: Wanted,
+        after: Option<VersionId>,
+    ) -> ApiResult<ObjectVersionPage> {
+        Ok(self.read_many(move |store, who| query::object_versions(store, who.user, &bucket, &wanted, after)).await??)
+    }
+
+    /// Deletes a file or one of its versions. Deleting one that does not exist succeeds.
+    ///
+    /// # Errors
+    /// `VersionConflict` if the precondition does not hold, and `Forbidden` if an object lock protects the version.
+    pub async fn delete_object(&self, deletion: ObjectDeletion) -> ApiResult<ChangedVersion> {
+        let ObjectDeletion { at, version, precondition, bypass_governance } = deletion;
+        if self.has_second_schema().await? {
+            let delete = |user| command::DeleteObject { user, at, version, precondition, bypass_governance }.into();
+            return changed(self.change(delete).await?);
+        }
+        let delete = async {
+            self.object_version(at.clone(), version).await?;
+            let (file, lock) = (FileRef::Path(at), None);
+            self.delete(Deletion { file, recursive: false, permanently: false, precondition, lock, break_locks: false })
+                .await
+        };
+        match delete.await {
+            Err(error) if !matches!(error.code, Code::NotFound | Code::NotEmpty) => Err(error),
+            _ => Ok(ChangedVersion::default()),
+        }
+    }
+
+    /// Changes the tags, the ACL or the object lock of a version, or of a folder object.
+    ///
+    /// # Errors
+    /// When there is no such version, it is a delete marker, or the caller may not change it in this way.
+    pub async fn set_version(
+        &self,
+        at: PathRef,
+        folder: bool,
+        version: Option<VersionId>,
+        change: VersionChange,
+    ) -> ApiResult<ChangedVersion> {
+        if self.has_second_schema().await? {
+            return changed(
+                self.change(|user| command::SetVersion { user, at, folder, version, change }.into()).await?,
+            );
+        }
+        if folder {
+            self.folder(at.clone()).await?;
+        } else {
+            self.object_version(at.clone(), version).await?;
+        }
+        match change {
+            VersionChange::Tags(Tags(tags)) if !folder => self.set_tags(FileRef::Path(at), tags).await?,
+            // Every object is private.
+            VersionChange::Acl { acl: None } => {}
+            _ => return Err(not_upgraded()),
+        }
+        Ok(ChangedVersion::default())
+    }
+}

@@ -1,0 +1,111 @@
+//! Versions of files as S3 sees them: by version id, with delete markers, and also of deleted names.
+
+use std::fmt;
+
+use super::Asked;
+use crate::response::{Access, Stat};
+use crate::rows::{Entry, File, FileVersion, VersionId};
+use crate::rules::{self, Describer, Reached};
+use crate::stop::{Stop, reject, require, settle};
+use crate::terms::{Etag, PathRef};
+use crate::{Fault, ReadStore, RejectionKind, Scope, UserId, Version, WallTime};
+
+/// A version of an object, or a delete marker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ObjectVersion {
+    /// The file with this version's content and time. Delete markers and folder objects have no content.
+    pub stat: Stat,
+    pub id: VersionId,
+    /// Names this version in a precondition.
+    pub etag: Etag,
+    pub is_marker: bool,
+    pub is_latest: bool,
+}
+
+impl ObjectVersion {
+    /// The only version of an object that has no versioning.
+    pub(super) fn only(entry: &Entry, stat: Stat) -> Self {
+        let version = entry.file().map_or(Version(0), |file| file.current.version);
+        let etag = Etag { file_id: entry.file_id, version };
+        Self { stat, id: VersionId::Null, etag, is_marker: false, is_latest: true }
+    }
+
+    /// One version of the file that `stat` describes.
+    pub(super) fn of(
+        describer: &mut Describer<'_>,
+        mut stat: Stat,
+        file: &File,
+        version: &FileVersion,
+        made_at: WallTime,
+    ) -> Result<Self, Fault> {
+        let etag = Etag { file_id: stat.file_id, version: version.version };
+        let is_latest = version.version == file.current.version;
+        stat.modified_at = made_at;
+        if version.marker {
+            stat.content = None;
+        } else if !is_latest {
+            stat.content = Some(describer.content(version)?);
+        }
+        Ok(Self { stat, id: file.id_of(etag.file_id, etag.version), etag, is_marker: version.marker, is_latest })
+    }
+}
+
+/// The form that S3 clients see. They store it, so it never changes.
+impl fmt::Display for VersionId {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Null => out.write_str("null"),
+            Self::Of(Etag { file_id, version }) => write!(out, "{:016x}{:016x}", file_id.0, version.0),
+        }
+    }
+}
+
+/// Whether an entry is, or is in, a bucket whose versioning is enabled or suspended.
+pub(super) fn is_versioned(store: &dyn ReadStore, reached: &Reached) -> Result<bool, Stop> {
+    Ok(rules::history(store, reached.directories())?.is_some())
+}
+
+/// Old versions may hold data that a reader was not meant to see, so they need write access, or a bucket policy or ACL that
+/// allows this very request.
+pub(super) fn check_history(store: &dyn ReadStore, access: Access) -> Result<(), Stop> {
+    let is_allowed = access >= Access::Write || store.scope().is_some_and(Scope::is_delegated);
+    require(is_allowed, RejectionKind::Forbidden, "old versions require write access to the file: ask the owner")
+}
+
+pub(super) fn no_version() -> Stop {
+    let detail = "this version does not exist or is no longer retained: check the file's version history";
+    reject(RejectionKind::NotFound, detail)
+}
+
+/// The version with this id, or else the latest one, of a file that exists or has a delete marker.
+///
+/// # Errors
+/// When the storage fails.
+pub fn object_version(
+    store: &dyn ReadStore,
+    user: UserId,
+    at: &PathRef,
+    id: Option<VersionId>,
+) -> Asked<ObjectVersion> {
+    settle(find(store, user, at, id))
+}
+
+pub(super) fn find(
+    store: &dyn ReadStore,
+    user: UserId,
+    at: &PathRef,
+    id: Option<VersionId>,
+) -> Result<ObjectVersion, Stop> {
+    let reached = rules::find_file(store, user, at)?;
+    let file = reached.entry.file().ok_or_else(rules::not_found)?;
+    let found = rules::find_version(store, &reached.entry, id)?.ok_or_else(no_version)?;
+    if found.file.version != file.current.version {
+        if !is_versioned(store, &reached)? {
+            return Err(no_version());
+        }
+        check_history(store, reached.access)?;
+    }
+    let mut describer = Describer::new(store);
+    let stat = describer.stat(&reached.entry, reached.path.clone(), reached.access)?;
+    Ok(ObjectVersion::of(&mut describer, stat, file, &found.file, found.made_at)?)
+}
