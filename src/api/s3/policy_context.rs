@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use http::{HeaderMap, Uri};
 use percent_encoding::percent_decode_str;
 
+use super::metadata;
 use ringmaster_domain::WallTime;
 use ringmaster_domain::iam::Context;
 use ringmaster_protocol::api::parse_time;
@@ -20,6 +21,9 @@ pub(super) fn context(headers: &HeaderMap, uri: &Uri, source: Option<IpAddr>, se
     for (name, value) in headers {
         add_header(&mut context, name.as_str(), &String::from_utf8_lossy(value.as_bytes()), now);
     }
+    // Read as the handlers read it, so that the policy sees the tags that are stored.
+    let tags = metadata::text(headers, "x-amz-tagging").unwrap_or_default();
+    url::form_urlencoded::parse(tags.as_bytes()).for_each(|(key, value)| context.add_tag(&key, &value));
     for (name, value) in url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()) {
         if matches!(&*name, "prefix" | "delimiter" | "max-keys" | "versionId") {
             context.add(&format!("s3:{name}"), &value);
@@ -38,9 +42,6 @@ fn add_header(context: &mut Context, name: &str, value: &str, now: WallTime) {
             if let Some(until) = parse_time(value) {
                 add_retain_until(context, until, now);
             }
-        }
-        "x-amz-tagging" => {
-            url::form_urlencoded::parse(value.as_bytes()).for_each(|(key, value)| context.add_tag(&key, &value));
         }
         // One source has many spellings, and a `Deny` must match them all.
         "x-amz-copy-source" => {

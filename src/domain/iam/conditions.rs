@@ -2,11 +2,11 @@
 
 use std::net::IpAddr;
 
-use super::context::{MAX_VALUE_BYTES, MAX_VALUES, Request, Target, values};
+use super::context::{Request, Target, values};
 use super::pattern::{Variables, matches};
 use crate::rows::{Comparison, ConditionTest, IpNetwork, PolicyCondition};
 
-/// Whether a condition holds. `None` if the request's values are too large to examine or are not of the key's type.
+/// Whether a condition holds. `None` if the request's values cannot be examined or are not of the key's type.
 pub(super) fn holds(
     condition: &PolicyCondition,
     request: &Request<'_>,
@@ -16,9 +16,6 @@ pub(super) fn holds(
     let values = values(&condition.key, request, target)?;
     if values.is_empty() {
         return Some(condition.if_absent);
-    }
-    if values.len() > MAX_VALUES || values.iter().map(|value| value.len()).sum::<usize>() > MAX_VALUE_BYTES {
-        return None;
     }
     let mut passed = 0;
     for value in &values {

@@ -8,14 +8,16 @@ use crate::record::declare::record;
 use crate::rows::{Acl, BucketPolicy, Ownership, PublicAccessBlock};
 use crate::{GroupId, UserId, WallTime};
 
-/// The most bytes, and the most values, of one key that a condition examines.
-pub(super) const MAX_VALUE_BYTES: usize = 4096;
-pub(super) const MAX_VALUES: usize = 10;
+/// The most bytes of one key that a condition examines.
+const MAX_VALUE_BYTES: usize = 4096;
+const MAX_TAGS: usize = 10;
 /// Ten tags give two values each, and every other key at most one.
 const MAX_CONTEXT_VALUES: usize = 64;
 
 const EXISTING_TAG: &str = "s3:existingobjecttag/";
 const REQUEST_TAG: &str = "s3:requestobjecttag/";
+/// The only key with several values.
+const REQUEST_TAG_KEYS: &str = "s3:requestobjecttagkeys";
 
 /// The authenticated user who makes a request.
 #[derive(Clone, Copy, Debug)]
@@ -93,7 +95,7 @@ impl Context {
     /// Adds a tag that the request sets.
     pub fn add_tag(&mut self, key: &str, value: &str) {
         self.add(&format!("{REQUEST_TAG}{key}"), value);
-        self.add("s3:RequestObjectTagKeys", key);
+        self.add(REQUEST_TAG_KEYS, key);
     }
 }
 
@@ -131,7 +133,7 @@ pub fn condition_key(key: &str) -> Option<(String, KeyType)> {
         | "s3:object-lock-legal-hold"
         | "s3:object-lock-mode"
         | "s3:prefix"
-        | "s3:requestobjecttagkeys"
+        | REQUEST_TAG_KEYS
         | "s3:signatureversion"
         | "s3:versionid"
         | "s3:x-amz-acl"
@@ -153,13 +155,14 @@ pub fn condition_key(key: &str) -> Option<(String, KeyType)> {
     Some((key, key_type))
 }
 
-/// The values of a canonical key. `None` if some of them are not known.
+/// The values of a canonical key. `None` if they are unknown, too large or ambiguous: of a repeated parameter, one value
+/// could satisfy the policy while the other takes effect.
 pub(super) fn values<'a>(key: &str, request: &Request<'a>, target: &Target<'a>) -> Option<Vec<Cow<'a, str>>> {
     let named = |list: &'a [NamedText], name: &str| -> Vec<Cow<'a, str>> {
         list.iter().filter(|item| item.name == name).map(|item| item.value.as_str().into()).collect()
     };
     let requester = request.requester.iter();
-    Some(match key {
+    let values: Vec<Cow<'a, str>> = match key {
         "aws:currenttime"
         | "aws:epochtime"
         | "aws:sourceip"
@@ -179,5 +182,7 @@ pub(super) fn values<'a>(key: &str, request: &Request<'a>, target: &Target<'a>) 
             None if request.context.is_incomplete => return None,
             None => named(&request.context.values, key),
         },
-    })
+    };
+    let most = if key == REQUEST_TAG_KEYS { MAX_TAGS } else { 1 };
+    (values.len() <= most && values.iter().map(|value| value.len()).sum::<usize>() <= MAX_VALUE_BYTES).then_some(values)
 }

@@ -161,7 +161,10 @@ fn conditions_follow_amazons_rules_for_present_and_absent_keys() {
 fn an_undecidable_condition_counts_against_the_request() {
     let mut oversized = Context::default();
     oversized.add("aws:Referer", &"é".repeat(50_000));
-    for context in [oversized, Context::without_connection()] {
+    let mut repeated = Context::default();
+    repeated.add("aws:Referer", "é");
+    repeated.add("aws:Referer", "a");
+    for context in [oversized, repeated, Context::without_connection()] {
         for operator in ["StringLike", "StringNotLike"] {
             let condition = json!({operator: {"aws:Referer": "é*"}});
             assert_eq!(read_with(&policy(&[json!({"Condition": condition})]), &context), Unstated);
