@@ -10,10 +10,9 @@ use ringmaster_protocol::accounts::{
     RemoveUser, ResetUser, RevokeInvite, Sessions, SetAccount, SetUser, UserCode,
 };
 use ringmaster_protocol::api::{Account, FileName};
-use ringmaster_protocol::keys::{Keys, MadeKey, MakeKey};
+use ringmaster_protocol::keys::{KeyList, KeyRequest, Keys, MadeKey, MakeKey};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::versions::UserInfo;
-use ringmaster_types::AccessKey;
 
 impl Directory {
     /// An invitation, by which somebody makes one account.
@@ -74,6 +73,22 @@ impl Directory {
         self.call_json(&Request::change("/keys", self.next_key(), make)?).await
     }
 
+    /// As [`Self::make_key`], and can also grant the manage right or import a key.
+    ///
+    /// # Errors
+    /// Refused with `already_exists` if an imported access key is in use.
+    pub async fn create_key(&self, request: &KeyRequest) -> Result<MadeKey, ClientError> {
+        self.call_json(&Request::change("/keys", self.next_key(), request)?).await
+    }
+
+    /// As [`Self::keys`], with each key's manage right and origin.
+    ///
+    /// # Errors
+    /// As every call.
+    pub async fn list_keys(&self) -> Result<KeyList, ClientError> {
+        self.call_json(&Request::get("/keys")).await
+    }
+
     /// The caller's keys that hold.
     ///
     /// # Errors
@@ -87,9 +102,11 @@ impl Directory {
     /// # Errors
     /// Refused with `not_found` where the caller has no such key.
     pub async fn revoke_key(&self, access_key: &str) -> Result<(), ClientError> {
-        let known = AccessKey::parse(access_key);
-        let access_key =
-            known.ok_or_else(|| ClientError::usage("an access key must be 32 lower-case hexadecimal digits"))?;
+        // The server validates the rest. These would change the path.
+        if access_key.len() < 3 || !access_key.bytes().all(|byte| byte.is_ascii_graphic() && !b"/\\?#%".contains(&byte))
+        {
+            return Err(ClientError::usage("this is not an access key: copy it from the list of your keys"));
+        }
         let request = Request::without_body(Method::DELETE, format!("/keys/{access_key}")).with_key(self.next_key())?;
         self.call(&request).await.map(drop)
     }

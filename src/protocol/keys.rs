@@ -46,6 +46,63 @@ pub struct MakeKey {
     pub downloads: Option<u32>,
 }
 
+/// `POST /keys` with all its options. Start from a [`MakeKey`] with `into`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct KeyRequest {
+    #[serde(flatten)]
+    pub key: MakeKey,
+    /// The key may also change bucket settings, delete versions and bypass governance. It needs write permission.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub manage: bool,
+    /// With `secret_key`, imports a key from another store: 3 to 128 letters, digits and `._-+=@~`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access_key: Option<String>,
+    /// 8 to 128 bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_key: Option<String>,
+}
+
+impl From<MakeKey> for KeyRequest {
+    fn from(key: MakeKey) -> Self {
+        Self { key, manage: false, access_key: None, secret_key: None }
+    }
+}
+
+impl std::fmt::Debug for KeyRequest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("KeyRequest").field("name", &self.key.name).finish_non_exhaustive()
+    }
+}
+
+/// An item of `GET /keys` with all its fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeyDetails {
+    #[serde(flatten)]
+    pub key: KeyInfo,
+    /// See [`KeyRequest::manage`].
+    #[serde(default)]
+    pub manage: bool,
+    /// Its creator chose its ID and its secret.
+    #[serde(default)]
+    pub imported: bool,
+}
+
+impl From<KeyInfo> for KeyDetails {
+    fn from(key: KeyInfo) -> Self {
+        Self { key, manage: false, imported: false }
+    }
+}
+
+/// The response to `GET /keys`, of which [`Keys`] reads a part.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeyList {
+    pub keys: Vec<KeyDetails>,
+}
+
 /// A key, at the only time that its secret is shown.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MadeKey {

@@ -9,20 +9,29 @@ use super::request::{Json, Keyed, Query, file_ref};
 use super::view;
 use crate::error::HttpResult;
 use ringmaster_directory::error::{ApiError, ApiResult};
-use ringmaster_directory::service::accounts::{self, NewKey, OwnLink};
+use ringmaster_directory::service::accounts::{self, ImportedKey, NewKey, OwnLink};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query::KeyStat;
-use ringmaster_domain::rows::UploadTerms;
-use ringmaster_domain::{AccessKey, Permission, WallTime};
+use ringmaster_domain::rows::{ProgramKey, UploadTerms};
+use ringmaster_domain::{Permission, WallTime};
 use ringmaster_protocol::api::{FileName, parse_time};
-use ringmaster_protocol::keys::{KeyInfo, Keys, MadeKey, MakeKey, link_of};
+use ringmaster_protocol::keys::{KeyDetails, KeyInfo, KeyList, KeyRequest, MadeKey, MakeKey, link_of};
 use ringmaster_protocol::links::{
     DEFAULT_MAX_BYTES, DEFAULT_MAX_FILES, LinkInfo, LinkKind, Links, MakeUploadLink, UploadLimits,
 };
 use ringmaster_protocol::sharing::SharePermission;
 
-pub(crate) async fn make(Keyed(caller): Keyed, Json(asked): Json<MakeKey>) -> HttpResult<(StatusCode, Body<MadeKey>)> {
-    let MakeKey { name, file_id, path, owner, permission, expires_at, password, downloads } = asked;
+pub(crate) async fn make(
+    Keyed(caller): Keyed,
+    Json(asked): Json<KeyRequest>,
+) -> HttpResult<(StatusCode, Body<MadeKey>)> {
+    let KeyRequest { key, manage, access_key, secret_key, .. } = asked;
+    let MakeKey { name, file_id, path, owner, permission, expires_at, password, downloads } = key;
+    let imported = match (access_key.clone(), secret_key) {
+        (Some(id), Some(secret)) => Some(ImportedKey::new(id, &secret)?),
+        (None, None) => None,
+        _ => return Err(ApiError::invalid("to import a key, send both access_key and secret_key").into()),
+    };
     let bound_to = match (file_id, &path) {
         (None, None) if owner.is_none() => None,
         _ => Some(file_ref(&FileName { file_id, path, owner })?),
@@ -31,10 +40,11 @@ pub(crate) async fn make(Keyed(caller): Keyed, Json(asked): Json<MakeKey>) -> Ht
         SharePermission::Read => Permission::Read,
         SharePermission::Write => Permission::Write,
     };
-    let is_link = bound_to.is_some() && permission == Permission::Read;
+    let is_link = bound_to.is_some() && permission == Permission::Read && imported.is_none();
     let expires_at = expiry(expires_at.as_deref())?;
-    let new = NewKey { name, bound_to, permission, expires_at, password, downloads, uploads: None };
-    Ok(created(caller.make_key(new).await?, is_link))
+    let new = NewKey { name, bound_to, permission, expires_at, password, downloads, uploads: None, manage, imported };
+    let (status, Body(made)) = created(caller.make_key(new).await?, is_link);
+    Ok((status, Body(MadeKey { access_key: access_key.unwrap_or(made.access_key), ..made })))
 }
 
 pub(crate) async fn make_upload_link(
@@ -51,6 +61,8 @@ pub(crate) async fn make_upload_link(
         password,
         downloads: None,
         uploads: Some(UploadTerms { max_files, max_bytes, files: 0, bytes: 0 }),
+        manage: false,
+        imported: None,
     };
     Ok(created(caller.make_key(new).await?, true))
 }
@@ -94,12 +106,13 @@ fn link_info(OwnLink { key: KeyStat { access_key, row, place }, secret }: OwnLin
     info
 }
 
-pub(crate) async fn list(caller: Caller) -> HttpResult<Body<Keys>> {
+pub(crate) async fn list(caller: Caller) -> HttpResult<Body<KeyList>> {
     let info = |KeyStat { access_key, row, place }: KeyStat| {
+        let access_key = row.id(access_key);
         let terms = row.terms.unwrap_or_default();
         let (owner, path) = place.map(|(owner, path)| (owner, path.to_string())).unzip();
-        KeyInfo {
-            access_key: access_key.to_string(),
+        let mut details = KeyDetails::from(KeyInfo {
+            access_key,
             name: row.name,
             permission: view::permission(row.permission),
             file_id: row.bound_to.map(|entry| entry.0),
@@ -111,14 +124,17 @@ pub(crate) async fn list(caller: Caller) -> HttpResult<Body<Keys>> {
             password: terms.password_hash.is_some(),
             downloads: terms.downloads,
             downloaded: terms.downloaded,
-        }
+        });
+        (details.manage, details.imported) = (row.manage, row.imported_id.is_some());
+        details
     };
-    Ok(Body(Keys { keys: caller.keys().await?.into_iter().map(info).collect() }))
+    let mut listed = KeyList::default();
+    listed.keys.extend(caller.keys().await?.into_iter().map(info));
+    Ok(Body(listed))
 }
 
 pub(crate) async fn revoke(Keyed(caller): Keyed, Path(access_key): Path<String>) -> HttpResult<StatusCode> {
-    let access_key = AccessKey::parse(&access_key)
-        .ok_or_else(|| ApiError::invalid("an access key must be 32 lowercase hexadecimal digits"))?;
+    let access_key = ProgramKey::key_of(&access_key).ok_or_else(|| ApiError::invalid(ProgramKey::ID_RULE))?;
     caller.revoke_key(access_key).await?;
     Ok(StatusCode::NO_CONTENT)
 }

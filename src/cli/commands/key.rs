@@ -1,13 +1,15 @@
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::link;
 use crate::error::{CliError, if_not_found};
 use crate::output::Output;
+use crate::password::read_secret_file;
 use crate::remote::Remote;
 use crate::session::{Session, parse_duration};
 use crate::table::Table;
 use ringmaster_protocol::api::FileName;
-use ringmaster_protocol::keys::{KeyInfo, Keys, MakeKey};
+use ringmaster_protocol::keys::{KeyDetails, KeyList, KeyRequest, MakeKey};
 use ringmaster_protocol::links::LinkInfo;
 use ringmaster_protocol::sharing::SharePermission;
 
@@ -30,6 +32,15 @@ pub(crate) enum Command {
         /// How long the key is valid; by default, until it is revoked
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         ttl: Option<Duration>,
+        /// Also allow changing bucket settings, publishing, deleting versions and bypassing governance
+        #[arg(long, conflicts_with = "read_only")]
+        manage: bool,
+        /// Import this access key from another store instead of generating one; it works only with S3
+        #[arg(long, value_name = "ID", requires = "secret_key_file")]
+        access_key: Option<String>,
+        /// The file that contains the secret of the imported key
+        #[arg(long, value_name = "FILE", requires = "access_key")]
+        secret_key_file: Option<PathBuf>,
     },
     /// List your access keys and public links
     #[command(visible_alias = "list")]
@@ -45,25 +56,20 @@ pub(crate) enum Command {
 pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
     let node = session.directory()?;
     match command {
-        Command::Make { name, bound_to, read_only, ttl } => {
+        Command::Make { name, bound_to, read_only, ttl, manage, access_key, secret_key_file } => {
             let FileName { file_id, path, owner } = bound_to.map(|entry| entry.name()).unwrap_or_default();
             let permission = if read_only { SharePermission::Read } else { SharePermission::Write };
             let expires_at = ttl.map(link::end_of);
-            let made = node
-                .make_key(&MakeKey {
-                    name,
-                    file_id,
-                    path,
-                    owner,
-                    permission,
-                    expires_at,
-                    password: None,
-                    downloads: None,
-                })
-                .await?;
-            session
-                .out
-                .answer(&made, |made| format!("access key: {}\nsecret key: {}\n", made.access_key, made.secret_key));
+            let key = MakeKey { name, file_id, path, owner, permission, expires_at, password: None, downloads: None };
+            let mut request = KeyRequest::from(key);
+            (request.manage, request.access_key) = (manage, access_key);
+            request.secret_key = secret_key_file.as_deref().map(read_secret_file).transpose()?;
+            let made = node.create_key(&request).await?;
+            let is_generated = request.secret_key.is_none();
+            session.out.answer(&made, |made| {
+                let secret = if is_generated { format!("secret key: {}\n", made.secret_key) } else { String::new() };
+                format!("access key: {}\n{secret}", made.access_key)
+            });
             // The key exists by now, so a node that cannot name its endpoint is no error.
             if session.out.shows_progress()
                 && let Ok(endpoints) = node.endpoints().await
@@ -72,12 +78,14 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
                     Some(url) => format!("S3 endpoint: {url}\nS3 region: {}", endpoints.s3_region),
                     None => "S3 is not enabled on this node (`s3.listen`).".to_owned(),
                 });
-                Output::note("Save the secret key now: it is not shown again.");
+                if is_generated {
+                    Output::note("Save the secret key now: it is not shown again.");
+                }
             }
         }
         Command::Ls => {
-            let keys = node.keys().await?;
-            let has_writers = keys.keys.iter().any(|key| key.permission == SharePermission::Write);
+            let keys = node.list_keys().await?;
+            let has_writers = keys.keys.iter().any(|details| details.key.permission == SharePermission::Write);
             let links = if has_writers && !session.out.json { link::list(&node, None).await? } else { Vec::new() };
             session.out.answer(&keys, |keys| describe(keys, &links));
         }
@@ -89,11 +97,14 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
     Ok(())
 }
 
-fn may(key: &KeyInfo, links: &[LinkInfo]) -> String {
+fn may(KeyDetails { key, manage, .. }: &KeyDetails, links: &[LinkInfo]) -> String {
     if let Some(link) = links.iter().find(|link| link.access_key == key.access_key && link.uploads.is_some()) {
         return link::access(link);
     }
     let mut may = if key.permission == SharePermission::Write { "write" } else { "read" }.to_owned();
+    if *manage {
+        may.push_str(", manage");
+    }
     if key.password {
         may.push_str(", with a password");
     }
@@ -103,9 +114,10 @@ fn may(key: &KeyInfo, links: &[LinkInfo]) -> String {
     may
 }
 
-fn describe(keys: &Keys, links: &[LinkInfo]) -> String {
+fn describe(keys: &KeyList, links: &[LinkInfo]) -> String {
     let mut table = Table::with_titles(&[], &["ACCESS KEY", "NAME", "ACCESS", "SCOPE", "LAST USED", "EXPIRES"]);
-    for key in &keys.keys {
+    for details in &keys.keys {
+        let key = &details.key;
         let place = match (&key.path, key.file_id) {
             (Some(path), _) => key.owner.as_ref().map_or_else(|| path.clone(), |owner| format!("{owner}:{path}")),
             (None, Some(_)) => "(inaccessible)".to_owned(),
@@ -114,7 +126,7 @@ fn describe(keys: &Keys, links: &[LinkInfo]) -> String {
         table.row(vec![
             key.access_key.clone(),
             key.name.clone(),
-            may(key, links),
+            may(details, links),
             place,
             key.seen_at.as_ref().map_or("never", |seen| seen.split('T').next().unwrap_or(seen)).to_owned(),
             key.expires_at.clone().unwrap_or_default(),

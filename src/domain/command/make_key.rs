@@ -23,6 +23,22 @@ record! {
         pub ttl_ms: Option<u64> = 7,
         /// What its link asks for beside the url. Then it opens nothing else.
         pub terms: Option<LinkTerms> = 8,
+        /// See [`ProgramKey::manage`]. It needs write permission.
+        pub manage: bool = 9 since Schema::SECOND,
+        /// The ID of an imported key, from which [`ProgramKey::key_of`] derives `access_key`.
+        pub imported_id: Option<String> = 10 since Schema::SECOND,
+    }
+}
+
+impl MakeKey {
+    fn check_options(&self) -> Result<(), Stop> {
+        let invalid = RejectionKind::InvalidRequest;
+        let is_plain = !self.manage && self.imported_id.is_none();
+        require(is_plain || self.terms.is_none(), invalid, "a link cannot be imported or have the manage right")?;
+        let detail = "a read-only key cannot have the manage right: give it write permission";
+        require(!self.manage || self.permission == Permission::Write, invalid, detail)?;
+        let is_derived = self.imported_id.as_deref().is_none_or(|id| ProgramKey::key_of(id) == Some(self.access_key));
+        require(is_derived, invalid, ProgramKey::ID_RULE)
     }
 }
 
@@ -38,12 +54,13 @@ impl Act for MakeKey {
         rules::check_key(&self.name, &self.sealed)?;
         rules::check_key_ttl(self.ttl_ms)?;
         rules::check_link_terms(self.terms.as_ref(), self.bound_to.is_some(), self.permission)?;
+        self.check_options()?;
         let taken = tables::program_key(change.store, self.access_key)?.is_some();
         require(!taken, RejectionKind::AlreadyExists, "this access key already exists: create another")?;
         let few = tables::keys_of(change.store, self.user, rules::MAX_KEYS)?.len() < rules::MAX_KEYS;
         let detail = "you have reached the limit of 128 access keys and links: revoke one first";
         require(few, RejectionKind::TooManyRequests, detail)?;
-        let mut bound_to = None;
+        let (mut bound_to, mut bound_deletions) = (None, 0);
         if let Some(file) = &self.bound_to {
             let mut reached = rules::reach(change.store, self.user, file)?;
             if self.terms.as_ref().is_some_and(|terms| terms.uploads.is_some()) {
@@ -53,7 +70,7 @@ impl Act for MakeKey {
                 require(reached.may_write(), RejectionKind::Forbidden, detail)?;
             }
             change.keep(&mut reached.entry)?;
-            bound_to = Some(reached.entry.file_id);
+            (bound_to, bound_deletions) = (Some(reached.entry.file_id), reached.entry.deletions);
         }
         let row = ProgramKey {
             user: self.user,
@@ -66,6 +83,9 @@ impl Act for MakeKey {
             wall_expires_at: self.ttl_ms.map(|ttl_ms| change.wall_in(ttl_ms)),
             wall_seen_at: None,
             terms: self.terms.clone().map(|terms| LinkTerms { downloaded: 0, ..terms }),
+            manage: self.manage,
+            imported_id: self.imported_id.clone(),
+            bound_deletions,
         };
         tables::put_program_key(change.store, self.access_key, &row)?;
         Ok(Outcome::Key { access_key: self.access_key, expires_at: row.wall_expires_at })

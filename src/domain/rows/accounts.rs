@@ -1,7 +1,9 @@
 //! What accounts are made and kept by, beside the account itself.
 
+use sha2::Digest as _;
+
 use crate::record::declare::record;
-use crate::{ClusterTime, FileId, Permission, Sha256, UserId, WallTime};
+use crate::{AccessKey, ClusterTime, FileId, Permission, Sha256, UserId, WallTime};
 
 record! {
     /// An invitation to make an account: its key is the SHA-256 of what was given away.
@@ -73,6 +75,36 @@ record! {
         pub wall_seen_at: Option<WallTime> = 9,
         /// With these it opens nothing but its link, and that only for who meets them.
         pub terms: Option<LinkTerms> = 10,
+        /// The key may change bucket settings, publish, delete versions and bypass governance.
+        pub manage: bool = 11 since crate::Schema::SECOND,
+        /// The access key ID that an imported key had in another store.
+        pub imported_id: Option<String> = 12 since crate::Schema::SECOND,
+        /// `Entry::deletions` of `bound_to` when the key was made. A delete marker raises that count, which ends the key.
+        pub bound_deletions: u64 = 13 since crate::Schema::SECOND,
+    }
+}
+
+impl ProgramKey {
+    /// Describes the access key IDs that [`Self::key_of`] accepts.
+    pub const ID_RULE: &str = "an access key must have 3 to 128 characters: letters, digits and . _ - + = @ ~";
+
+    /// The row key for an access key ID as clients send it, or `None` if the ID is invalid.
+    ///
+    /// A generated ID is the row key in hexadecimal. Any other ID is hashed, so imported keys need no index.
+    pub fn key_of(id: &str) -> Option<AccessKey> {
+        AccessKey::parse(id).or_else(|| {
+            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-+=@~".contains(&byte);
+            if !(3..=128).contains(&id.len()) || !id.bytes().all(is_allowed) {
+                return None;
+            }
+            let hash = sha2::Sha256::new().chain_update("imported access key:").chain_update(id).finalize();
+            Some(AccessKey(u128::from_be_bytes(*hash.first_chunk()?)))
+        })
+    }
+
+    /// The access key ID that clients send for the row stored under `key`.
+    pub fn id(&self, key: AccessKey) -> String {
+        self.imported_id.clone().unwrap_or_else(|| key.to_string())
     }
 }
 

@@ -1,16 +1,36 @@
 //! Access keys: a user lets programs act, within bounds.
 
 use crate::error::{ApiError, ApiResult};
-use crate::service::caller::Caller;
+use crate::service::caller::{Caller, SecretKey};
 use crate::service::logins::Standing;
 use ringmaster_domain::query::{self, KeyStat};
-use ringmaster_domain::rows::{LinkTerms, UploadTerms};
+use ringmaster_domain::rows::{LinkTerms, ProgramKey, UploadTerms};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{AccessKey, Asked, Outcome, Permission, Schema, WallTime, command};
 use ringmaster_protocol::sealed::seal;
 
 /// Of the mac that a secret key is made of, so many bytes: 160 bits.
 const SECRET_BYTES: usize = 20;
+
+/// The access key ID and the secret of a key from another store.
+#[derive(Clone, Debug)]
+pub struct ImportedKey {
+    id: String,
+    key: AccessKey,
+    secret: SecretKey,
+}
+
+impl ImportedKey {
+    /// # Errors
+    /// When the ID or the secret has an unsupported length or character. The shortest secret is MinIO's.
+    pub fn new(id: String, secret: &str) -> ApiResult<Self> {
+        let key = ProgramKey::key_of(&id).ok_or_else(|| ApiError::invalid(ProgramKey::ID_RULE))?;
+        if !(8..=128).contains(&secret.len()) || secret.chars().any(char::is_control) {
+            return Err(ApiError::invalid("a secret key must have 8 to 128 bytes and no control characters"));
+        }
+        Ok(Self { id, key, secret: SecretKey(secret.into()) })
+    }
+}
 
 /// A key that is to be made.
 #[derive(Clone, Debug)]
@@ -26,6 +46,10 @@ pub struct NewKey {
     pub downloads: Option<u32>,
     /// The limits of an upload link.
     pub uploads: Option<UploadTerms>,
+    /// See [`ProgramKey::manage`].
+    pub manage: bool,
+    /// Replaces the generated ID and secret.
+    pub imported: Option<ImportedKey>,
 }
 
 /// A new key with its secret.
@@ -45,14 +69,29 @@ impl Caller {
         let (node, actor, name) = (self.node(), self.actor().await?, self.name());
         let user = actor.user;
         let half = |of: &str| node.data_key().mac(of, &[&user.0.to_be_bytes(), name.id.as_bytes()]);
-        let access_key = AccessKey(u128::from_be_bytes(*half("access key").first_chunk().unwrap_or(&[0; 16])));
-        let secret_key = hex::encode(&half("secret key")[..SECRET_BYTES]);
-        let NewKey { name: called, bound_to, permission, expires_at, password, downloads, uploads } = new;
+        let NewKey { name: called, bound_to, permission, expires_at, password, downloads, uploads, manage, imported } =
+            new;
+        let (imported_id, access_key, secret_key) = match imported {
+            Some(ImportedKey { id, key, secret }) => (Some(id), key, secret.0.to_string()),
+            None => {
+                let key = AccessKey(u128::from_be_bytes(*half("access key").first_chunk().unwrap_or(&[0; 16])));
+                (None, key, hex::encode(&half("secret key")[..SECRET_BYTES]))
+            }
+        };
         if password.as_ref().is_some_and(String::is_empty) {
             return Err(ApiError::invalid("the password is empty: omit it for a link without a password"));
         }
-        if uploads.is_some() && self.read(|store, _| query::schema(store)).await? < Some(Schema::SECOND) {
-            return Err(ApiError::invalid("upload links are not available until all directory nodes are upgraded"));
+        let newer = [
+            (uploads.is_some(), "upload links"),
+            (manage, "keys with the manage right"),
+            (imported_id.is_some(), "imported keys"),
+        ];
+        if let Some((_, feature)) = newer.into_iter().find(|(is_used, _)| *is_used)
+            && self.read(|store, _| query::schema(store)).await? < Some(Schema::SECOND)
+        {
+            return Err(ApiError::invalid(format!(
+                "{feature} are not available until all directory nodes are upgraded"
+            )));
         }
         let asked = match uploads {
             Some(UploadTerms { max_files, max_bytes, .. }) => Asked::UploadLink {
@@ -70,6 +109,9 @@ impl Caller {
                 expires_at,
                 password: password.clone(),
                 downloads,
+                manage,
+                imported_id: imported_id.clone(),
+                imported_secret: imported_id.as_ref().map(|_| secret_key.clone()),
             },
         };
         let operation = Some(name.operation(node, user, &asked));
@@ -87,6 +129,8 @@ impl Caller {
             sealed: seal(&node.data_key(), access_key, &secret_key, node.clock.random()),
             ttl_ms: expires_at.map(|end| end.0.saturating_sub(node.clock.agreed_ms())),
             terms: has_terms.then_some(LinkTerms { password_hash, downloads, downloaded: 0, uploads }),
+            manage,
+            imported_id,
         };
         match node.propose(actor.proposal(operation, make)).await? {
             Outcome::Key { access_key, expires_at } => Ok(MadeKey { access_key, secret_key, expires_at }),
