@@ -2,6 +2,7 @@
 
 mod address;
 mod certificate;
+mod first_start;
 mod first_use;
 mod folder;
 mod joining;

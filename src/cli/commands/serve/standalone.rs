@@ -8,6 +8,7 @@ use tokio::signal::unix::SignalKind;
 
 use super::address::{Address, check_ports};
 use super::certificate::OwnCertificate;
+use super::first_start::FirstStart;
 use super::folder::{Folder, Place, Purpose};
 use super::mounts::{self, DataFolder};
 use super::{failed, hear, joining, prepare, restoring, serve, start_directory, start_file_server, welcome};
@@ -30,6 +31,9 @@ const FIRST_START_WAIT: Duration = Duration::from_secs(30);
 pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliError> {
     let folder = Folder::new(&args.folder)?;
     let backup = restoring::pending(&args, &folder)?;
+    // Read before the folder is created, so that a mistake leaves nothing behind.
+    let is_new = if folder.is_set_up() { folder.unclaimed().exists() } else { args.join.is_none() };
+    let first = if is_new && backup.is_none() { FirstStart::from_environment()? } else { FirstStart::default() };
     if folder.is_set_up() {
         update(&folder, &args).await?;
     } else {
@@ -78,7 +82,7 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
         };
         let printed = async {
             formed?;
-            welcome::print(&folder, (&config, &node), secret, own.as_ref(), &session.out).await
+            welcome::print(&folder, (&config, &node), secret, own.as_ref(), &first, &session.out).await
         };
         if let Err(error) = printed.await {
             Output::note(&error);

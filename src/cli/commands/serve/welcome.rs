@@ -1,12 +1,13 @@
 //! The end of a start of `serve`: the signup mode, the first account, and the message with the next commands.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
 use url::Url;
 
 use super::certificate::OwnCertificate;
+use super::first_start::{ADMIN, FirstStart};
 use super::folder::{Folder, SECRET, remove_marker};
 use crate::error::CliError;
 use crate::output::Output;
@@ -21,7 +22,6 @@ use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::setup::SetupCode;
 
-const ADMIN: &str = "admin";
 const POLL: Duration = Duration::from_millis(20);
 /// Between two attempts to change the policy.
 const RETRY: Duration = Duration::from_millis(200);
@@ -93,6 +93,7 @@ pub(super) async fn print(
     (config, node): (&DirectoryConfig, &Node),
     secret: &ClusterSecret,
     own: Option<&OwnCertificate>,
+    first: &FirstStart,
     out: &Output,
 ) -> Result<(), CliError> {
     let url = config.node.advertise().as_str().to_owned();
@@ -103,13 +104,25 @@ pub(super) async fn print(
     };
     drop(tokio::time::timeout(SETTLE_TIMEOUT, registered).await);
     let ca_file = own.map(OwnCertificate::authority);
-    let password = claim(&folder.unclaimed(), secret, &url, ca_file.as_deref()).await?;
+    let (mut username, mut password) = (None, None);
+    if folder.unclaimed().exists() {
+        let parsed: Url = url.parse().map_err(|error: url::ParseError| CliError::usage(error.to_string()))?;
+        let directory = Directory::with_authority(vec![parsed], None, Limits::default(), ca_file.as_deref())?;
+        let chosen = first.password.clone().unwrap_or_else(random_password);
+        username = claim(&directory, secret, &chosen).await?.then_some(ADMIN);
+        // A generated password must be printed even if this fails.
+        if let Err(error) = first.apply(directory, &chosen, config.s3.retention).await {
+            Output::note(&error);
+        }
+        remove_marker(&folder.unclaimed())?;
+        password = Some(chosen).filter(|_| username.is_some() && first.password.is_none());
+    }
     let welcome = Welcome {
         url,
         s3: s3_url(config),
         ca_file,
         join: config.node.peer_advertise().as_str().to_owned(),
-        username: password.as_ref().map(|_| ADMIN),
+        username,
         password,
         signup_mode: node.signup_mode().await.ok().map(|mode| match mode {
             SignupMode::Open => "open",
@@ -141,6 +154,9 @@ fn describe(welcome: &Welcome, folder: &Folder, config: &DirectoryConfig) -> Str
         line("Username", ADMIN);
         line("Password", password);
         line("", "It is shown only once. Change it with: ringmaster passwd");
+    } else if welcome.username.is_some() {
+        line("Username", ADMIN);
+        line("Password", "As set in the environment.");
     } else {
         line("Lost password", &format!("ringmaster admin-reset {ADMIN} --config {}", quote_path(folder.directory())));
     }
@@ -179,27 +195,19 @@ fn describe(welcome: &Welcome, folder: &Folder, config: &DirectoryConfig) -> Str
     text + "\nPress Ctrl-C to stop. The same command starts it again.\n"
 }
 
-/// Returns the password of the account that this start has created.
-async fn claim(
-    marker: &Path,
-    secret: &ClusterSecret,
-    url: &str,
-    ca_file: Option<&Path>,
-) -> Result<Option<String>, CliError> {
-    if !marker.exists() {
-        return Ok(None);
-    }
-    let url: Url = url.parse().map_err(|error: url::ParseError| CliError::usage(error.to_string()))?;
+fn random_password() -> String {
     let digits = format!("{:032x}", SharedClock::system().random_u128());
-    let password = [&digits[..5], &digits[5..10], &digits[10..15], &digits[15..20]].join("-");
+    [&digits[..5], &digits[5..10], &digits[10..15], &digits[15..20]].join("-")
+}
+
+/// Creates the first account. Returns `false` if there already is one.
+async fn claim(directory: &Directory, secret: &ClusterSecret, password: &str) -> Result<bool, CliError> {
     let setup_code = Some(SetupCode::of(secret).to_string());
-    let signup = Signup { username: ADMIN.to_owned(), password: password.clone(), setup_code, invite: None };
-    let made = match Directory::with_authority(vec![url], None, Limits::default(), ca_file)?.signup(&signup).await {
-        Ok(_) => Some(password),
+    let signup = Signup { username: ADMIN.to_owned(), password: password.to_owned(), setup_code, invite: None };
+    match directory.signup(&signup).await {
+        Ok(_) => Ok(true),
         // By a start that ended before it could say so, or by somebody in a browser.
-        Err(error) if matches!(error.code(), Some(Code::AlreadyExists | Code::Forbidden)) => None,
-        Err(error) => return Err(error.into()),
-    };
-    remove_marker(marker)?;
-    Ok(made)
+        Err(error) if matches!(error.code(), Some(Code::AlreadyExists | Code::Forbidden)) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
 }
