@@ -195,6 +195,11 @@ const CONNECTIONS_STALL: Key =
 const TEST_PLANT: Key =
     Key { hidden: true, ..key("test.plant", Text, Value(""), "for tests: the bug to inject into this process") };
 
+const TEST_LIFECYCLE_DAY: Key = Key {
+    hidden: true,
+    ..key("test.lifecycle_day", Duration, Value("24h"), "for tests: the length of a day in lifecycle rules")
+};
+
 const DIRECTORY: &[Key] = &[
     INSECURE,
     TRUSTED_PROXIES,
@@ -278,6 +283,7 @@ const DIRECTORY: &[Key] = &[
     s3::DOMAIN,
     s3::CORS_ORIGINS,
     s3::RETENTION,
+    s3::SIGNATURE_V2,
     oidc::ISSUER,
     oidc::CLIENT_ID,
     oidc::CLIENT_SECRET_FILE,
@@ -314,6 +320,7 @@ const DIRECTORY: &[Key] = &[
     Key { hidden: true, ..key("raft.snapshot_piece", Size, Value("1MiB"), "for tests: snapshot bytes per request") },
     Key { hidden: true, ..key("raft.sync_delay", Duration, Value("0s"), "for tests: delay added to every log sync") },
     TEST_PLANT,
+    TEST_LIFECYCLE_DAY,
 ];
 
 const FILE_SERVER: &[Key] = &[
@@ -359,6 +366,7 @@ const FILE_SERVER: &[Key] = &[
     LOG_FORMAT,
     LOG_LEVEL,
     TEST_PLANT,
+    TEST_LIFECYCLE_DAY,
 ];
 
 /// The configuration reference, as Markdown tables. `docs/operate/configuration.md` holds exactly this text.

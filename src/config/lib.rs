@@ -355,6 +355,9 @@ pub struct Test {
     /// The bug that this process is to have.
     #[serde(deserialize_with = "values::plant")]
     pub plant: Option<InjectedBug>,
+    /// The length of a day in lifecycle rules.
+    #[serde(deserialize_with = "values::duration")]
+    pub lifecycle_day: Duration,
 }
 
 impl DirectoryConfig {

@@ -17,6 +17,8 @@ pub struct S3 {
     #[serde(deserialize_with = "origins")]
     pub cors_origins: Origins,
     pub retention: BucketRetention,
+    /// Whether AWS Signature Version 2 is accepted.
+    pub signature_v2: bool,
 }
 
 impl DirectoryConfig {

@@ -1,113 +1,199 @@
-//! Calls from pages in a browser (the Fetch standard's CORS protocol), for the whole port alike.
+//! Requests from pages on other origins (the CORS protocol of the Fetch standard).
 //!
-//! A browser asks before it sends a signed request, and its question cannot be signed: it is answered before anything else.
+//! A bucket's own rules decide if it has any, and `s3.cors_origins` otherwise. They only tell the browser what a page may
+//! send and read: every request is still authorized as usual.
 
 use axum::response::{IntoResponse, Response};
 use http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
     ACCESS_CONTROL_REQUEST_METHOD, ORIGIN, VARY,
 };
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, StatusCode};
-use s3s::{S3Error, s3_error};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use s3s::{S3Result, s3_error};
 
+use super::error::{About, custom, of};
+use super::signed;
 use ringmaster_config::Origins;
+use ringmaster_directory::node::App;
+use ringmaster_directory::service::cors::rules;
+use ringmaster_domain::rows::{Cors, CorsRule};
 
-const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, PUT, POST, DELETE");
-/// What a page may read of an answer, beside what it always may.
-const EXPOSED: HeaderValue = HeaderValue::from_static(
-    "ETag, Accept-Ranges, Content-Range, Content-Disposition, Content-Encoding, x-amz-request-id, x-amz-checksum-crc32, \
-     x-amz-checksum-crc32c, x-amz-checksum-crc64nvme, x-amz-checksum-sha1, x-amz-checksum-sha256, x-amz-mp-parts-count",
-);
-/// Seconds for which a browser need not ask again.
-const MAX_AGE: u32 = 3600;
+pub(super) mod calls;
 
-/// The answer to a browser that asks whether a page may send a request; nothing for any other request.
-pub(super) fn preflight(head: &Parts, origins: &Origins) -> Option<Result<Response, S3Error>> {
-    let asked = head.headers.get(ACCESS_CONTROL_REQUEST_METHOD)?;
-    if head.method != Method::OPTIONS {
-        return None;
-    }
-    let Some(origin) = allowed(&head.headers, origins) else {
-        return Some(Err(s3_error!(AccessDenied, "this origin is not allowed: add it to s3.cors_origins")));
+/// What `s3.cors_origins` allows.
+const METHODS: [&str; 5] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
+const EXPOSED: &str = "ETag, Accept-Ranges, Content-Range, Content-Disposition, Content-Encoding, x-amz-request-id, \
+    x-amz-checksum-crc32, x-amz-checksum-crc32c, x-amz-checksum-crc64nvme, x-amz-checksum-sha1, x-amz-checksum-sha256, \
+    x-amz-mp-parts-count, x-amz-version-id, x-amz-delete-marker";
+const MAX_AGE_SECONDS: u32 = 3600;
+const VARIES: HeaderValue =
+    HeaderValue::from_static("Origin, Access-Control-Request-Method, Access-Control-Request-Headers");
+/// The most headers that a preflight may ask about. Each is compared with every pattern of every rule.
+const MAX_ASKED_HEADERS: usize = 100;
+
+/// What a page asks to do.
+pub(super) struct CrossOrigin {
+    origin: String,
+    method: String,
+    /// In lower case.
+    headers: Vec<String>,
+    presigned_key: Option<String>,
+}
+
+/// Responds to `OPTIONS`.
+pub(super) async fn preflight(
+    asked: Option<CrossOrigin>,
+    node: &App,
+    bucket: Option<&str>,
+    origins: &Origins,
+) -> S3Result<Response> {
+    let asked = asked.filter(|asked| asked.headers.len() <= MAX_ASKED_HEADERS).ok_or_else(|| {
+        let message =
+            "a preflight needs Origin and Access-Control-Request-Method, and may ask about at most 100 headers";
+        custom("BadRequest", StatusCode::BAD_REQUEST, message)
+    })?;
+    let headers = match find(node, asked.presigned_key.as_ref(), bucket).await? {
+        Some(cors) => asked.by_rules(&cors).ok_or_else(|| {
+            let message = "no CORS rule of the bucket allows this origin, method and headers";
+            custom("AccessForbidden", StatusCode::FORBIDDEN, message)
+        })?,
+        None => asked.by_setting(origins).ok_or_else(|| {
+            s3_error!(
+                AccessDenied,
+                "this origin is not allowed: give the bucket CORS rules, or add it to s3.cors_origins"
+            )
+        })?,
     };
-    let mut response = StatusCode::OK.into_response();
-    let headers = response.headers_mut();
-    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    let is_ours =
-        METHODS.to_str().is_ok_and(|ours| ours.split(", ").any(|method| asked.as_bytes() == method.as_bytes()));
-    if is_ours {
-        headers.insert(ACCESS_CONTROL_ALLOW_METHODS, METHODS);
-    }
-    if let Some(names) = head.headers.get(ACCESS_CONTROL_REQUEST_HEADERS) {
-        headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, names.clone());
-    }
-    headers.insert(ACCESS_CONTROL_MAX_AGE, MAX_AGE.into());
-    headers.insert(
-        VARY,
-        HeaderValue::from_static("Origin, Access-Control-Request-Method, Access-Control-Request-Headers"),
-    );
-    Some(Ok(response))
+    Ok((headers, [(VARY, VARIES)], ()).into_response())
 }
 
-/// The origin of the page that sends a request, if it may.
-pub(super) fn allowed(headers: &HeaderMap, origins: &Origins) -> Option<HeaderValue> {
-    let origin = headers.get(ORIGIN)?;
-    origin.to_str().is_ok_and(|text| origins.has(text)).then(|| origin.clone())
+async fn find(node: &App, access_key: Option<&String>, bucket: Option<&str>) -> S3Result<Option<Cors>> {
+    let Some(bucket) = bucket else { return Ok(None) };
+    rules(node, access_key.map(String::as_str), bucket).await.map_err(|error| of(error, About::Bucket))
 }
 
-/// Lets the page read the answer.
-pub(super) fn share(headers: &mut HeaderMap, origin: HeaderValue) {
-    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED);
-    headers.append(VARY, HeaderValue::from_static("Origin"));
+impl CrossOrigin {
+    /// `None` for a request without an origin, and for `OPTIONS` without a method.
+    pub(super) fn of(head: &Parts) -> Option<Self> {
+        let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
+        let origin = text(ORIGIN)?.to_owned();
+        let is_preflight = head.method == Method::OPTIONS;
+        let method = text(ACCESS_CONTROL_REQUEST_METHOD).or_else(|| (!is_preflight).then_some(head.method.as_str()))?;
+        let names = text(ACCESS_CONTROL_REQUEST_HEADERS).filter(|_| is_preflight).unwrap_or_default().split(',');
+        let headers = names.map(|name| name.trim().to_ascii_lowercase()).filter(|name| !name.is_empty()).collect();
+        Some(Self { origin, method: method.to_owned(), headers, presigned_key: signed::presigned_key(&head.uri) })
+    }
+
+    /// The headers that let the page read a response, if it may. Without readable rules it may not.
+    pub(super) async fn response_headers(
+        &self,
+        node: &App,
+        access_key: Option<&String>,
+        bucket: Option<&str>,
+        origins: &Origins,
+    ) -> HeaderMap {
+        let headers = match find(node, access_key.or(self.presigned_key.as_ref()), bucket).await {
+            Ok(Some(cors)) => self.by_rules(&cors),
+            Ok(None) => self.by_setting(origins),
+            Err(_) => None,
+        };
+        let mut headers = headers.unwrap_or_default();
+        headers.insert(VARY, HeaderValue::from_static("Origin"));
+        headers
+    }
+
+    /// The first rule that allows the request decides.
+    fn by_rules(&self, cors: &Cors) -> Option<HeaderMap> {
+        cors.rules.iter().find_map(|rule| {
+            let pattern = rule.origins.iter().find(|pattern| matches(pattern, &self.origin))?;
+            let is_allowed = |name: &String| rule.allowed_headers.iter().any(|pattern| matches(pattern, name));
+            if !rule.methods.contains(&self.method) || !self.headers.iter().all(is_allowed) {
+                return None;
+            }
+            if pattern == "*" {
+                return Some(self.allow("*", rule));
+            }
+            let mut headers = self.allow(&self.origin, rule);
+            headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+            Some(headers)
+        })
+    }
+
+    fn by_setting(&self, origins: &Origins) -> Option<HeaderMap> {
+        origins.has(&self.origin).then(|| {
+            let (methods, exposed_headers) = (METHODS.map(str::to_owned).to_vec(), vec![EXPOSED.to_owned()]);
+            let max_age_seconds = Some(MAX_AGE_SECONDS);
+            self.allow(&self.origin, &CorsRule { methods, exposed_headers, max_age_seconds, ..CorsRule::default() })
+        })
+    }
+
+    fn allow(&self, origin: &str, rule: &CorsRule) -> HeaderMap {
+        let headers = [
+            (ACCESS_CONTROL_ALLOW_ORIGIN, origin.to_owned()),
+            (ACCESS_CONTROL_ALLOW_METHODS, rule.methods.join(", ")),
+            (ACCESS_CONTROL_ALLOW_HEADERS, self.headers.join(",")),
+            (ACCESS_CONTROL_EXPOSE_HEADERS, rule.exposed_headers.join(", ")),
+            (ACCESS_CONTROL_MAX_AGE, rule.max_age_seconds.map(|seconds| seconds.to_string()).unwrap_or_default()),
+        ];
+        let present = headers.into_iter().filter(|(_, value)| !value.is_empty());
+        present.filter_map(|(name, value)| Some((name, HeaderValue::from_str(&value).ok()?))).collect()
+    }
+}
+
+/// Compares without regard to case. The pattern may contain one `*`.
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((start, end)) = pattern.split_once('*') else { return pattern.eq_ignore_ascii_case(text) };
+    let text = text.as_bytes();
+    text.len() >= start.len() + end.len()
+        && text[..start.len()].eq_ignore_ascii_case(start.as_bytes())
+        && text[text.len() - end.len()..].eq_ignore_ascii_case(end.as_bytes())
 }
 
 #[cfg(test)]
 mod tests {
-    use http::Request;
-
     use super::*;
 
-    fn ask(origins: &Origins, origin: &str, method: &str) -> Option<Result<Response, S3Error>> {
-        let request = Request::builder()
-            .method("OPTIONS")
-            .uri("/photos/june.jpg?X-Amz-Signature=00")
+    fn ask(origin: &str, method: &str, headers: &str) -> CrossOrigin {
+        let request = http::Request::options("/photos/june.jpg?X-Amz-Credential=AK%2F20260101")
             .header(ORIGIN, origin)
             .header(ACCESS_CONTROL_REQUEST_METHOD, method)
-            .header(ACCESS_CONTROL_REQUEST_HEADERS, "authorization,x-amz-date");
-        preflight(&request.body(()).expect("a request").into_parts().0, origins)
+            .header(ACCESS_CONTROL_REQUEST_HEADERS, headers);
+        CrossOrigin::of(&request.body(()).expect("a request").into_parts().0).expect("a preflight")
     }
 
     #[test]
-    fn a_browser_is_told_whose_pages_may_call() {
+    fn the_setting_allows_exactly_its_origins() {
         let origins = Origins::Listed(vec!["https://photos.example.org".parse().expect("an origin")]);
-        let answer = ask(&origins, "https://photos.example.org", "PUT").expect("it is a preflight").expect("it may");
-        assert_eq!(answer.headers()[ACCESS_CONTROL_ALLOW_ORIGIN], "https://photos.example.org");
-        assert_eq!(answer.headers()[ACCESS_CONTROL_ALLOW_HEADERS], "authorization,x-amz-date");
-        assert!(answer.headers().contains_key(ACCESS_CONTROL_ALLOW_METHODS));
-        let other =
-            ask(&origins, "https://photos.example.org", "PATCH").expect("it is a preflight").expect("it may ask");
-        assert!(!other.headers().contains_key(ACCESS_CONTROL_ALLOW_METHODS));
-        for origin in ["http://photos.example.org", "https://photos.example.org:8443", "null", "https://elsewhere.org"]
-        {
-            assert!(ask(&origins, origin, "PUT").expect("it is a preflight").is_err(), "{origin}");
+        let asked = ask("https://photos.example.org", "PUT", "Authorization, x-amz-date");
+        assert_eq!(asked.presigned_key.as_deref(), Some("AK"));
+        let headers = asked.by_setting(&origins).expect("it is listed");
+        assert_eq!(headers[ACCESS_CONTROL_ALLOW_ORIGIN], "https://photos.example.org");
+        assert_eq!(headers[ACCESS_CONTROL_ALLOW_HEADERS], "authorization,x-amz-date");
+        for origin in ["http://photos.example.org", "https://photos.example.org:8443", "null"] {
+            assert!(ask(origin, "PUT", "").by_setting(&origins).is_none(), "{origin}");
         }
-        assert!(ask(&Origins::All, "null", "PUT").expect("it is a preflight").is_ok());
-        assert!(ask(&Origins::Listed(Vec::new()), "null", "PUT").expect("it is a preflight").is_err());
+        assert!(ask("null", "PUT", "").by_setting(&Origins::All).is_some());
     }
 
     #[test]
-    fn any_other_request_is_no_question() {
-        let head = Request::builder()
-            .method("GET")
-            .header(ORIGIN, "https://a.org")
-            .body(())
-            .expect("a request")
-            .into_parts()
-            .0;
-        assert!(preflight(&head, &Origins::All).is_none());
-        assert!(allowed(&head.headers, &Origins::All).is_some());
+    fn a_rule_must_allow_the_origin_the_method_and_every_header() {
+        let rule = |origin: &str, method: &str| CorsRule {
+            origins: vec![origin.to_owned()],
+            methods: vec![method.to_owned()],
+            allowed_headers: vec!["X-Amz-*".to_owned()],
+            ..CorsRule::default()
+        };
+        let cors = Cors { rules: vec![rule("https://*.example.org", "PUT"), rule("*", "GET")] };
+        let allowed = |origin, method, headers| {
+            let headers = ask(origin, method, headers).by_rules(&cors)?;
+            headers[ACCESS_CONTROL_ALLOW_ORIGIN].to_str().ok().map(str::to_owned)
+        };
+        assert_eq!(allowed("https://a.example.org", "PUT", "x-amz-acl").as_deref(), Some("https://a.example.org"));
+        assert_eq!(allowed("https://a.example.org", "GET", "").as_deref(), Some("*"));
+        assert_eq!(allowed("https://a.example.org", "PUT", "x-amz-acl, range"), None);
+        assert_eq!(allowed("https://a.example.org.test", "PUT", ""), None);
+        assert!(!matches("ab*ba", "aba"));
     }
 }

@@ -1,13 +1,52 @@
 //! Whether a bucket stands in the path of a url or in the name of its host.
 
+use http::Extensions;
+use http::header::HOST;
+use http::request::Parts;
+use percent_encoding::percent_decode_str;
 use s3s::S3Result;
 use s3s::host::{S3Host, VirtualHost};
+
+use ringmaster_directory::node::App;
+use ringmaster_listener::Origin;
 
 /// A host that is not below `domain` is one of ours under another name, and buckets stand in the path. The hosts that s3s
 /// brings take its first label for a bucket's then.
 pub(super) struct Hosts {
     /// In small letters, without a port; empty where buckets have no names of their own.
     pub(super) domain: String,
+}
+
+/// What the URL of a request names, for the steps before s3s has parsed it. Nothing in it is validated.
+pub(super) struct Target {
+    pub(super) bucket: Option<String>,
+    /// The bucket is in the host name, so the whole path is the key.
+    pub(super) is_in_host: bool,
+    pub(super) has_key: bool,
+}
+
+/// The host that a request was sent to. HTTP/2 has it in the URL.
+pub(super) fn of(head: &Parts) -> Option<&str> {
+    let host = head.headers.get(HOST).and_then(|host| host.to_str().ok());
+    host.or_else(|| head.uri.authority().map(http::uri::Authority::as_str))
+}
+
+/// Whether the client used TLS, to a trusted proxy or else to this node.
+pub(super) fn is_secure(node: &App, extensions: &Extensions) -> bool {
+    let proxied = extensions.get::<Origin>().and_then(|origin| origin.https);
+    proxied.unwrap_or_else(|| node.s3_url.as_ref().is_some_and(|url| url.as_str().starts_with("https:")))
+}
+
+impl Hosts {
+    pub(super) fn target(&self, head: &Parts) -> Target {
+        let path = percent_decode_str(head.uri.path().strip_prefix('/').unwrap_or_default()).decode_utf8_lossy();
+        let host = self.parse_host_header(of(head).unwrap_or_default());
+        if let Some(bucket) = host.ok().and_then(|host| host.bucket().map(str::to_owned)) {
+            return Target { bucket: Some(bucket), is_in_host: true, has_key: !path.is_empty() };
+        }
+        let (bucket, key) = path.split_once('/').unwrap_or((&path, ""));
+        Target { bucket: (!bucket.is_empty()).then(|| bucket.to_owned()), is_in_host: false, has_key: !key.is_empty() }
+    }
 }
 
 impl S3Host for Hosts {

@@ -1,4 +1,4 @@
-//! Prepares an authenticated request for the parser of s3s.
+//! Prepares a verified or anonymous request for the parser of s3s.
 //!
 //! s3s refuses header values that S3 treats as opaque text, such as `Expires: 0` or a UTF-8 `Content-Disposition`. The
 //! signature covers them, so they can only be taken out after it is verified. [`restore`] gives them back to the handlers.
@@ -7,17 +7,19 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use http::header::{CONTENT_LENGTH, IF_RANGE, RANGE};
+use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 use http_body_util::StreamBody;
-use percent_encoding::{CONTROLS, percent_decode_str, percent_encode};
+use percent_encoding::{CONTROLS, percent_encode};
 use s3s::dto::CopySource;
-use s3s::host::S3Host as _;
-use s3s::{Body, S3Error, S3Request, S3Result, TrailingHeaders, s3_error};
+use s3s::{Body, S3Request, S3Result, TrailingHeaders, s3_error};
 
 use super::body::{Arriving, Claims, End};
-use super::host::Hosts;
+use super::host::Target;
 use super::metadata::{is_descriptive, is_metadata};
-use super::{conditions, names, signed};
+use super::signed::Signing;
+use super::{conditions, signed};
+use ringmaster_domain::is_bucket_name;
 
 const COPY_SOURCE: &str = "x-amz-copy-source";
 const DECODED_LENGTH: &str = "x-amz-decoded-content-length";
@@ -26,6 +28,30 @@ const MAX_BUCKET_CONFIGURATION: usize = 64 << 10;
 /// The headers that a `response-*` parameter can set.
 const OVERRIDABLE: [&str; 6] =
     ["cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"];
+
+/// The sub-resources whose `PUT` has a document as its body.
+const DOCUMENTS: [&str; 11] = [
+    "acl",
+    "cors",
+    "legal-hold",
+    "lifecycle",
+    "object-lock",
+    "ownershipControls",
+    "policy",
+    "publicAccessBlock",
+    "retention",
+    "tagging",
+    "versioning",
+];
+
+/// A request whose signature, if it has one, is correct.
+pub(super) struct Verified {
+    pub(super) head: Parts,
+    /// Without the framing of `aws-chunked`.
+    pub(super) body: Body,
+    pub(super) trailers: Option<TrailingHeaders>,
+    pub(super) signing: Signing,
+}
 
 /// A request that s3s can parse.
 pub(super) struct Prepared {
@@ -42,6 +68,7 @@ pub(super) struct Prepared {
 pub(super) struct Withheld {
     /// All headers, including those that s3s sees.
     pub(super) headers: Arc<HeaderMap>,
+    pub(super) signing: Signing,
     trailers: Option<TrailingHeaders>,
     source_bucket: Option<SourceBucket>,
 }
@@ -52,12 +79,17 @@ struct SourceBucket(String);
 
 /// # Errors
 /// When a header or a `response-*` parameter cannot be stored or sent, or the body's framing is unclear.
-pub(super) fn prepare(verified: S3Request<Body>) -> S3Result<Prepared> {
-    let S3Request { input: body, method, uri, mut headers, mut extensions, trailing_headers, .. } = verified;
+pub(super) fn prepare(verified: Verified) -> S3Result<Prepared> {
+    let Verified { head, body, trailers: trailing_headers, signing } = verified;
+    let Parts { method, uri, version, mut headers, mut extensions, .. } = head;
     conditions::normalize(&method, &mut headers);
     remove_unset(&mut headers);
     set_length(&mut headers)?;
     let (uri, overrides) = split_query(&uri)?;
+    // Anybody could otherwise have a public image served as a web page.
+    if signing == Signing::Anonymous && !overrides.is_empty() {
+        return Err(s3_error!(InvalidRequest, "response-* parameters need a signed request"));
+    }
     let (body, document) = match document_claims(&method, &uri, &headers)? {
         None => (body, None),
         Some(claims) => {
@@ -77,18 +109,19 @@ pub(super) fn prepare(verified: S3Request<Body>) -> S3Result<Prepared> {
         }
     }
     let source_bucket = relax_copy_source(&mut parsed);
-    extensions.insert(Withheld { headers: Arc::new(headers), trailers: trailing_headers, source_bucket });
+    extensions.insert(Withheld { headers: Arc::new(headers), signing, trailers: trailing_headers, source_bucket });
     let mut request = http::Request::new(body);
     *request.method_mut() = method;
     *request.uri_mut() = uri;
+    *request.version_mut() = version;
     *request.headers_mut() = parsed;
     *request.extensions_mut() = extensions;
     Ok(Prepared { request, overrides, document })
 }
 
 /// Refuses a `CreateBucket` whose body asks for more than a region, such as tags. s3s skips elements that it does not know.
-pub(super) async fn check_bucket_configuration(request: &mut http::Request<Body>, hosts: &Hosts) -> S3Result<()> {
-    if !creates_bucket(request, hosts) {
+pub(super) async fn check_bucket_configuration(request: &mut http::Request<Body>, target: &Target) -> S3Result<()> {
+    if !creates_bucket(request, target) {
         return Ok(());
     }
     let body = request.body_mut().store_all_limited(MAX_BUCKET_CONFIGURATION).await;
@@ -108,24 +141,14 @@ pub(super) async fn check_bucket_configuration(request: &mut http::Request<Body>
     }
 }
 
-fn creates_bucket(request: &http::Request<Body>, hosts: &Hosts) -> bool {
-    if request.method() != Method::PUT {
-        return false;
-    }
-    let host = request.headers().get(http::header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let path = request.uri().path().strip_prefix('/').unwrap_or_default();
-    let has_key = if hosts.parse_host_header(host).is_ok_and(|host| host.bucket().is_some()) {
-        !path.is_empty()
-    } else {
-        percent_decode_str(path).decode_utf8_lossy().split_once('/').is_some_and(|(_, key)| !key.is_empty())
-    };
+fn creates_bucket(request: &http::Request<Body>, target: &Target) -> bool {
     let mut query = url::form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
-    !has_key && query.all(|(name, _)| name.starts_with("x-"))
+    request.method() == Method::PUT && !target.has_key && query.all(|(name, _)| name.starts_with("x-"))
 }
 
 /// Gives a parsed request all its headers and its trailers back.
 pub(super) fn restore<T>(mut request: S3Request<T>) -> S3Request<T> {
-    if let Some(Withheld { headers, trailers, source_bucket }) = request.extensions.remove::<Withheld>() {
+    if let Some(Withheld { headers, trailers, source_bucket, .. }) = request.extensions.remove::<Withheld>() {
         request.headers = Arc::unwrap_or_clone(headers);
         request.trailing_headers = trailers;
         if let Some(bucket) = source_bucket {
@@ -188,15 +211,14 @@ fn split_query(uri: &Uri) -> S3Result<(Uri, HeaderMap)> {
             rest.append_pair(&name, &value);
         }
     }
-    let uri = format!("{}?{}", uri.path(), rest.finish()).parse::<Uri>();
-    Ok((uri.map_err(|error| S3Error::with_source(s3s::S3ErrorCode::InvalidURI, Box::new(error)))?, overrides))
+    Ok((signed::with_path(uri, &format!("{}?{}", uri.path(), rest.finish()))?, overrides))
 }
 
 /// What the request claims about its body, if that is an XML document. The handlers of uploads check theirs themselves.
 fn document_claims(method: &Method, uri: &Uri, headers: &HeaderMap) -> S3Result<Option<Claims>> {
     let query = url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
     let has = |wanted: &str| query.into_iter().any(|(name, _)| name == wanted);
-    if (method == Method::PUT && (has("acl") || has("tagging"))) || (method == Method::POST && has("delete")) {
+    if (method == Method::PUT && DOCUMENTS.into_iter().any(has)) || (method == Method::POST && has("delete")) {
         return Claims::of(headers, None).map(Some);
     }
     if method == Method::POST && has("uploadId") {
@@ -213,7 +235,7 @@ fn relax_copy_source(headers: &mut HeaderMap) -> Option<SourceBucket> {
     let source = percent_encode(value.as_bytes(), CONTROLS).to_string();
     let path = after_slash(&source).unwrap_or(&source);
     let (bucket, rest) = path.split_at(path.find(['/', '%']).unwrap_or(path.len()));
-    let is_lax = after_slash(rest).is_some() && names::is_bucket(bucket) && !s3s::path::check_bucket_name(bucket);
+    let is_lax = after_slash(rest).is_some() && is_bucket_name(bucket) && !s3s::path::check_bucket_name(bucket);
     let relaxed = if is_lax { format!("placeholder{rest}") } else { source.clone() };
     *value = HeaderValue::from_str(&relaxed).ok()?;
     is_lax.then(|| SourceBucket(bucket.to_owned()))

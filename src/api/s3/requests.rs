@@ -1,43 +1,44 @@
-//! One request, from its head to the head of its answer.
+//! One request, from its head to the head of its response.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use futures_util::TryStreamExt as _;
-use http::header::CONNECTION;
-use http::{Extensions, HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, Version};
-use s3s::access::{S3Access, S3AccessContext};
-use s3s::auth::{S3Auth, SecretKey};
+use http::header::{CONNECTION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version};
+use s3s::S3Result;
 use s3s::config::{S3Config, S3ConfigProvider, StaticConfigProvider};
-use s3s::route::S3Route;
 use s3s::service::S3ServiceBuilder;
-use s3s::{S3Error, S3Request, S3Response, S3Result};
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
 use super::context::RequestContext;
+use super::cors::CrossOrigin;
 use super::error::{About, of};
-use super::host::Hosts;
+use super::form::{Form, FormSignature, Upload};
+use super::gate::Gate;
+use super::host::{Hosts, Target};
 use super::names::Buckets;
-use super::prepared::{Prepared, Withheld, check_bucket_configuration, prepare};
+use super::prepared::{Prepared, Verified, check_bucket_configuration, prepare};
 use super::session::S3Session;
-use super::{allowed, chunks, cors, responses, signed};
+use super::signed::{Key, Place, Signing, call};
+use super::{chunks, cors, form, health, host, responses, signed};
 use crate::connection;
 use crate::http::linger::{Lingering, expects_continue};
 use ringmaster_client::request_id::in_request;
 use ringmaster_directory::metrics::requests::Asked;
 use ringmaster_directory::node::App;
-use ringmaster_directory::service::caller::Caller;
-use ringmaster_directory::service::shedding::Class;
+use ringmaster_directory::service::caller::{Caller, SecretKey};
 use ringmaster_listener::Origin;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
-/// Whom a request expects to own its bucket, and that of a copy's source.
-const OWNERS: [&str; 2] = ["x-amz-expected-bucket-owner", "x-amz-source-expected-bucket-owner"];
+const SANDBOX: HeaderValue =
+    HeaderValue::from_static("sandbox allow-downloads allow-forms allow-modals allow-popups allow-scripts");
 /// The largest document that comes in a request: the list of the 10,000 parts of an upload has some 3 MB.
 const LARGEST_DOCUMENT: usize = 8 << 20;
 
@@ -56,6 +57,15 @@ struct Port {
     config: Arc<dyn S3ConfigProvider>,
 }
 
+/// What the steps of a request record for its response.
+struct Notes {
+    target: Target,
+    course: RequestContext,
+    /// The key that the request claims to be signed with.
+    access_key: OnceLock<String>,
+    body_began: Arc<AtomicBool>,
+}
+
 /// Gives a request its id, has it answered, and tells the log and the counts what came of it.
 async fn answer(State(port): State<Arc<Port>>, request: Request) -> Response {
     let begun = Instant::now();
@@ -65,11 +75,26 @@ async fn answer(State(port): State<Arc<Port>>, request: Request) -> Response {
     let (node_id, method) = (port.node.node_id, request.method().clone());
     // No path: it is the name of a file.
     let span = tracing::info_span!("request", request_id = %id, %node_id, door = "s3", %method, call = tracing::field::Empty, from);
-    let origin = cors::allowed(request.headers(), &port.settings.cors_origins);
-    let course = RequestContext::new(&id);
-    let awaits_continue = request.version() == Version::HTTP_11 && expects_continue(request.headers());
-    let body_began = Arc::new(AtomicBool::new(false));
-    let answered = in_request(&id, port.answer(request, &course, body_began.clone()).instrument(span.clone())).await;
+    let (head, body) = request.into_parts();
+    let (target, course) = (port.hosts().target(&head), RequestContext::new(&id));
+    let notes = Notes { target, course: course.clone(), access_key: OnceLock::new(), body_began: Arc::default() };
+    let cross_origin = CrossOrigin::of(&head);
+    let awaits_continue = head.version == Version::HTTP_11 && expects_continue(&head.headers);
+    let answering = async {
+        let (bucket, origins) = (notes.target.bucket.as_deref(), &port.settings.cors_origins);
+        if method == Method::OPTIONS {
+            return (cors::preflight(cross_origin, &port.node, bucket, origins).await, HeaderMap::new());
+        }
+        let answered = port.answer(head, body, &notes).await;
+        // A form names its access key only in its body.
+        match cross_origin {
+            Some(asked) => {
+                (answered, asked.response_headers(&port.node, notes.access_key.get(), bucket, origins).await)
+            }
+            None => (answered, HeaderMap::new()),
+        }
+    };
+    let (answered, shared) = in_request(&id, answering.instrument(span.clone())).await;
     let _entered = span.enter();
     let mut response = match answered {
         Ok(response) => response,
@@ -85,12 +110,10 @@ async fn answer(State(port): State<Arc<Port>>, request: Request) -> Response {
     let headers = response.headers_mut();
     // The client got no `100 Continue`, because it was refused or its body is empty. It may send the body anyway, and
     // botocore mistakes the next response on the connection for this one.
-    if awaits_continue && !body_began.load(Ordering::Relaxed) {
+    if awaits_continue && !notes.body_began.load(Ordering::Relaxed) {
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
-    if let Some(origin) = origin {
-        cors::share(headers, origin);
-    }
+    headers.extend(shared);
     if let Ok(value) = HeaderValue::from_str(&id) {
         headers.insert(REQUEST_ID, value);
     }
@@ -98,169 +121,133 @@ async fn answer(State(port): State<Arc<Port>>, request: Request) -> Response {
 }
 
 impl Port {
-    /// Passes the request through s3s twice: to verify its signature and then, after [`prepare`], to run its operation.
-    async fn answer(
-        &self,
-        request: Request,
-        course: &RequestContext,
-        body_began: Arc<AtomicBool>,
-    ) -> S3Result<Response> {
-        let (mut head, body) = request.into_parts();
-        if let Some(answer) = cors::preflight(&head, &self.settings.cors_origins) {
-            return answer;
-        }
+    async fn answer(&self, mut head: Parts, body: Body, notes: &Notes) -> S3Result<Response> {
+        let Notes { target, course, .. } = notes;
+        let body_began = notes.body_began.clone();
         let is_empty = http_body::Body::is_end_stream(&body);
         // A refused client may still be sending, and would see its connection break before it reads the error.
         let body = Lingering::new(body, &head.headers).inspect_ok(move |_| body_began.store(true, Ordering::Relaxed));
-        let access_key = signed::signer(&mut head)?;
-        let known = Caller::signing(&self.node, &access_key, connection(&head.extensions)).await;
-        let (caller, secret) = known.map_err(|error| of(error, About::Bucket))?;
-        signed::accept_any_region(&mut head, &secret.0)?;
-        let session = S3Session { caller: caller.clone(), settings: self.settings.clone(), course: course.clone() };
-        let key = Key { access_key, secret: SecretKey::from(&*secret.0) };
+        let body = Body::from_stream(body);
+        let (signing, caller, key) = match signed::signer(&mut head)? {
+            Some((signing, access_key)) => {
+                let (caller, secret) = self.signing(&head, signing, &access_key, notes).await?;
+                match signing {
+                    Signing::V2(_) => signed::verify_v2(&mut head, target, &secret.0, self.node.clock.agreed_ms())?,
+                    _ => signed::accept_any_region(&mut head, &secret.0)?,
+                }
+                (signing, caller, Key::new(&access_key, &secret.0))
+            }
+            None if form::is_upload(&head) => return self.answer_form(head, body, notes).await,
+            None => match health::status(&self.node, &head).filter(|_| !target.is_in_host) {
+                Some(status) => return Ok(status.into_response()),
+                None => (Signing::Anonymous, self.anonymous(&head), Key::carrier()),
+            },
+        };
+        let session = S3Session::new(caller, self.settings.clone(), course.clone());
+        let carrier = match signing {
+            Signing::V4(_) => None,
+            _ => signed::carrier(&mut head.headers, self.node.clock.wall_ms())?,
+        };
         // s3s needs the length of the body, and only knows that of an empty one without a header.
         let body = match is_empty {
             true => s3s::Body::empty(),
-            false => s3s::Body::http_body_unsync(chunks::cut(&head.headers, Body::from_stream(body))),
+            false => s3s::Body::http_body_unsync(chunks::cut(&head.headers, body)),
         };
+        let (verifiable, key) = match (signing, carrier) {
+            (Signing::V4(_), _) => (head.clone(), key),
+            (_, Some(carrier)) => (carrier, Key::carrier()),
+            (_, None) => return self.run(Verified { head, body, trailers: None, signing }, session, target).await,
+        };
+        match signed::verify(self.service(session.clone()), key, http::Request::from_parts(verifiable, body)).await? {
+            Ok((body, trailers)) => self.run(Verified { head, body, trailers, signing }, session, target).await,
+            Err(refusal) => Ok(responses::finish(*refusal, course)),
+        }
+    }
 
-        let verified = Verified::default();
-        let mut verifier = self.service(session.clone(), key.clone());
-        verifier.set_route(verified.clone());
-        let refusal = call(verifier, http::Request::from_parts(head, body)).await?;
-        let Some(request) = verified.take() else { return Ok(responses::finish(refusal, course)) };
+    async fn answer_form(&self, head: Parts, body: Body, notes: &Notes) -> S3Result<Response> {
+        let form = Form::read(&head, &notes.target, body).await?;
+        let (signing, caller, secret) = match form.signature()? {
+            Some(signature) => {
+                let signing = match signature {
+                    FormSignature::V2 { .. } => Signing::V2(Place::Form),
+                    FormSignature::V4 { .. } => Signing::V4(Place::Form),
+                };
+                let (caller, secret) = self.signing(&head, signing, signature.access_key(), notes).await?;
+                (signing, caller, Some(secret.0))
+            }
+            None => (Signing::Anonymous, self.anonymous(&head), None),
+        };
+        let is_secure = host::is_secure(&self.node, &head.extensions);
+        let Upload { head, body, end, success } =
+            form.verify(head, &notes.target, is_secure, secret.as_deref(), self.node.clock.agreed_ms())?;
+        let session = S3Session::new(caller, self.settings.clone(), notes.course.clone());
+        let target = self.hosts().target(&head);
+        let verified = Verified { head, body: s3s::Body::http_body_unsync(body), trailers: None, signing };
+        let stored = self.run(verified, session, &target).await;
+        end.error().map_or_else(|| stored.map(|stored| success.respond(stored)), Err)
+    }
 
-        let Prepared { mut request, overrides, document } = prepare(request)?;
-        check_bucket_configuration(&mut request, &self.hosts()).await?;
-        let mut service = self.service(session, key);
-        service.set_access(Gate { caller, course: course.clone() });
+    /// Finds the secret of an access key. The caller must not be used before the signature has been verified with it.
+    async fn signing(
+        &self,
+        head: &Parts,
+        signing: Signing,
+        access_key: &str,
+        notes: &Notes,
+    ) -> S3Result<(Caller, SecretKey)> {
+        notes.access_key.get_or_init(|| access_key.to_owned());
+        if matches!(signing, Signing::V2(_)) && !self.settings.signature_v2 {
+            return Err(signed::v2_is_disabled());
+        }
+        let known = Caller::signing(&self.node, access_key, connection(&head.extensions)).await;
+        known.map_err(|error| of(error, About::Bucket))
+    }
+
+    fn anonymous(&self, head: &Parts) -> Caller {
+        Caller::anonymous(&self.node, connection(&head.extensions))
+    }
+
+    /// Has s3s parse the request and, once the gate has authorized it, run its operation.
+    async fn run(&self, verified: Verified, session: S3Session, target: &Target) -> S3Result<Response> {
+        let (course, signing) = (session.course.clone(), verified.signing);
+        let Prepared { mut request, overrides, document } = prepare(verified)?;
+        check_bucket_configuration(&mut request, target).await?;
+        let mut service = self.service(session.clone());
+        // s3s consults the gate only if it has a source of keys, although the request has no signature any more.
+        service.set_auth(Key::carrier());
+        service.set_access(Gate::new(session));
         let mut response = call(service, request).await?;
         if let Some(error) = document.and_then(|end| end.error()) {
             return Err(error);
         }
         if matches!(course.call(), "GetObject" | "HeadObject") {
             responses::finish_read(&mut response, &overrides);
+            if signing == Signing::Anonymous && response.status().is_success() {
+                sandbox(response.headers_mut());
+            }
         }
-        Ok(responses::finish(response, course))
+        Ok(responses::finish(response, &course))
     }
 
     fn hosts(&self) -> Hosts {
         Hosts { domain: self.settings.domain.clone() }
     }
 
-    fn service(&self, session: S3Session, key: Key) -> S3ServiceBuilder {
+    fn service(&self, session: S3Session) -> S3ServiceBuilder {
         let mut service = S3ServiceBuilder::new(session);
         service.set_config(self.config.clone());
-        // s3s consults the `Gate` only if it has a source of keys, even for a request without a signature.
-        service.set_auth(key);
         service.set_host(self.hosts());
         service.set_validation(Buckets);
         service
     }
 }
 
-async fn call(service: S3ServiceBuilder, request: s3s::HttpRequest) -> S3Result<s3s::HttpResponse> {
-    let response = service.build().call(request).await;
-    response.map_err(|error| S3Error::with_source(s3s::S3ErrorCode::InternalError, error.into()))
-}
-
-/// A route that catches every request whose signature s3s has verified, before s3s parses it. The default
-/// `check_access` refuses a request without a signature.
-#[derive(Clone, Default)]
-struct Verified(Arc<Mutex<Option<S3Request<s3s::Body>>>>);
-
-impl Verified {
-    fn take(&self) -> Option<S3Request<s3s::Body>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
-    }
-}
-
-#[async_trait::async_trait]
-impl S3Route for Verified {
-    fn is_match(&self, _: &Method, _: &Uri, _: &HeaderMap, _: &mut Extensions) -> bool {
-        true
-    }
-
-    async fn call(&self, request: S3Request<s3s::Body>) -> S3Result<S3Response<s3s::Body>> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(request);
-        Ok(S3Response::new(s3s::Body::empty()))
-    }
-}
-
-/// The one key that a request is signed with.
-#[derive(Clone)]
-struct Key {
-    access_key: String,
-    secret: SecretKey,
-}
-
-#[async_trait::async_trait]
-impl S3Auth for Key {
-    async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        // What has found the key has read the same header.
-        if access_key == self.access_key { Ok(self.secret.clone()) } else { Err(s3s::s3_error!(InvalidAccessKeyId)) }
-    }
-}
-
-/// Admits a verified request once its operation is known, before any of its body is read.
-struct Gate {
-    caller: Caller,
-    course: RequestContext,
-}
-
-#[async_trait::async_trait]
-impl S3Access for Gate {
-    async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
-        // Only a request whose signature was verified has this extension.
-        let Some(Withheld { headers, .. }) = request.extensions_mut().get::<Withheld>() else {
-            return Err(s3s::s3_error!(AccessDenied, "the request is not signed: sign it with an access key"));
-        };
-        let headers = headers.clone();
-        let call = request.s3_op().name();
-        self.course.begins(call, request.s3_path());
-        allowed::check(call, request.method(), request.uri().query().unwrap_or_default(), &headers)?;
-        self.check_owner(request.headers()).await?;
-        let user = async { self.caller.known_here().await.ok() };
-        let in_hand = self.caller.node().shedding.begin(class(call), user).await;
-        let in_hand = in_hand.map_err(|error| of(error, About::Object))?;
-        if let Some(in_hand) = &in_hand {
-            self.caller.has_in_hand(in_hand);
-        }
-        self.course.holds(in_hand);
-        // The documents that come with these are read whole, and more of them than a stranger may send.
-        if request.method() == Method::POST {
-            self.caller.is_known().await.map_err(|error| of(error, About::Object))?;
-        }
-        Ok(())
-    }
-}
-
-impl Gate {
-    /// A request may say whose buckets it means. All that a key reaches are its user's.
-    async fn check_owner(&self, headers: &HeaderMap) -> S3Result<()> {
-        let expected: Vec<&HeaderValue> = OWNERS.iter().filter_map(|name| headers.get(*name)).collect();
-        if expected.is_empty() {
-            return Ok(());
-        }
-        let user = self.caller.user().await.map_err(|error| of(error, About::Bucket))?.to_string();
-        if expected.iter().all(|expected| *expected == user.as_str()) {
-            return Ok(());
-        }
-        Err(s3s::s3_error!(AccessDenied, "the expected bucket owner does not match: the owner is user {user}"))
-    }
-}
-
-/// What a call asks of the node.
-fn class(call: &str) -> Class {
-    match call {
-        "PutObject" | "UploadPart" | "UploadPartCopy" => Class::Uploads,
-        "ListObjects"
-        | "ListObjectsV2"
-        | "ListBuckets"
-        | "ListParts"
-        | "ListMultipartUploads"
-        | "ListObjectVersions" => Class::Listings,
-        _ if call.starts_with("Get") || call.starts_with("Head") => Class::Reads,
-        _ => Class::Writes,
+/// Gives a public object an origin of its own, so that its scripts reach neither other buckets' pages nor a user's login.
+fn sandbox(headers: &mut HeaderMap) {
+    // Browsers do not show a PDF file in a sandbox, and their viewers give it no access to its origin.
+    if headers.get(CONTENT_TYPE).is_some_and(|kind| kind == "application/pdf") {
+        headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    } else {
+        headers.insert(CONTENT_SECURITY_POLICY, SANDBOX);
     }
 }

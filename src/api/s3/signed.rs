@@ -1,21 +1,27 @@
-//! What a request has to look like before s3s sees it: signed as we take it, with a signature that covers what counts.
+//! Finds the signature of a request, and checks that it covers everything that gives the request its meaning.
 //!
-//! s3s checks a signature over those headers of which the request itself says that they are signed. So whoever holds a
-//! presigned url could add `x-amz-copy-source` to it, and copy with its maker's rights. And it reads forms to their end
-//! before it looks who sends them.
+//! s3s verifies version 4, but only over the headers that the request itself lists as signed. The holder of a presigned URL
+//! could otherwise add `x-amz-copy-source` and copy with its creator's rights. Version 2 is verified in [`v2`].
 
 use std::borrow::Cow;
 
 use http::header::{AUTHORIZATION, CONTENT_TYPE, DATE, HOST};
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 use jiff::fmt::rfc2822::DateTimeParser;
+use ring::hmac;
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::body::is_checksum_of_nothing;
 pub(super) use region::accept_any_region;
+pub(super) use unsigned_body::carrier;
+pub(super) use v2::{is_valid_v2, v2_is_disabled, verify_v2};
+pub(super) use verifier::{Key, call, verify};
 
 mod region;
+mod unsigned_body;
+mod v2;
+mod verifier;
 
 pub(super) const SIGNATURE: &str = "X-Amz-Signature";
 const CREDENTIAL: &str = "X-Amz-Credential";
@@ -33,7 +39,7 @@ const STANDARD_IN_QUERY: [&str; 7] = [
     "content-type",
     "expires",
 ];
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
+pub(super) const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// The headers that say what a request does: none of them counts unless it is signed.
 const MEANING: &str = "x-amz-";
 const DATE_OF_SIGNATURE: &str = "x-amz-date";
@@ -51,65 +57,139 @@ const OF_THE_SIGNATURE: [&str; 8] = [
     CONTENT_SHA256,
 ];
 
-/// Looks at the head of a request, and tells under which access key it says that it is signed. What a presigned url says in
-/// its query of the request's meaning becomes headers.
+/// The decoded parameters of a URL.
+type Query<'a> = [(Cow<'a, str>, Cow<'a, str>)];
+
+/// How a request is signed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Signing {
+    Anonymous,
+    V2(Place),
+    V4(Place),
+}
+
+/// Where a request has its signature.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    Header,
+    Query,
+    Form,
+}
+
+impl Signing {
+    /// The value of the condition key `s3:signatureversion`.
+    pub(super) const fn version(self) -> Option<&'static str> {
+        match self {
+            Self::Anonymous => None,
+            Self::V2(_) => Some("AWS"),
+            Self::V4(_) => Some(ALGORITHM),
+        }
+    }
+
+    /// The value of the condition key `s3:authType`.
+    pub(super) const fn auth_type(self) -> Option<&'static str> {
+        let (Self::V2(place) | Self::V4(place)) = self else { return None };
+        Some(match place {
+            Place::Header => "REST-HEADER",
+            Place::Query => "REST-QUERY-STRING",
+            Place::Form => "POST",
+        })
+    }
+}
+
+/// Reports how and with which access key a request claims to be signed, or `None` if it is unsigned. For version 4, the
+/// parameters of a presigned URL that stand for headers become headers.
 ///
 /// # Errors
-/// For whatever s3s must not see, and for what nobody has signed.
-pub(super) fn signer(head: &mut Parts) -> S3Result<String> {
-    refuse_form(head)?;
-    let query = head.uri.query().unwrap_or("").to_owned();
-    let query: Vec<(Cow<'_, str>, Cow<'_, str>)> = url::form_urlencoded::parse(query.as_bytes()).collect();
+/// For a malformed signature, and for headers that it does not cover.
+pub(super) fn signer(head: &mut Parts) -> S3Result<Option<(Signing, String)>> {
+    let uri = head.uri.clone();
+    let query = query_of(&uri);
     let mut authorizations = head.headers.get_all(AUTHORIZATION).iter();
     let authorization = match (authorizations.next(), authorizations.next()) {
         (None, _) => None,
         (Some(one), None) => Some(one.to_str().map_err(|_| malformed())?),
         (Some(_), Some(_)) => return Err(malformed()),
     };
-    let has = |name: &str| query.iter().any(|(key, _)| key == name);
-    if has("Signature") || has("AWSAccessKeyId") || authorization.is_some_and(|text| text.starts_with("AWS ")) {
-        return Err(s3_error!(
-            InvalidRequest,
-            "Signature Version 2 is not supported: configure the client for version 4, {ALGORITHM} (signature_version \
-             = s3v4 in AWS tools)"
-        ));
-    }
-    let signature = match (authorization, has(SIGNATURE)) {
-        (Some(_), true) => {
-            return Err(s3_error!(
-                InvalidArgument,
-                "the request is signed both in its URL and in a header: send one signature"
-            ));
+    let has = |names: [&str; 2]| query.iter().any(|(key, _)| names.contains(&key.as_ref()));
+    let v2 = |place, signature: v2::Signature<'_>| Some((Signing::V2(place), signature.access_key.to_owned()));
+    let signature = match (authorization, has([v2::SIGNATURE, v2::ACCESS_KEY]), has([SIGNATURE, CREDENTIAL])) {
+        (None, false, false) => return Ok(None),
+        (Some(text), false, false) if text.starts_with(v2::SCHEME) => {
+            return Ok(v2(Place::Header, v2::Signature::of_header(text)?));
         }
-        (Some(text), false) => Signature::of_header(text)?,
-        (None, true) => Signature::of_query(&query)?,
-        (None, false) => {
-            return Err(s3_error!(AccessDenied, "the request is not signed: sign it with an access key"));
-        }
+        (None, true, false) => return Ok(v2(Place::Query, v2::Signature::of_query(&query)?)),
+        (Some(text), false, false) => Signature::of_header(text)?,
+        (None, false, true) => Signature::of_query(&query)?,
+        _ => return Err(s3_error!(InvalidArgument, "the request has more than one signature: send one")),
     };
     signature.covers(&head.headers, head.uri.authority().is_some())?;
     let access_key = signature.access_key.to_owned();
     let date = signature.other_date(&head.headers);
-    if signature.presigned {
+    let place = if signature.presigned { Place::Query } else { Place::Header };
+    if place == Place::Query {
         hoist(&query, &mut head.headers)?;
-        // The content type may have come from the query.
-        refuse_form(head)?;
+    }
+    // s3s would look for the signature in the body. The content type may have come from the query.
+    if has_form(head) {
+        return Err(s3_error!(NotImplemented, "a form is signed by its fields: remove the other signature"));
     }
     if let Some(date) = date {
         head.headers.insert(DATE_OF_SIGNATURE, date);
     }
-    Ok(access_key)
+    Ok(Some((Signing::V4(place), access_key)))
 }
 
-fn refuse_form(head: &Parts) -> S3Result<()> {
+/// The access key in a presigned URL, whether or not the rest of its signature is valid.
+pub(super) fn presigned_key(uri: &Uri) -> Option<String> {
+    let query = query_of(uri);
+    let credential = only(&query, CREDENTIAL).and_then(|credential| credential.split('/').next());
+    credential.or_else(|| only(&query, v2::ACCESS_KEY)).map(str::to_owned)
+}
+
+/// Whether a request posts `multipart/form-data`.
+pub(super) fn has_form(head: &Parts) -> bool {
     let is_form = |value: &HeaderValue| {
         let start = value.as_bytes().get(.."multipart/form-data".len());
         start.is_some_and(|start| start.eq_ignore_ascii_case(b"multipart/form-data"))
     };
-    if head.method == Method::POST && head.headers.get_all(CONTENT_TYPE).iter().any(is_form) {
-        return Err(s3_error!(NotImplemented, "form uploads are not implemented: use a presigned PUT"));
-    }
-    Ok(())
+    head.method == Method::POST && head.headers.get_all(CONTENT_TYPE).iter().any(is_form)
+}
+
+/// Whether `signature` is the hexadecimal version 4 signature of `text`, for a credential of the form
+/// `KEY/DAY/REGION/s3/aws4_request`.
+pub(super) fn is_valid_v4(secret: &str, credential: &str, text: &str, signature: &str) -> bool {
+    let [_, day, region, "s3", "aws4_request"] = credential.split('/').collect::<Vec<_>>()[..] else { return false };
+    let key = signing_key(secret, day, region);
+    hex::decode(signature).is_ok_and(|sent| hmac::verify(&key, text.as_bytes(), &sent).is_ok())
+}
+
+fn signing_key(secret: &str, day: &str, region: &str) -> hmac::Key {
+    let key = |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes);
+    let first = key(format!("AWS4{secret}").as_bytes());
+    let scope = [day, region, "s3", "aws4_request"];
+    scope.iter().fold(first, |before, part| key(hmac::sign(&before, part.as_bytes()).as_ref()))
+}
+
+/// Replaces the path and the query. The authority stays, because HTTP/2 has no `Host` header.
+pub(super) fn with_path(uri: &Uri, path_and_query: &str) -> S3Result<Uri> {
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = Some(path_and_query.parse().map_err(|_| s3_error!(InvalidURI))?);
+    Uri::from_parts(parts).map_err(|_| s3_error!(InvalidURI))
+}
+
+fn query_of(uri: &Uri) -> Vec<(Cow<'_, str>, Cow<'_, str>)> {
+    url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).collect()
+}
+
+/// The value of a parameter that occurs exactly once.
+fn only<'a>(query: &'a Query<'_>, name: &str) -> Option<&'a str> {
+    let mut values = query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.as_ref());
+    values.next().filter(|_| values.next().is_none())
+}
+
+fn expired() -> S3Error {
+    s3_error!(AccessDenied, "Request has expired")
 }
 
 fn malformed() -> S3Error {
@@ -140,17 +220,20 @@ impl<'a> Signature<'a> {
         Self::new(credential, signed, value, false)
     }
 
-    fn of_query(query: &'a [(Cow<'_, str>, Cow<'_, str>)]) -> S3Result<Self> {
+    fn of_query(query: &'a Query<'_>) -> S3Result<Self> {
         let one = |name: &str| {
-            let mut values = query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.as_ref());
-            values.next().filter(|_| values.next().is_none()).ok_or_else(|| {
+            only(query, name).ok_or_else(|| {
                 s3_error!(
                     AuthorizationQueryParametersError,
                     "a presigned URL must have {name} exactly once: generate a new URL"
                 )
             })
         };
-        if !one("X-Amz-Expires")?.parse::<u64>().is_ok_and(|seconds| seconds <= MAX_EXPIRES_SECONDS) {
+        let lifetime = one("X-Amz-Expires")?;
+        if lifetime.parse::<i64>().is_ok_and(|seconds| seconds <= 0) {
+            return Err(expired());
+        }
+        if !lifetime.parse::<u64>().is_ok_and(|seconds| seconds <= MAX_EXPIRES_SECONDS) {
             return Err(s3_error!(
                 AuthorizationQueryParametersError,
                 "X-Amz-Expires must be at most {MAX_EXPIRES_SECONDS} seconds (7 days): create a URL that expires sooner"
@@ -202,7 +285,7 @@ pub(super) fn stands_for_header(name: &str) -> bool {
 }
 
 /// Turns the parameters of a presigned URL that stand for headers into headers.
-fn hoist(query: &[(Cow<'_, str>, Cow<'_, str>)], headers: &mut HeaderMap) -> S3Result<()> {
+fn hoist(query: &Query<'_>, headers: &mut HeaderMap) -> S3Result<()> {
     for (name, value) in query {
         let name = name.to_ascii_lowercase();
         // Some SDKs presign an upload with the checksum of an empty body, because they do not have the body yet.

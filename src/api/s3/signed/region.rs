@@ -3,22 +3,21 @@
 //! There is only one region, so its name does not matter. Such a signature is verified here and replaced by one for
 //! `us-east-1`. s3s then checks that one, the date and the body as usual.
 
-use std::borrow::Cow;
-
+use http::HeaderValue;
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
-use http::{HeaderValue, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use ring::{digest, hmac};
 use s3s::{S3Error, S3Result, s3_error};
 
-use super::{ALGORITHM, CONTENT_SHA256, CREDENTIAL, DATE_OF_SIGNATURE, SIGNATURE, Signature, WRONG_REGION, malformed};
+use super::{
+    ALGORITHM, CONTENT_SHA256, CREDENTIAL, DATE_OF_SIGNATURE, Query, SIGNATURE, Signature, WRONG_REGION, malformed,
+    query_of, signing_key, with_path,
+};
 use crate::s3::buckets::REGION;
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
-
-type Query<'a> = [(Cow<'a, str>, Cow<'a, str>)];
 
 /// Signs a request that has passed [`super::signer`] again for `us-east-1`, if s3s would refuse its region.
 ///
@@ -26,7 +25,7 @@ type Query<'a> = [(Cow<'a, str>, Cow<'a, str>)];
 /// When the signature is wrong, or when the chunks of the body are signed for that region too.
 pub(in crate::s3) fn accept_any_region(head: &mut Parts, secret: &str) -> S3Result<()> {
     let uri = head.uri.clone();
-    let query: Vec<_> = url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).collect();
+    let query = query_of(&uri);
     let authorization = head.headers.get(AUTHORIZATION).cloned();
     let signature = match &authorization {
         Some(value) => Signature::of_header(value.to_str().map_err(|_| malformed())?)?,
@@ -51,9 +50,7 @@ pub(in crate::s3) fn accept_any_region(head: &mut Parts, secret: &str) -> S3Resu
     let value = hex::encode(hmac::sign(&key, text.as_bytes()));
     if signature.presigned {
         let signed = format!("{}?{}&{SIGNATURE}={value}", uri.path(), canonical_query(&query));
-        let mut parts = uri.clone().into_parts();
-        parts.path_and_query = Some(signed.parse().map_err(S3Error::internal_error)?);
-        head.uri = Uri::from_parts(parts).map_err(S3Error::internal_error)?;
+        head.uri = with_path(&uri, &signed)?;
     } else {
         let names = signature.signed.join(";");
         let text = format!("{ALGORITHM} Credential={credential}, SignedHeaders={names}, Signature={value}");
@@ -63,7 +60,7 @@ pub(in crate::s3) fn accept_any_region(head: &mut Parts, secret: &str) -> S3Resu
 }
 
 /// The signing key and the string to sign, as AWS Signature Version 4 defines them.
-fn string_to_sign(
+pub(super) fn string_to_sign(
     head: &Parts,
     query: &Query<'_>,
     signature: &Signature<'_>,
@@ -87,9 +84,7 @@ fn string_to_sign(
         signature.signed.join(";"),
     );
     let scope = [signature.day, region, "s3", "aws4_request"];
-    let key = |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes);
-    let first = key(format!("AWS4{secret}").as_bytes());
-    let signing = scope.iter().fold(first, |before, part| key(hmac::sign(&before, part.as_bytes()).as_ref()));
+    let signing = signing_key(secret, signature.day, region);
     let hash = hex::encode(digest::digest(&digest::SHA256, request.as_bytes()));
     (signing, format!("{ALGORITHM}\n{time}\n{}\n{hash}", scope.join("/")))
 }

@@ -15,7 +15,8 @@ fn head(method: &str, uri: &str, headers: &[(&str, &str)]) -> Parts {
 }
 
 fn look(method: &str, uri: &str, headers: &[(&str, &str)]) -> Result<String, String> {
-    signer(&mut head(method, uri, headers)).map_err(|error| error.code().as_str().to_owned())
+    let signer = signer(&mut head(method, uri, headers)).map_err(|error| error.code().as_str().to_owned())?;
+    Ok(signer.map_or_else(|| "anonymous".to_owned(), |(_, access_key)| access_key))
 }
 
 fn refused(code: &str) -> Result<String, String> {
@@ -78,9 +79,10 @@ fn a_signature_may_be_dated_by_the_header_that_http_has_for_it() {
 
 #[test]
 fn what_s3s_must_not_see_is_refused() {
-    assert_eq!(look("GET", "/b/k", &[]), refused("AccessDenied"));
-    assert_eq!(look("GET", "/b/k", &[("authorization", "AWS AK:c2ln")]), refused("InvalidRequest"));
-    assert_eq!(look("GET", "/b/k?AWSAccessKeyId=AK&Expires=1&Signature=x", &[]), refused("InvalidRequest"));
+    assert_eq!(look("GET", "/b/k", &[("authorization", "AWS AK")]), refused("InvalidArgument"));
+    assert_eq!(look("GET", "/b/k?AWSAccessKeyId=AK&Expires=1", &[]), refused("AccessDenied"));
+    assert_eq!(look("GET", "/b/k?X-Amz-Credential=AK", &[]), refused("AuthorizationQueryParametersError"));
+    assert_eq!(look("GET", &format!("/b/k?Signature=x&{PRESIGNED}"), &[]), refused("InvalidArgument"));
     assert_eq!(look("GET", "/b/k", &[("authorization", "Bearer x")]), refused("AuthorizationHeaderMalformed"));
     let both = [("authorization", HEADER), ("authorization", HEADER)];
     assert_eq!(look("GET", "/b/k", &both), refused("AuthorizationHeaderMalformed"));
@@ -93,9 +95,17 @@ fn what_s3s_must_not_see_is_refused() {
 }
 
 #[test]
+fn version_2_and_unsigned_requests_are_recognised() {
+    assert_eq!(look("GET", "/b/k", &[]), Ok("anonymous".to_owned()));
+    assert_eq!(look("GET", "/b/k", &[("authorization", "AWS AK:c2ln")]), Ok("AK".to_owned()));
+    assert_eq!(look("GET", "/b/k?AWSAccessKeyId=AK&Expires=1&Signature=x", &[]), Ok("AK".to_owned()));
+}
+
+#[test]
 fn a_presigned_url_lasts_at_most_seven_days() {
     let lasting = |seconds: &str| look("GET", &format!("/b/k?{}", PRESIGNED.replace("=60", seconds)), &[]);
     assert_eq!(lasting("=604800"), Ok("AK".to_owned()));
+    assert_eq!(lasting("=-1"), refused("AccessDenied"));
     assert_eq!(lasting("=604801"), refused("AuthorizationQueryParametersError"));
 }
 

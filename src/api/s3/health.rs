@@ -1,0 +1,20 @@
+//! MinIO's health paths, which existing health checks and `mc ready` use.
+
+use http::request::Parts;
+use http::{Method, StatusCode};
+
+use ringmaster_directory::node::App;
+
+/// The status for a health check, or `None` for any other request. `head` must be unsigned and in path style, so the keys
+/// of a bucket named `minio` stay reachable with a signature.
+pub(super) fn status(node: &App, head: &Parts) -> Option<StatusCode> {
+    if head.method != Method::GET && head.method != Method::HEAD {
+        return None;
+    }
+    let is_healthy = match head.uri.path().strip_prefix("/minio/health/")? {
+        "live" => true,
+        "ready" | "cluster" | "cluster/read" => node.is_ready().is_ok(),
+        _ => return None,
+    };
+    Some(if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE })
+}

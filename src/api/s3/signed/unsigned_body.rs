@@ -1,0 +1,56 @@
+//! Bodies of requests without a version 4 signature that still use its payload hash or its `aws-chunked` framing.
+//!
+//! s3s verifies and decodes those only behind such a signature. So the body goes through s3s in a request of its own, which
+//! is signed here and authorizes nothing.
+
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, HOST};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Request};
+use ring::hmac;
+use s3s::{S3Error, S3Result, s3_error};
+
+use super::region::string_to_sign;
+use super::{ALGORITHM, CONTENT_SHA256, DATE_OF_SIGNATURE, Signature};
+use crate::s3::buckets::REGION;
+
+/// The access key and the secret of the carrier request.
+pub(super) const CARRIER_KEY: &str = "carrier";
+const TRAILER: &str = "x-amz-trailer";
+const DECODED_LENGTH: &str = "x-amz-decoded-content-length";
+
+/// The head of the request that carries the body through s3s, or `None` if the body is plain.
+///
+/// # Errors
+/// When the chunks have signatures, which nothing could verify.
+pub(in crate::s3) fn carrier(headers: &mut HeaderMap, wall_ms: u64) -> S3Result<Option<Parts>> {
+    // botocore leaves it to its version 4 signer to name the framing.
+    if headers.contains_key(TRAILER) && headers.contains_key(DECODED_LENGTH) {
+        headers.entry(CONTENT_SHA256).or_insert(HeaderValue::from_static("STREAMING-UNSIGNED-PAYLOAD-TRAILER"));
+    }
+    match headers.get(CONTENT_SHA256).map(HeaderValue::as_bytes) {
+        None | Some(b"UNSIGNED-PAYLOAD") => return Ok(None),
+        Some(kind) if kind.starts_with(b"STREAMING-AWS4-") => {
+            return Err(s3_error!(InvalidRequest, "signed chunks need a request with Signature Version 4"));
+        }
+        Some(_) => {}
+    }
+    let now = jiff::Timestamp::from_millisecond(wall_ms.cast_signed()).map_err(S3Error::internal_error)?;
+    let (time, day) = (now.strftime("%Y%m%dT%H%M%SZ").to_string(), now.strftime("%Y%m%d").to_string());
+    let request = Request::put("/carrier/body").header(HOST, "127.0.0.1").header(DATE_OF_SIGNATURE, time);
+    let mut head = request.body(()).map_err(S3Error::internal_error)?.into_parts().0;
+    for name in [CONTENT_LENGTH.as_str(), CONTENT_SHA256, DECODED_LENGTH, TRAILER] {
+        if let Some((name, value)) = headers.iter().find(|(sent, _)| sent.as_str() == name) {
+            head.headers.insert(name, value.clone());
+        }
+    }
+    let signed = vec!["host", CONTENT_SHA256, DATE_OF_SIGNATURE];
+    let names = signed.join(";");
+    let signature =
+        Signature { access_key: CARRIER_KEY, day: &day, region: REGION, signed, value: "", presigned: false };
+    let (key, text) = string_to_sign(&head, &[], &signature, REGION, CARRIER_KEY);
+    let value = hex::encode(hmac::sign(&key, text.as_bytes()));
+    let credential = format!("{CARRIER_KEY}/{day}/{REGION}/s3/aws4_request");
+    let text = format!("{ALGORITHM} Credential={credential}, SignedHeaders={names}, Signature={value}");
+    head.headers.insert(AUTHORIZATION, HeaderValue::from_str(&text).map_err(S3Error::internal_error)?);
+    Ok(Some(head))
+}

@@ -1,0 +1,91 @@
+//! Bucket settings, versions and access rules through boto3. The scripts are in `tests/clients/s3_features`.
+
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
+use serde_json::Value;
+
+use crate::s3::must;
+use ringmaster_harness::{Cluster, Port, Setup};
+
+const LIFECYCLE_DAY_SECONDS: u64 = 2;
+
+async fn run(script: &str) {
+    let setup = Setup::new(1, 2).with("RINGMASTER__TEST__LIFECYCLE_DAY", format!("{LIFECYCLE_DAY_SECONDS}s"));
+    let cluster = Cluster::set_up(setup).await;
+    let mut command = Command::new("/usr/bin/python3");
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/clients/s3_features/{script}.py")));
+    command.current_dir(cluster.dir.path()).env("HOME", cluster.dir.path()).env("PYTHONDONTWRITEBYTECODE", "1");
+    command.env("ENDPOINT", cluster.s3_url(0)).env("API_URL", cluster.url(0)).env("ADMIN_TOKEN", &cluster.admin.token);
+    command.env("LIFECYCLE_DAY_SECONDS", LIFECYCLE_DAY_SECONDS.to_string());
+    must(command).await;
+}
+
+macro_rules! scripts {
+    ($($script:ident),*) => {
+        $(#[tokio::test(flavor = "multi_thread")]
+        async fn $script() {
+            run(stringify!($script)).await;
+        })*
+    };
+}
+
+scripts!(access, buckets, cors, forms, lifecycle, matrix, object_lock, objects, policy, signatures);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn signature_version_2_can_be_disabled() {
+    let mut cluster = Cluster::prepare(&Setup::new(1, 1));
+    cluster.nodes[0].set_environment("RINGMASTER__S3__SIGNATURE_V2", "false".to_owned());
+    cluster.open().await;
+    let url = format!("{}/bucket/key?AWSAccessKeyId=key&Expires=9999999999&Signature=x", cluster.s3_url(0));
+    let (status, text) = get(&url).await;
+    assert!(status == 400 && text.contains("Signature Version 2 is disabled"), "{status} {text}");
+}
+
+async fn get(url: &str) -> (u16, String) {
+    let client = ringmaster_trust::http().build().expect("a client");
+    let response = client.get(url).send().await.expect("a response");
+    (response.status().as_u16(), response.text().await.expect("a body"))
+}
+
+struct Server(Child);
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        drop(self.0.kill().and_then(|()| self.0.wait()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn serve_takes_its_password_key_and_buckets_from_the_environment() {
+    let ports = Port::take_all(&[0, 1, 2, 3, 100, 103]);
+    let home = tempfile::tempdir().expect("a directory");
+    let (folder, secret) = (home.path().join("drive"), home.path().join("secret"));
+    std::fs::write(&secret, "minio secret\n").expect("written");
+    let serve = |password: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
+        command.args(["--json", "serve", "--port", &ports[0].number().to_string()]).arg(&folder);
+        command.env("HOME", home.path()).env("RINGMASTER_ADMIN_PASSWORD", password);
+        command.env("RINGMASTER_S3_ACCESS_KEY", "minio").env("RINGMASTER_S3_SECRET_KEY_FILE", &secret);
+        command.env("RINGMASTER_S3_BUCKETS", "photos,backups").stdout(Stdio::piped());
+        Server(command.spawn().expect("it starts"))
+    };
+    assert_eq!(serve("short").0.wait().expect("it ends").code(), Some(2));
+    assert!(!folder.exists());
+
+    let mut server = serve("correct horse battery");
+    let line = BufReader::new(server.0.stdout.take().expect("piped")).lines().next();
+    let welcome: Value = serde_json::from_str(&line.expect("a line").expect("text")).expect("JSON");
+    assert_eq!((&welcome["username"], &welcome["password"]), (&"admin".into(), &Value::Null));
+    for (name, expected) in [("photos", 200), ("backups", 200), ("other", 404)] {
+        let endpoint = welcome["s3"].as_str().expect("an endpoint").parse().expect("a URL");
+        let bucket = Bucket::new(endpoint, UrlStyle::Path, name, "us-east-1").expect("a bucket");
+        let url =
+            bucket.list_objects_v2(Some(&Credentials::new("minio", "minio secret"))).sign(Duration::from_secs(60));
+        let (status, text) = get(url.as_str()).await;
+        assert_eq!(status, expected, "{text}");
+    }
+}
