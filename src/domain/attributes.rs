@@ -5,7 +5,7 @@
 
 use super::record::declare::{numbered, record, single};
 use super::rows::{Acl, ObjectLockMode};
-use super::{ClusterTime, Md5, Schema, WallTime};
+use super::{ClusterTime, FileId, Md5, Schema, WallTime};
 
 record! {
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,6 +28,8 @@ record! {
         pub legal_hold: Option<bool> = 9 since Schema::SECOND,
         /// The current version has a version id other than `null`. The state machine sets this and ignores a request's value.
         pub versioned: bool = 10 since Schema::SECOND,
+        /// The bucket in which `acl` was set, and outside of which it has no effect. The state machine sets this too.
+        pub acl_bucket: Option<FileId> = 11 since Schema::SECOND,
     }
 }
 
@@ -115,10 +117,15 @@ impl Attributes {
         (self != Self::default()).then(|| Box::new(self))
     }
 
+    /// The ACL in force for an object in this bucket. A move renames one row, so it cannot clear the ACLs below a directory.
+    pub fn acl_in(&self, bucket: FileId) -> Option<&Acl> {
+        self.acl.as_ref().filter(|_| self.acl_bucket == Some(bucket))
+    }
+
     /// The attributes that a copy inherits.
     #[must_use]
     pub(crate) fn inherited(self) -> Self {
-        Self { acl: None, retain_until: None, legal_hold: None, versioned: false, ..self }
+        Self { acl: None, acl_bucket: None, retain_until: None, legal_hold: None, versioned: false, ..self }
     }
 
     /// Whether a retain-until date or a legal hold is recorded, in force or not.

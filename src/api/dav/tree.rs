@@ -1,5 +1,8 @@
 //! The copy of a directory. What is in it is read page by page and copied file by file, beside the place where it is to be; it
 //! comes there in one commit, when it is whole. So what was there stays until then, whatever breaks off.
+//!
+//! A versioned bucket is filled in place instead: there, a directory cannot be renamed onto a deleted name or under object lock,
+//! and a temporary directory would leave versions behind.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 
@@ -9,7 +12,7 @@ use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files::{Copy, Deletion, Move, Over, Paging};
 use ringmaster_directory::service::shedding::InFlightRequest;
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::terms::{FileRef, Replace};
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
@@ -34,6 +37,23 @@ pub(super) async fn copy(
             "the root directory cannot be replaced: choose a destination inside it",
         ));
     };
+    if caller.retention(parent.file()).await?.is_versioned() {
+        let work = task::spawn(async move {
+            let _in_hand = in_hand;
+            if let Over::Anything(Replace { precondition, lock }) = over {
+                let is_conditional = precondition.is_some();
+                match caller.delete(Deletion { precondition, lock, ..deletion(&to) }).await {
+                    Err(error) if error.code == Code::NotFound && !is_conditional => {}
+                    deleted => deleted?,
+                }
+            } else if caller.stat(to.file()).await.is_ok() {
+                // `mkdir` would accept an implicit directory.
+                return Err(ApiError::new(Code::AlreadyExists, "the destination exists: choose another name"));
+            }
+            fill(&caller, &from, &to, with_content).await
+        });
+        return work.await.map_err(ApiError::internal)?;
+    }
     let random = hex::encode(caller.node().clock.random::<4>());
     // Short enough for any name that fits.
     let aside = parent.child(&format!(".copying-{random}"))?;
@@ -47,22 +67,25 @@ pub(super) async fn copy(
             caller.rename(place).await.map(drop)
         };
         let outcome = made.await;
-        if outcome.is_err() {
-            let half = Deletion {
-                file: aside.file(),
-                recursive: true,
-                permanently: false,
-                precondition: None,
-                lock: None,
-                break_locks: false,
-            };
-            if let Err(error) = caller.delete(half).await {
-                tracing::warn!(path = %aside.at().path, error = error.detail, "an interrupted copy could not be cleaned up: delete it");
-            }
+        if outcome.is_err()
+            && let Err(error) = caller.delete(deletion(&aside)).await
+        {
+            tracing::warn!(path = %aside.at().path, error = error.detail, "an interrupted copy could not be cleaned up: delete it");
         }
         outcome
     });
     work.await.map_err(ApiError::internal)?
+}
+
+fn deletion(place: &Place) -> Deletion {
+    Deletion {
+        file: place.file(),
+        recursive: true,
+        permanently: false,
+        precondition: None,
+        lock: None,
+        break_locks: false,
+    }
 }
 
 async fn fill(caller: &Caller, from: &Place, to: &Place, with_content: bool) -> ApiResult<()> {

@@ -56,6 +56,7 @@ impl Change<'_> {
             "only the owner can delete a directory recursively: ask the owner, or delete the entries one by one",
         )?;
         rules::check_handed_over(self.store, &reached)?;
+        let locks = if history.is_some() { rules::standing_locks(self.store, entry)? } else { Vec::new() };
         self.pass_locks(user, &reached, how.lock, how.break_locks)?;
         rules::check_precondition(entry, how.precondition)?;
 
@@ -64,15 +65,21 @@ impl Change<'_> {
         if let Some(history) = &history {
             self.check_not_in_handover(&reached.above)?;
             if !(is_bucket || how.permanently && has_data) {
+                let id = entry.file_id;
                 let complete = self.mark_deleted(user, reached.entry, history)?;
+                // The entry's own locks last until the final step, because every step shows their token.
+                for lock in locks.iter().filter(|_| !complete) {
+                    tables::put_lock(self.store, id, lock)?;
+                }
                 self.prune(&reached.above)?;
                 return Ok(complete);
             }
             if has_data {
                 let detail = "this bucket has object lock: delete the versions one by one";
                 require(history.object_lock.is_none(), RejectionKind::Forbidden, detail)?;
-                rules::check_may_purge(self.store, reached.is_own)?;
             }
+            // Also for an empty bucket: deleting it and creating it again would turn versioning off.
+            rules::check_may_purge(self.store, reached.is_own)?;
         }
         let trash_ms = self.retained(&reached)?.trash_ms;
         if !how.permanently && trash_ms > 0 && has_data {

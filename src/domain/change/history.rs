@@ -33,16 +33,21 @@ impl Change<'_> {
         Ok(version)
     }
 
-    /// Checks the ACL that an object brings against its bucket's settings, and publishes the bucket's name if the ACL admits
-    /// others. `above` lists the object's directories from the root.
+    /// Checks an object's new ACL against its bucket's settings, ties it to that bucket, and publishes the bucket's name if the ACL
+    /// admits others. `above` lists the object's directories from the root.
     pub(crate) fn admit_acl(
         &mut self,
-        attributes: Option<&Attributes>,
+        attributes: &mut Option<Box<Attributes>>,
         mut above: impl Iterator<Item = FileId>,
     ) -> Result<(), Stop> {
-        let Some(acl) = attributes.and_then(|attributes| attributes.acl.as_ref()) else { return Ok(()) };
+        let Some(Attributes { acl: Some(acl), acl_bucket, .. }) = attributes.as_deref_mut() else {
+            attributes.iter_mut().for_each(|attributes| attributes.acl_bucket = None);
+            attributes.take_if(|attributes| **attributes == Attributes::default());
+            return Ok(());
+        };
         let outside = || reject(RejectionKind::InvalidRequest, "only an object in an existing bucket can have an ACL");
         let bucket = tables::known_entry(self.store, above.nth(1).ok_or_else(outside)?)?;
+        *acl_bucket = Some(bucket.file_id);
         let row = tables::bucket(self.store, bucket.file_id)?;
         let block = rules::public_access_block(self.store, row.as_ref())?;
         iam::check_object_acl(acl, bucket.owner, row.and_then(|row| row.ownership), block)?;

@@ -52,8 +52,8 @@ impl Change<'_> {
                 let Some(mut known) = entry.file().cloned() else {
                     return Err(astray(format!("entry {} is not a file", entry.file_id)));
                 };
-                let next = file(known.next_version());
-                self.admit_acl(next.attributes.as_deref(), above.iter().rev().copied())?;
+                let mut next = file(known.next_version());
+                self.admit_acl(&mut next.attributes, above.iter().rev().copied())?;
                 if let Some(history) = rules::history(self.store, above.iter().copied())? {
                     let size = next.size;
                     self.end_void_lock(&entry)?;
@@ -73,10 +73,10 @@ impl Change<'_> {
     }
 
     /// Creates a file. In a versioned bucket, a deleted file of that name is revived with `first` as its next version.
-    fn add_file(&mut self, spot: &Spot, first: FileVersion) -> Result<Entry, Stop> {
+    fn add_file(&mut self, spot: &Spot, mut first: FileVersion) -> Result<Entry, Stop> {
         let size = first.size;
         self.count_link_upload(size)?;
-        self.admit_acl(first.attributes.as_deref(), spot.above.iter().copied())?;
+        self.admit_acl(&mut first.attributes, spot.above.iter().copied())?;
         let history = rules::history(self.store, spot.above.iter().rev().copied())?;
         if let Some(history) = &history
             && let Some(mut entry) = rules::deleted_file(self.store, spot)?
@@ -181,7 +181,9 @@ impl Change<'_> {
     ) -> Result<(), Stop> {
         let (id, owner, size) = (entry.file_id, entry.owner, next.size);
         self.end_void_lock(entry)?;
-        let before = std::mem::replace(&mut file.current, next);
+        let mut before = std::mem::replace(&mut file.current, next);
+        // Without versioning an overwrite withdraws the old content, so enabling versioning later must not expose it.
+        before.edit(|attributes| (attributes.acl, attributes.acl_bucket) = (None, None));
         let (keep, until_ms) = (u64::from(retained.versions_keep), retained.versions_ms);
         if retained.keeps_versions() {
             if file.kept == 0 {

@@ -6,7 +6,7 @@ use crate::rows::{Content, Run, Upload};
 use crate::rules::{Found, Reached};
 use crate::stop::{Stop, reject, require};
 use crate::terms::Purpose;
-use crate::{ContentId, Outcome, RejectionKind, UserId, restored, rules, tables};
+use crate::{ContentId, Outcome, RejectionKind, Scope, UserId, restored, rules, tables};
 
 /// Uploads that a user may have begun at a time.
 const MAX_UPLOADS: u64 = 1000;
@@ -127,6 +127,10 @@ pub(super) fn count_begun(change: &mut Change<'_>, user: UserId) -> Result<(), S
         let detail = "you already have 1,000 unfinished uploads: finish or cancel some of them";
         return Err(reject(RejectionKind::TooManyRequests, detail));
     }
+    // Uploads that a policy or an ACL admits count for the bucket's owner, and must not use up all of the owner's.
+    let is_guest = change.store.scope().is_some_and(Scope::is_delegated);
+    let detail = "the bucket's owner has 500 or more unfinished uploads: try again later";
+    require(!is_guest || usage.uploads < MAX_UPLOADS / 2, RejectionKind::TooManyRequests, detail)?;
     usage.uploads = usage.uploads.saturating_add(1);
     Ok(tables::put_usage(change.store, user, &usage)?)
 }

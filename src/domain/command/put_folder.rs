@@ -28,6 +28,7 @@ impl Act for PutFolder {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         rules::check_folder(&self.metadata)?;
+        let mut metadata = self.metadata.clone();
         let (mut entry, path, access) = match rules::look(change.store, self.user, &self.at)? {
             Found::Entry(there) if there.entry.is_directory() => {
                 let detail = "you have read-only access to this directory: ask the owner for write access";
@@ -35,19 +36,19 @@ impl Act for PutFolder {
                 rules::check_lock(change.store, self.user, &there, change.tokens(None))?;
                 self.check_condition(!there.entry.implicit)?;
                 change.end_void_lock(&there.entry)?;
-                change.admit_acl(self.metadata.attributes.as_deref(), there.above.iter().rev().copied())?;
+                change.admit_acl(&mut metadata.attributes, there.above.iter().rev().copied())?;
                 (there.entry, there.path, there.access)
             }
             _ => {
                 let spot = rules::spot(change.store, self.user, &self.at, &change.shown)?;
                 self.check_condition(false)?;
-                change.admit_acl(self.metadata.attributes.as_deref(), spot.above.iter().copied())?;
+                change.admit_acl(&mut metadata.attributes, spot.above.iter().copied())?;
                 (change.create(&spot, EntryKind::Directory(Span::default()))?, spot.path, spot.access)
             }
         };
         (entry.implicit, entry.stays) = (false, false);
         entry.modified_at = change.wall;
-        entry.folder = self.metadata.clone().stored();
+        entry.folder = metadata.stored();
         tables::put_entry(change.store, &entry)?;
         change.stat(&entry, path, access)
     }

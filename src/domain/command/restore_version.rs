@@ -1,5 +1,6 @@
 use super::{Act, Schema};
 use crate::change::Change;
+use crate::iam::Action;
 use crate::record::declare::record;
 use crate::rules::Found;
 use crate::stop::{Stop, astray, reject, require};
@@ -28,6 +29,7 @@ impl Act for RestoreVersion {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let (precondition, tokens) = (self.precondition.as_ref(), change.tokens(self.lock.as_ref()));
         let reached = rules::allow_update(change.store, self.user, &self.file, precondition, tokens)?;
+        rules::check_not_denied(change.store, self.user, &reached, Action::GetObjectVersion)?;
         let Some(file) = reached.entry.file() else {
             return Err(astray(format!("entry {} is not a file", reached.entry.file_id)));
         };

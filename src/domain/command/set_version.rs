@@ -83,6 +83,9 @@ impl SetVersion {
             let kind = if self.version.is_some() { RejectionKind::InvalidRequest } else { RejectionKind::NotFound };
             return Err(reject(kind, "this version is a delete marker: specify another version"));
         }
+        if found.file.version != file.current.version && matches!(self.change, VersionChange::Tags(_)) {
+            rules::check_may_reclassify(change.store, history, reached.is_own)?;
+        }
         found.file.attributes = self.changed(change, reached, history, found.file.attributes.take())?;
         rules::check_described(&found.file)?;
         let id = file.id_of(entry.file_id, found.file.version);
@@ -124,11 +127,13 @@ impl SetVersion {
                 let detail = "only the bucket's owner can change this ACL: ask the owner";
                 require(reached.is_own, RejectionKind::Forbidden, detail)?;
                 // The request was built from an earlier read, and another user may have replaced the object since.
-                let owner_of = |acl: &Option<Acl>| acl.as_ref().map_or(reached.entry.owner, |acl| acl.owner);
+                let owner_of = |acl: Option<&Acl>| acl.map_or(reached.entry.owner, |acl| acl.owner);
+                let present = reached.above.iter().nth_back(1).and_then(|bucket| attributes.acl_in(*bucket));
                 let detail = "the object was replaced meanwhile: repeat the request";
-                require(owner_of(acl) == owner_of(&attributes.acl), RejectionKind::VersionConflict, detail)?;
-                attributes.acl.clone_from(acl);
-                change.admit_acl(Some(&attributes), reached.above.iter().rev().copied())?;
+                require(owner_of(acl.as_ref()) == owner_of(present), RejectionKind::VersionConflict, detail)?;
+                let mut changed = Attributes { acl: acl.clone(), ..attributes }.kept();
+                change.admit_acl(&mut changed, reached.above.iter().rev().copied())?;
+                return Ok(changed);
             }
             VersionChange::RetainUntil { retain, bypass_governance } => {
                 rules::check_lock_enabled(history)?;

@@ -20,6 +20,13 @@ pub struct RetentionStat {
     pub trash_ms: u64,
 }
 
+impl RetentionStat {
+    /// Whether it describes a versioned bucket, the only place that keeps versions without a time limit.
+    pub const fn is_versioned(&self) -> bool {
+        self.versions_ms == u64::MAX
+    }
+}
+
 /// What counts for a file, or for what is in a directory.
 ///
 /// # Errors

@@ -21,7 +21,7 @@ fn content(layout: Layout) -> Content {
     Content { made_for: FileId(12), refs: 2, state: ContentState::Sealed, layout, part_of: None }
 }
 
-fn version() -> FileVersion {
+pub(super) fn version() -> FileVersion {
     FileVersion {
         version: Version(3),
         content_id: ContentId(u128::MAX),
@@ -30,6 +30,7 @@ fn version() -> FileVersion {
         content_type: "text/plain".to_owned(),
         made_by: UserId(1),
         attributes: None,
+        marker: false,
     }
 }
 
@@ -39,8 +40,8 @@ pub(super) fn place() -> ExtentAt {
 
 pub(super) fn rows(golden: &mut Golden) {
     golden.add("row.file", &entry(EntryKind::File(Box::new(File::new(version())))));
-    golden.add("row.children", &Children { all: 300, filled: 2 });
-    let kept = File { current: version(), last_fence: Fence(8), kept: 2, oldest: Version(1) };
+    golden.add("row.children", &Children { all: 300, filled: 2, deleted: 0 });
+    let kept = File { last_fence: Fence(8), kept: 2, oldest: Version(1), ..File::new(version()) };
     golden.add("row.file.kept", &entry(EntryKind::File(Box::new(kept))));
     golden.add("row.content", &content(Layout::One(extent())));
     let run = Run { size: 1 << 40, sha256: None, extents: 1 << 14 };

@@ -35,8 +35,7 @@ pub(crate) fn check_folder(metadata: &FolderMetadata) -> Result<(), Stop> {
 pub(crate) fn check_attributes(attributes: Option<&Attributes>) -> Result<(), Stop> {
     let Some(attributes) = attributes else { return Ok(()) };
     let invalid = RejectionKind::InvalidRequest;
-    let Attributes { mtime, md5, parts, headers, checksums, tags, acl, retain_until, legal_hold: _, versioned: _ } =
-        attributes;
+    let Attributes { mtime, md5, parts, headers, checksums, tags, acl, retain_until, .. } = attributes;
     acl.as_ref().map_or(Ok(()), iam::check_acl)?;
     let detail = "the retain-until date is after the year 9999: correct it";
     require(retain_until.is_none_or(|retain| retain.date <= MAX_TIME), invalid, detail)?;

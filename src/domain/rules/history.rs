@@ -122,7 +122,7 @@ pub(crate) fn requested_version(
 
 /// Destroying history and weakening an object lock are for the owner, in person or with a `manage` key.
 pub(crate) fn check_may_purge(store: &dyn ReadStore, is_own: bool) -> Result<(), Stop> {
-    let detail = "only the bucket's owner can delete versions or weaken an object lock: ask the owner";
+    let detail = "only the bucket's owner can delete history or weaken an object lock: ask the owner";
     require(is_own, RejectionKind::Forbidden, detail)?;
     check_manage(store)
 }
@@ -136,5 +136,18 @@ pub(crate) fn check_directory_move(store: &dyn ReadStore, source: &Reached, spot
     let from = history(store, source.above.iter().copied())?;
     let to = history(store, spot.above.iter().rev().copied())?;
     let detail = "a directory cannot be moved into or out of a versioned bucket: move or copy its files instead";
-    require(from == to, RejectionKind::InvalidRequest, detail)
+    require(from == to, RejectionKind::InvalidRequest, detail)?;
+    check_may_reclassify(store, from.as_ref(), source.is_own)
+}
+
+/// Giving old versions another key or other tags can make a lifecycle rule destroy them at once, so it needs the same right as
+/// deleting them.
+pub(crate) fn check_may_reclassify(store: &dyn ReadStore, history: Option<&History>, is_own: bool) -> Result<(), Stop> {
+    let bucket = history.map(|history| tables::bucket(store, history.bucket)).transpose()?.flatten();
+    if !bucket.is_some_and(|bucket| bucket.has_lifecycle) {
+        return Ok(());
+    }
+    let detail = "this could expose old versions to the bucket's lifecycle rules: it requires the owner, logged in or \
+         with a key that has the manage right";
+    require(is_own && store.scope().is_none_or(|scope| scope.manage), RejectionKind::Forbidden, detail)
 }

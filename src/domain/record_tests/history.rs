@@ -1,0 +1,47 @@
+//! Versioning, delete markers and object lock.
+
+use super::versions::version;
+use super::*;
+use crate::attributes::{Attributes, NamedText, RetainUntil, Tags};
+use crate::command::VersionChange;
+use crate::rows::{Acl, File, FileVersion, ObjectLockMode, OldVersion, VersionId};
+
+pub(super) fn records(golden: &mut Golden) {
+    let (user, id) = (UserId(1), Some(VersionId::Of(Etag { file_id: FileId(12), version: Version(3) })));
+    let acl = Some(Acl::private(UserId(2)));
+    let retain = Some(RetainUntil { mode: ObjectLockMode::Compliance, date: WallTime(9), deadline: ClusterTime(8) });
+    let legal_hold = Some(false);
+    let locked = Attributes {
+        acl: acl.clone(),
+        retain_until: retain,
+        legal_hold,
+        versioned: true,
+        acl_bucket: Some(FileId(3)),
+        ..Attributes::default()
+    };
+    let old = OldVersion::indefinite(FileVersion { attributes: locked.kept(), ..version() }, WallTime(1));
+    golden.add("row.version.locked", &old);
+    let marked = File::new(FileVersion::delete_marker(Version(4), user));
+    let marked = File { highest: Some(Version(6)), null_version: Some(Version(1)), ..marked };
+    golden.add("row.file.deleted", &Entry { deleted: true, deletions: 2, ..entry(EntryKind::File(Box::new(marked))) });
+    golden.add("row.children.deleted", &Children { all: 0, filled: 0, deleted: 3 });
+
+    for (name, version) in [("current", None), ("null", Some(VersionId::Null)), ("version", id)] {
+        let delete = command::DeleteObject { user, at: at(), version, precondition: None, bypass_governance: true };
+        golden.command(&format!("delete_object.{name}"), delete.into());
+    }
+    let copy = command::CopyFile::new(user, FileRef::Id(FileId(12)), at());
+    let copy = command::CopyFile { version: id, acl: acl.clone(), retain_until: retain, legal_hold, ..copy };
+    golden.command("copy_file.version", copy.into());
+    let tags = Tags(vec![NamedText { name: "a".to_owned(), value: "b".to_owned() }]);
+    for (name, change) in [
+        ("tags", VersionChange::Tags(tags)),
+        ("acl", VersionChange::Acl { acl }),
+        ("retain_until", VersionChange::RetainUntil { retain, bypass_governance: true }),
+        ("legal_hold", VersionChange::LegalHold(false)),
+    ] {
+        let set = command::SetVersion { user, at: at(), folder: name == "tags", version: id, change };
+        golden.command(&format!("set_version.{name}"), set.into());
+    }
+    golden.answer("version", Ok(Outcome::Version { id, marker: true }));
+}

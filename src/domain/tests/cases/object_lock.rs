@@ -1,0 +1,390 @@
+//! A locked version survives every way to destroy it. Its owner ada is an admin, and acts in person unless a key is named.
+
+use ringmaster_domain::attributes::{Attributes, RetainUntil};
+use ringmaster_domain::command::VersionChange;
+use ringmaster_domain::query::LifecycleTime;
+use ringmaster_domain::rows::ObjectLockMode::{self, Compliance, Governance};
+use ringmaster_domain::rows::{
+    BucketChange, DefaultLock, Expired, FolderMetadata, Lifecycle, LifecycleDay, LifecycleRule, ObjectLockSettings,
+    VersionId,
+};
+use ringmaster_domain::terms::{FileRef, Policy, Purpose, Replace};
+use ringmaster_domain::{
+    ClusterTime, Command, ContentId, Proposal, RejectionKind, Stamped, Table, Version, WallTime, apply, command, query,
+};
+
+use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
+use crate::cases::versioned::{DAY, ENABLED, SUSPENDED, delete, delete_object, of, with_bucket};
+
+const KEY: &str = "/b/d/k";
+const SIZE: u64 = 77;
+const UNTIL: u64 = 1000 * DAY;
+const FORBIDDEN: RejectionKind = RejectionKind::Forbidden;
+
+fn bucket(default: Option<DefaultLock>) -> Cluster {
+    with_bucket(ADA, vec![ENABLED, BucketChange::ObjectLock(ObjectLockSettings { default })])
+}
+
+fn retained(mode: ObjectLockMode, date: u64) -> Attributes {
+    Attributes { retain_until: Some(RetainUntil::new(mode, WallTime(date))), ..Attributes::default() }
+}
+
+fn held() -> Attributes {
+    Attributes { legal_hold: Some(true), ..Attributes::default() }
+}
+
+fn locked(lock: Attributes) -> (Cluster, VersionId) {
+    let mut cluster = bucket(None);
+    let write = cluster.object(KEY, SIZE, lock);
+    cluster.step(write);
+    let id = cluster.version_of(KEY, None).expect("it was written").id;
+    (cluster, id)
+}
+
+fn set(id: VersionId, change: VersionChange) -> command::SetVersion {
+    command::SetVersion { user: ADA, at: at(KEY), folder: false, version: Some(id), change }
+}
+
+fn retain(id: VersionId, to: Option<(ObjectLockMode, u64)>, bypass_governance: bool) -> command::SetVersion {
+    let retain = to.map(|(mode, date)| RetainUntil::new(mode, WallTime(date)));
+    set(id, VersionChange::RetainUntil { retain, bypass_governance })
+}
+
+fn bypass(id: VersionId) -> command::DeleteObject {
+    command::DeleteObject { bypass_governance: true, ..delete_object(KEY, Some(id)) }
+}
+
+fn lock_of(cluster: &Cluster, path: &str) -> (Option<(ObjectLockMode, u64)>, Option<bool>) {
+    let attributes =
+        cluster.version_of(path, None).and_then(|found| found.stat.content?.attributes).unwrap_or_default();
+    (attributes.retain_until.map(|retain| (retain.mode, retain.date.0)), attributes.legal_hold)
+}
+
+/// Runs `attempt` against each kind of lock, with the locked version current and with it superseded. Afterwards all timers
+/// fire, the reaper runs, and the version must still be there and locked.
+fn survives(attempt: impl Fn(&mut Cluster, VersionId)) {
+    for lock in [retained(Compliance, UNTIL), retained(Governance, UNTIL), held()] {
+        for is_current in [true, false] {
+            let (mut cluster, id) = locked(lock.clone());
+            if !is_current {
+                cluster.put_object(KEY, 1);
+            }
+            attempt(&mut cluster, id);
+            cluster.pass_time(400 * DAY);
+            let content = cluster.version_of(KEY, Some(id)).and_then(|found| found.stat.content);
+            assert_eq!(content.map(|content| (content.size, content.replicas.len())), Some((SIZE, 2)), "{lock:?}");
+            assert_eq!(cluster.refusal_of(delete_object(KEY, Some(id))), FORBIDDEN, "{lock:?}");
+        }
+    }
+}
+
+#[test]
+fn survives_deleting_the_version() {
+    survives(|cluster, id| {
+        let key = cluster.bucket_key(1, None, true);
+        assert_eq!(cluster.refusal_of(delete_object(KEY, Some(id))), FORBIDDEN);
+        assert_eq!(cluster.refused_by(key, delete_object(KEY, Some(id))), FORBIDDEN);
+        cluster.step(delete_object(KEY, Some(VersionId::Null)));
+    });
+}
+
+#[test]
+fn survives_deleting_the_file_or_its_directory() {
+    survives(|cluster, _| {
+        let marker = cluster.put_marker(KEY);
+        cluster.step(delete_object(KEY, Some(marker)));
+        cluster.step(command::Delete { break_locks: true, ..delete("/b/d", false) });
+        cluster.mkdir("/b/d");
+        cluster.step(command::DeleteFolder { user: ADA, directory: file("/b/d"), modified_at: None });
+    });
+}
+
+#[test]
+fn survives_permanent_deletes() {
+    survives(|cluster, _| {
+        for path in [KEY, "/b/d", "/b"] {
+            assert_eq!(cluster.refusal_of(delete(path, true)), FORBIDDEN, "{path}");
+        }
+        // A directory that looks empty still holds the history.
+        cluster.put_marker(KEY);
+        cluster.mkdir("/b/d");
+        assert_eq!(cluster.refusal_of(delete("/b/d", true)), FORBIDDEN);
+        cluster.step(command::Delete { recursive: false, ..delete("/b/d", true) });
+    });
+}
+
+#[test]
+fn survives_removing_the_bucket() {
+    survives(|cluster, _| {
+        assert_eq!(cluster.refusal_of(delete("/b", false)), FORBIDDEN);
+        cluster.put_marker(KEY);
+        for permanently in [false, true] {
+            assert_eq!(cluster.refusal_of(delete("/b", permanently)), FORBIDDEN);
+            let plain = command::Delete { recursive: false, ..delete("/b", permanently) };
+            assert_eq!(cluster.refusal_of(plain), RejectionKind::NotEmpty);
+        }
+        let folder = command::DeleteFolder { user: ADA, directory: file("/b"), modified_at: None };
+        assert_eq!(cluster.refusal_of(folder), RejectionKind::InvalidRequest);
+    });
+}
+
+#[test]
+fn survives_overwrites() {
+    survives(|cluster, _| {
+        for size in 0..10 {
+            cluster.put_object(KEY, size);
+        }
+        let (precondition, lock, content) = (None, None, cluster.content());
+        cluster.step(command::Update { user: ADA, file: file(KEY), content, precondition, lock });
+        cluster.step(command::RestoreVersion {
+            user: ADA,
+            file: file(KEY),
+            version: Version(1),
+            precondition: None,
+            lock,
+        });
+        assert_eq!(lock_of(cluster, KEY), (None, None), "a restored version is a copy");
+        cluster.write("/other");
+        let copy = command::CopyFile::new(ADA, file("/other"), at(KEY));
+        cluster.step(command::CopyFile { replace: Some(Replace::default()), ..copy });
+    });
+}
+
+#[test]
+fn survives_being_replaced_by_a_move_or_a_copy() {
+    for as_version in [false, true] {
+        survives(|cluster, _| {
+            let replace = Some(Replace::default());
+            let onto = |to| command::Move {
+                replace: replace.clone(),
+                replace_directory: true,
+                as_version,
+                ..command::Move::new(ADA, file("/other"), at(to))
+            };
+            cluster.write("/other");
+            assert_eq!(cluster.refusal_of(onto("/b")), FORBIDDEN);
+            let copy = command::CopyFile::new(ADA, file("/other"), at("/b"));
+            let copy = command::CopyFile { replace: replace.clone(), replace_directory: true, ..copy };
+            assert_eq!(cluster.refusal_of(copy), FORBIDDEN);
+            cluster.step(onto(KEY));
+            cluster.write("/other");
+            cluster.step(onto("/b/d"));
+        });
+    }
+}
+
+#[test]
+fn survives_being_moved_away() {
+    survives(|cluster, _| {
+        for (from, to) in [("/b", "/c"), ("/b", "/nested/b"), ("/b/d", "/b/e"), ("/b/d", "/outside")] {
+            assert_eq!(cluster.refusal_of(command::Move::new(ADA, file(from), at(to))), FORBIDDEN, "{from} to {to}");
+        }
+        cluster.step(command::Move::new(ADA, file(KEY), at("/outside")));
+        cluster.step(delete("/outside", true));
+    });
+}
+
+#[test]
+fn survives_emptying_the_trash() {
+    survives(|cluster, _| {
+        cluster.step(delete("/b/d", false));
+        assert_eq!(cluster.number_of_rows(Table::Trash), 0);
+        let file_id = cluster.write("/other").file_id;
+        cluster.step(delete("/other", false));
+        let restore = command::RestoreTrashed { user: ADA, file_id, to: Some(at(KEY).path) };
+        assert_eq!(cluster.refusal_of(restore), FORBIDDEN);
+        cluster.step(command::EmptyTrash { user: ADA, file_id: None });
+    });
+}
+
+#[test]
+fn survives_retention_policy_and_quota_changes() {
+    survives(|cluster, _| {
+        let (versions_keep, versions_ms, trash_ms) = (Some(0), Some(0), Some(0));
+        cluster.step(command::SetRetention {
+            user: ADA,
+            directory: file("/b/d"),
+            versions_keep,
+            versions_ms,
+            trash_ms,
+        });
+        cluster.step(command::SetPolicy(Policy { versions_keep: 0, versions_ms: 0, trash_ms: 0, ..Policy::default() }));
+        cluster.put_object(KEY, 2);
+        cluster.step(command::SetQuota { user: ADA, max_bytes: Some(1), max_files: Some(1) });
+        let write = cluster.object(KEY, 2, Attributes::default());
+        assert_eq!(cluster.refusal_of(write), RejectionKind::QuotaExceeded);
+        cluster.step(delete(KEY, false));
+    });
+}
+
+#[test]
+fn survives_changes_of_the_buckets_settings() {
+    survives(|cluster, _| {
+        assert!(cluster.configure(SUSPENDED).is_err());
+        let default = Some(DefaultLock { mode: Governance, days: 1, years: 0 });
+        cluster.configure(BucketChange::ObjectLock(ObjectLockSettings { default })).expect("the default may change");
+    });
+}
+
+#[test]
+fn survives_a_timer_from_before_object_lock() {
+    let mut cluster = with_bucket(ADA, Vec::new());
+    cluster.put_object(KEY, SIZE);
+    cluster.put_object(KEY, 1);
+    cluster.configure(ENABLED).expect("ada owns it");
+    cluster.configure(BucketChange::ObjectLock(ObjectLockSettings::default())).expect("versioning is enabled");
+    let id = cluster.all_versions("/b")[1].1;
+    cluster.step(retain(id, Some((Compliance, UNTIL)), false));
+    cluster.pass_time(400 * DAY);
+    assert_eq!(cluster.refusal_of(bypass(id)), FORBIDDEN);
+}
+
+#[test]
+fn survives_removing_the_account() {
+    survives(|cluster, _| {
+        let (username, disabled, admin) = ("bob".to_owned(), None, Some(true));
+        cluster.step(command::SetAccount { user: ADA, username, disabled, admin });
+        for heir in [None, Some("bob".to_owned())] {
+            assert_eq!(
+                cluster.refusal_of(command::RemoveAccount { user: BOB, username: "ada".to_owned(), heir }),
+                FORBIDDEN
+            );
+        }
+        let by_admin = command::Delete { user: BOB, file: FileRef::Path(of("ada", "/b")), ..delete("/b", true) };
+        assert_eq!(cluster.refusal_of(by_admin), RejectionKind::NotFound);
+    });
+}
+
+#[test]
+fn survives_lifecycle_rules() {
+    survives(|cluster, id| {
+        let VersionId::Of(etag) = id else { panic!("versioning is enabled") };
+        let rule =
+            LifecycleRule { enabled: true, expire_days: Some(1), noncurrent_days: Some(1), ..Default::default() };
+        let rules = Lifecycle { rules: vec![rule] }.with_ids();
+        cluster.configure(BucketChange::Lifecycle { to: Some(rules) }).expect("the rules are valid");
+        cluster.put_object("/b/unlocked", 1);
+        for _ in 0..6 {
+            cluster.now += 3 * DAY;
+            let time = LifecycleTime { now: cluster.time(), wall: WallTime(cluster.now), day: LifecycleDay::REAL };
+            let work = query::lifecycle_work(&cluster.store, time).expect("no fault");
+            let step = query::lifecycle_step(&cluster.store, &work.buckets[0], time).expect("no fault");
+            let mut step = step.expect("the bucket has rules");
+            // A scan that overlooks the lock must not get through either.
+            let (file_id, version) = (etag.file_id, etag.version);
+            let successor = cluster.version_of(KEY, None).expect("the key has versions").etag.version;
+            step.due
+                .extend([Expired::Current { file_id, version }, Expired::Noncurrent { file_id, version, successor }]);
+            cluster.step(step);
+        }
+        assert_eq!(cluster.sizes_of("unlocked"), [], "the rules were enforced");
+        assert_eq!(cluster.sizes_of("d/k"), [None, Some(SIZE)]);
+    });
+}
+
+#[test]
+fn survives_a_backup_and_restore() {
+    survives(|cluster, _| {
+        cluster.put_marker(KEY);
+        *cluster = cluster.restored_copy();
+    });
+}
+
+#[test]
+fn one_wrong_clock_unlocks_nothing() {
+    let (cluster, id) = locked(retained(Compliance, UNTIL));
+    let run = |cluster: &mut Cluster, now, wall, command: Command| {
+        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command };
+        let stamped = Stamped { at: ClusterTime(now), wall: WallTime(wall), proposal };
+        apply(&mut cluster.store, 0, &stamped).expect("no fault").is_ok()
+    };
+    for (now, wall, is_deleted) in
+        [(0, 2 * UNTIL, false), (2 * UNTIL, 0, false), (UNTIL, UNTIL - 1, false), (UNTIL, UNTIL, true)]
+    {
+        assert_eq!(run(&mut cluster.clone(), now, wall, bypass(id).into()), is_deleted, "at {now} and {wall}");
+    }
+    let mut cluster = cluster;
+    assert!(run(&mut cluster, 0, UNTIL, retain(id, Some((Compliance, UNTIL + 1)), false).into()));
+    assert!(!run(&mut cluster, DAY, 2 * UNTIL, bypass(id).into()), "an extension keeps the later deadline");
+}
+
+#[test]
+fn compliance_can_only_be_extended() {
+    let (mut cluster, id) = locked(retained(Compliance, UNTIL));
+    for to in [None, Some((Compliance, UNTIL - 1)), Some((Governance, 2 * UNTIL))] {
+        assert_eq!(cluster.refusal_of(retain(id, to, true)), FORBIDDEN, "{to:?}");
+    }
+    assert_eq!(cluster.refusal_of(bypass(id)), FORBIDDEN);
+    let key = cluster.bucket_key(1, None, false);
+    cluster.by(key, retain(id, Some((Compliance, 2 * UNTIL)), true)).expect("any write key extends a lock");
+    cluster.pass_time(2 * UNTIL - 1);
+    assert_eq!(cluster.refusal_of(bypass(id)), FORBIDDEN);
+    cluster.pass_time(1);
+    cluster.step(delete_object(KEY, Some(id)));
+    cluster.step(command::Delete { recursive: false, ..delete("/b", false) });
+}
+
+#[test]
+fn governance_yields_only_to_a_bypass_with_manage() {
+    let (mut cluster, id) = locked(retained(Governance, UNTIL));
+    let (plain, manage) = (cluster.bucket_key(1, None, false), cluster.bucket_key(2, None, true));
+    for to in [None, Some((Governance, UNTIL - 1)), Some((Compliance, UNTIL))] {
+        assert_eq!(cluster.refused_by(manage, retain(id, to, false)), FORBIDDEN, "{to:?}");
+        assert_eq!(cluster.refused_by(plain, retain(id, to, true)), FORBIDDEN, "{to:?}");
+        cluster.clone().by(manage, retain(id, to, true)).expect("it is bypassed");
+    }
+    assert_eq!(cluster.refused_by(plain, bypass(id)), FORBIDDEN);
+    cluster.by(manage, bypass(id)).expect("it is bypassed");
+    assert!(cluster.all_versions("/b").is_empty());
+}
+
+#[test]
+fn a_legal_hold_ignores_the_bypass_and_is_lifted_with_manage() {
+    let (mut cluster, id) = locked(held());
+    let (plain, manage) = (cluster.bucket_key(1, None, false), cluster.bucket_key(2, None, true));
+    assert_eq!(cluster.refused_by(manage, bypass(id)), FORBIDDEN);
+    assert_eq!(cluster.refused_by(plain, set(id, VersionChange::LegalHold(false))), FORBIDDEN);
+    cluster.by(manage, set(id, VersionChange::LegalHold(false))).expect("the key has the right");
+    cluster.step(delete_object(KEY, Some(id)));
+}
+
+#[test]
+fn the_default_applies_to_new_versions_and_a_copy_inherits_no_lock() {
+    let mut cluster = bucket(Some(DefaultLock { mode: Compliance, days: 2, years: 0 }));
+    cluster.now = 5;
+    let default = (Some((Compliance, 5 + 2 * DAY)), None);
+    cluster.put_object("/b/plain", 1);
+    assert_eq!(lock_of(&cluster, "/b/plain"), default);
+    let write = cluster.object(KEY, 1, Attributes { legal_hold: Some(true), ..retained(Governance, UNTIL) });
+    cluster.step(write);
+    assert_eq!(lock_of(&cluster, KEY), (Some((Governance, UNTIL)), Some(true)));
+    for (to, expected) in [("/b/copy", default), ("/outside", (None, None))] {
+        cluster.step(command::CopyFile::new(ADA, file(KEY), at(to)));
+        assert_eq!(lock_of(&cluster, to), expected);
+    }
+    let marker = cluster.put_marker(KEY);
+    cluster.step(delete_object(KEY, Some(marker)));
+}
+
+#[test]
+fn a_lock_that_cannot_be_enforced_is_refused() {
+    let (mut cluster, id) = locked(held());
+    cluster.now = 10;
+    for (path, lock) in [("/plain/k", held()), (KEY, retained(Compliance, 10)), (KEY, retained(Compliance, u64::MAX))] {
+        let write = cluster.object(path, 1, lock.clone());
+        assert_eq!(cluster.refusal_of(write), RejectionKind::InvalidRequest, "{lock:?}");
+        let purpose =
+            Purpose::Write { at: at(path), replace: Some(Replace::default()), locked: None, shown: Vec::new() };
+        let (upload_id, content_type, attributes) = (ContentId(99), String::new(), lock.kept());
+        let begin = command::BeginParts { user: ADA, upload_id, content_type, idle_ms: 1000, attributes, purpose };
+        assert_eq!(cluster.refusal_of(begin), RejectionKind::InvalidRequest);
+    }
+    assert_eq!(cluster.refusal_of(retain(id, Some((Governance, 9)), false)), RejectionKind::InvalidRequest);
+    let metadata = FolderMetadata { content_type: String::new(), attributes: held().kept() };
+    let folder = command::PutFolder { user: ADA, at: at("/b/folder"), metadata, exists: None };
+    assert_eq!(cluster.refusal_of(folder), RejectionKind::InvalidRequest);
+
+    let mut unlockable = with_bucket(ADA, vec![ENABLED]);
+    let id = unlockable.put_object(KEY, 1);
+    assert_eq!(unlockable.refusal_of(set(id, VersionChange::LegalHold(true))), RejectionKind::InvalidRequest);
+}
