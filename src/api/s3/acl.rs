@@ -9,6 +9,7 @@ use super::error::{About, of};
 use super::session::S3Session;
 use super::{settings, versions};
 use ringmaster_domain::UserId;
+use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::command::VersionChange;
 use ringmaster_domain::iam::{self, AclRefusal, AclRequest};
 use ringmaster_domain::query::ResolvedBucket;
@@ -62,7 +63,9 @@ pub(super) async fn put_bucket(
 
 pub(super) async fn get_object(door: &S3Session, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
     let found = versions::find(door, &input.bucket, &input.key, input.version_id.as_deref()).await?;
-    let (owner, grants) = describe(door, in_effect(stored(&found.stat), door.bucket()?)).await?;
+    let bucket = door.bucket()?;
+    let stored = attributes(&found.stat).and_then(|attributes| attributes.acl_in(bucket.file_id));
+    let (owner, grants) = describe(door, in_effect(stored, bucket)).await?;
     Ok(GetObjectAclOutput { grants: Some(grants), owner: Some(owner), request_charged: None })
 }
 
@@ -73,17 +76,19 @@ pub(super) async fn put_object(
     let S3Request { input, headers, .. } = request;
     let version = input.version_id.as_deref();
     let found = versions::find(door, &input.bucket, &input.key, version).await?;
-    let (current, bucket) = (stored(&found.stat), door.bucket()?);
+    let (attributes, bucket) = (attributes(&found.stat), door.bucket()?);
+    let current = attributes.and_then(|attributes| attributes.acl_in(bucket.file_id));
     let owner = current.map_or(bucket.owner_id, |acl| acl.owner);
     let acl = replacement(door, &headers, input.access_control_policy, owner, bucket).await?;
-    if acl.as_ref() != current {
+    // An ACL from another bucket has no effect here, but would have again if the object were moved back.
+    if acl.is_some() || attributes.is_some_and(|attributes| attributes.acl.is_some()) {
         versions::change(door, &input.bucket, &input.key, version, VersionChange::Acl { acl }).await?;
     }
     Ok(PutObjectAclOutput::default())
 }
 
-fn stored(stat: &Stat) -> Option<&Acl> {
-    stat.content.as_ref()?.attributes.as_ref()?.acl.as_ref()
+fn attributes(stat: &Stat) -> Option<&Attributes> {
+    stat.content.as_ref()?.attributes.as_deref()
 }
 
 fn are_disabled(bucket: &ResolvedBucket) -> bool {

@@ -1,6 +1,6 @@
 //! The `Condition` element of a statement.
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 
 use super::context::{Request, Target, values};
 use super::pattern::{Variables, matches};

@@ -2,7 +2,7 @@
 import json
 import time
 
-from common import User, client, equal, error_code, keys, outcome, read, refused, run
+from common import User, client, equal, error_code, keys, must, outcome, read, refused, run
 
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
 owner, guest, anybody = User("owner"), User("guest", admin=False), client()
@@ -159,6 +159,18 @@ def test_ownership_controls_take_objects_from_their_writers():
     refused("AccessDenied", guest.s3.get_object, Bucket=bucket, Key="a")
     equal(s3.get_object_acl(Bucket=bucket, Key="a")["Owner"]["ID"], owner.id)
     refused("AccessControlListNotSupported", s3.put_object, Bucket=bucket, Key="b", ACL="public-read")
+
+
+def test_an_object_acl_ends_when_the_object_is_moved_to_another_bucket():
+    source, destination = filled(), filled(ACL="public-read")
+    for key in ("file", "folder/file"):
+        s3.put_object(Bucket=source, Key=key, Body=b"bytes", ACL="public-read")
+        name = key.split("/")[0]
+        must(owner.api("POST", "/move", {"from": f"/{source}/{name}", "to": f"/{destination}/{name}"}))
+        refused("AccessDenied", anybody.get_object, Bucket=destination, Key=key)
+        equal(grants(s3.get_object_acl(Bucket=destination, Key=key)), [(owner.name, "FULL_CONTROL")])
+        s3.put_object_acl(Bucket=destination, Key=key, ACL="public-read")
+        equal(read(anybody, destination, key), b"bytes")
 
 
 def test_bad_acls_change_nothing():
