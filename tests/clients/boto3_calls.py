@@ -58,7 +58,7 @@ refused("NoSuchBucket", other.list_objects_v2, Bucket="none")
 refused("NoSuchBucket", other.put_object, Bucket="none", Key="a", Body=b"")
 assert one.get_bucket_location(Bucket="photos")["LocationConstraint"] is None
 assert "Status" not in one.get_bucket_versioning(Bucket="photos")
-refused("NotImplemented", one.put_bucket_versioning, Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
+refused("AccessDenied", one.put_bucket_versioning, Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
 
 # Objects, and what is said of them.
 body = os.urandom(300_000)

@@ -7,7 +7,7 @@ use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::body::Claims;
-use super::buckets::find;
+use super::buckets::check_exists;
 use super::etag::{self, Conditions};
 use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_promises, written};
 use super::names::{self, Object};
@@ -201,7 +201,7 @@ impl CopyRequest {
             if self.lacks_checksum(&content) {
                 return Ok(None);
             }
-            find(door, &self.bucket).await?;
+            check_exists(door, &self.bucket).await?;
             let (target, condition) = target(door, &self.bucket, &self.object.path, self.conditions.clone()).await?;
             let over = match target {
                 Target::Replacing(_, replace) => Over::File(replace),

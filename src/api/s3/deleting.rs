@@ -4,6 +4,7 @@ use futures_util::{StreamExt, stream};
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
+use super::buckets::check_exists;
 use super::error::{About, of};
 use super::etag::{self, names as is_named};
 use super::names::{self, Object};
@@ -91,7 +92,9 @@ impl Removal<'_> {
             Err(error) => Err(error),
         };
         match deleted {
-            Err(error) if *error.code() == S3ErrorCode::NoSuchKey => Ok(ChangedVersion::default()),
+            Err(error) if *error.code() == S3ErrorCode::NoSuchKey => {
+                check_exists(door, self.bucket).await.map(|()| ChangedVersion::default())
+            }
             deleted => deleted,
         }
     }
@@ -107,6 +110,11 @@ impl Removal<'_> {
                 precondition = Some(Precondition { exists: false, one_of: vec![found.etag] });
             }
             match door.caller.delete_object(ObjectDeletion { at, version, precondition, bypass_governance }).await {
+                // A key that is merely absent succeeds, so this one is out of the caller's reach.
+                Err(error) if error.code == Code::NotFound => {
+                    check_exists(door, self.bucket).await?;
+                    return Err(s3_error!(AccessDenied, "the access key or the share does not cover this key"));
+                }
                 Err(error) if error.code == Code::VersionConflict => {}
                 deleted => return deleted.map_err(|error| of(error, About::Object)),
             }

@@ -1,6 +1,6 @@
 //! Lists objects and unfinished multipart uploads by their keys.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -9,17 +9,15 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use s3s::dto::*;
 use s3s::{S3Error, S3Response, S3Result, s3_error};
 
-use super::buckets::{find, owner};
+use super::buckets::check_exists;
 use super::error::{About, of};
+use super::owners::Owners;
 use super::session::S3Session;
 use super::time::stamp;
 use super::{etag, folders, names, uploads, version_ids};
 use ringmaster_directory::error::ApiError;
-use ringmaster_domain::UserId;
-use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{ObjectPage, Wanted};
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::rows::Ownership;
 use ringmaster_protocol::problem::Code;
 
 /// The most objects and prefixes of a page, and as many as one has where nobody says how many.
@@ -67,35 +65,6 @@ async fn page(door: &S3Session, bucket: &str, wanted: Wanted) -> S3Result<Object
     door.caller.objects(door.at(&names::bucket(bucket)?), wanted).await.map_err(refusal)
 }
 
-/// The users other than the bucket's owner who own objects or uploads of a page.
-struct Writers(BTreeMap<UserId, Option<String>>);
-
-impl Writers {
-    async fn find(door: &S3Session, described: Vec<Option<&Attributes>>) -> S3Result<Self> {
-        let bucket = door.bucket()?;
-        let owners = described.into_iter().filter_map(|attributes| Some(attributes?.acl.as_ref()?.owner));
-        let ids: BTreeSet<UserId> = owners.filter(|owner| *owner != bucket.owner_id).collect();
-        if ids.is_empty() || bucket.settings.ownership == Some(Ownership::BucketOwnerEnforced) {
-            return Ok(Self(BTreeMap::new()));
-        }
-        let names = door.caller.account_names(ids.iter().copied().collect()).await.map_err(refusal)?;
-        Ok(Self(ids.into_iter().zip(names).collect()))
-    }
-
-    fn get(&self, attributes: Option<&Attributes>) -> Option<Owner> {
-        let id = attributes?.acl.as_ref()?.owner;
-        Some(Owner { display_name: self.0.get(&id)?.clone(), id: Some(id.to_string()) })
-    }
-
-    fn owner(&self, stat: &Stat) -> Owner {
-        self.get(attributes(stat)).unwrap_or_else(|| owner(stat))
-    }
-}
-
-fn attributes(stat: &Stat) -> Option<&Attributes> {
-    stat.content.as_ref()?.attributes.as_deref()
-}
-
 fn tag_and_size(stat: &Stat) -> (Option<ETag>, Option<i64>) {
     let (tag, size) = stat.content.as_ref().map_or_else(|| (folders::tag(), 0), |it| (etag::of(it), it.size));
     (Some(tag), i64::try_from(size).ok())
@@ -107,15 +76,15 @@ async fn told(
     written: Written,
     with_owner: bool,
 ) -> S3Result<(Vec<Object>, Vec<CommonPrefix>)> {
-    let owned = page.objects.iter().filter(|_| with_owner).map(|object| attributes(&object.stat)).collect();
-    let writers = Writers::find(door, owned).await?;
+    let owned = page.objects.iter().filter(|_| with_owner).map(|object| &object.stat).collect();
+    let owners = Owners::of_objects(door, owned).await?;
     let object = |found: &ringmaster_domain::query::Object| {
         let (e_tag, size) = tag_and_size(&found.stat);
         Object {
             e_tag,
             key: Some(written.text(found.key.clone())),
             last_modified: Some(stamp(found.stat.modified_at)),
-            owner: with_owner.then(|| writers.owner(&found.stat)),
+            owner: with_owner.then(|| owners.object(&found.stat)),
             size,
             storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),
             ..Object::default()
@@ -240,12 +209,12 @@ async fn version_page(
     }
     let bucket = door.at(&names::bucket(&input.bucket)?);
     let page = door.caller.object_versions(bucket, wanted.clone(), after).await.map_err(refusal)?;
-    let writers = Writers::find(door, page.versions.iter().map(|(_, found)| attributes(&found.stat)).collect()).await?;
+    let owners = Owners::of_objects(door, page.versions.iter().map(|(_, found)| &found.stat).collect()).await?;
     let order = VersionOrder(page.versions.iter().map(|(_, found)| found.is_marker).collect());
     let (mut listed, mut markers) = (Vec::new(), Vec::new());
     for (key, found) in page.versions {
         let (key, version_id) = (Some(written.text(key)), Some(version_ids::text(found.id)));
-        let (is_latest, owner) = (Some(found.is_latest), Some(writers.owner(&found.stat)));
+        let (is_latest, owner) = (Some(found.is_latest), Some(owners.object(&found.stat)));
         let last_modified = Some(stamp(found.stat.modified_at));
         if found.is_marker {
             markers.push(DeleteMarkerEntry { is_latest, key, last_modified, owner, version_id });
@@ -290,9 +259,9 @@ pub(super) async fn multipart_uploads(
     input: ListMultipartUploadsInput,
 ) -> S3Result<ListMultipartUploadsOutput> {
     let (written, limit) = (Written::new(input.encoding_type.as_ref())?, most(input.max_uploads)?);
-    let owner = owner(&find(door, &input.bucket).await?);
+    check_exists(door, &input.bucket).await?;
     let found = uploads::in_bucket(door, &names::bucket(&input.bucket)?).await?;
-    let writers = Writers::find(door, found.iter().map(|(_, it)| it.upload.attributes.as_deref()).collect()).await?;
+    let owners = Owners::of_uploads(door, found.iter().map(|(_, it)| &it.upload).collect()).await?;
     let (prefix, delimiter) = (input.prefix.as_deref().unwrap_or_default(), input.delimiter.as_deref());
     let key_marker = input.key_marker.as_deref().unwrap_or_default();
     let id_marker = input.upload_id_marker.as_deref().filter(|marker| !marker.is_empty());
@@ -318,10 +287,10 @@ pub(super) async fn multipart_uploads(
             groups.push(CommonPrefix { prefix: key });
             continue;
         }
-        let owner = writers.get(upload.attributes.as_deref()).unwrap_or_else(|| owner.clone());
+        let (owner, initiator) = owners.upload(upload);
         listed.push(MultipartUpload {
             initiated: Some(stamp(uploads::initiated(upload))),
-            initiator: Some(Initiator { display_name: owner.display_name.clone(), id: owner.id.clone() }),
+            initiator: Some(initiator),
             key,
             owner: Some(owner),
             storage_class: Some(StorageClass::from_static(StorageClass::STANDARD)),

@@ -5,11 +5,12 @@ use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Result, s3_error};
 
 use super::body::{Arriving, Claims};
-use super::buckets::find;
+use super::buckets::check_exists;
 use super::copying::Source;
 use super::error::{About, of};
 use super::etag::{self, Conditions, of_md5};
 use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_promises, written};
+use super::owners::Owners;
 use super::session::S3Session;
 use super::time::{seconds, stamp};
 use super::uploads::{self, no_upload};
@@ -36,7 +37,7 @@ pub(super) async fn begin(
     if object.is_directory {
         return Err(s3_error!(InvalidArgument, "a key that ends in a slash is a directory and cannot have content"));
     }
-    find(door, &input.bucket).await?;
+    check_exists(door, &input.bucket).await?;
     let said = attributes(&headers, input.metadata, read_tags(input.tagging.as_deref())?);
     let mut said = protection(door, &headers, said).await?;
     if let Some(kind) = &input.checksum_type {
@@ -166,7 +167,10 @@ pub(super) async fn list(door: &S3Session, input: ListPartsInput) -> S3Result<Li
     });
     let parts: Vec<Part> = parts.collect();
     let last = page.parts.last().and_then(|(number, _)| i32::try_from(*number).ok());
+    let (owner, initiator) = Owners::of_uploads(door, vec![&upload]).await?.upload(&upload);
     Ok(ListPartsOutput {
+        initiator: Some(initiator),
+        owner: Some(owner),
         bucket: Some(input.bucket),
         checksum_algorithm: uploads::header(&upload, uploads::ALGORITHM).map(|name| name.to_owned().into()),
         checksum_type: uploads::header(&upload, checksums::KIND).map(|name| name.to_owned().into()),
@@ -206,7 +210,7 @@ pub(super) async fn complete(
     if !list.is_sorted_by(|one, other| one.0 < other.0) {
         return Err(s3_error!(InvalidPartOrder, "the list of parts must be in ascending order, without duplicates"));
     }
-    find(door, &input.bucket).await?;
+    check_exists(door, &input.bucket).await?;
     let is_open = uploads::find(door, upload_id, &path).await?.is_some();
     let checksum = checksums::whole(door, upload_id, list.iter().map(|(number, _)| *number), &input).await?;
     // A retry of a completion that succeeded gets the first response, although its conditions no longer hold.

@@ -12,7 +12,7 @@ use s3s::{S3Error, S3ErrorCode, S3Request, S3Result, TrailingHeaders, s3_error};
 use tokio::time::Instant;
 
 use super::body::{Arriving, Claims, End};
-use super::buckets::find;
+use super::buckets::check_exists;
 use super::error::{About, of};
 use super::etag::{self, names as is_named};
 use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_promises, written};
@@ -96,12 +96,12 @@ pub(super) async fn store(door: &S3Session, bucket: &str, object: &Object, new: 
     let described = Described::new(media_type(new.content_type), said_at_last(new.attributes, end.clone()));
     let storing = Storing { target, length, digest: None };
     // Both are needed before the first byte is read.
-    let (found, admitted) = tokio::join!(find(door, bucket), door.caller.admit(storing));
+    let (found, admitted) = tokio::join!(check_exists(door, bucket), door.caller.admit(storing));
     found?;
     let is_deleted = AtomicBool::new(false);
     let check_bucket = stream::once(async {
         let gone = started.elapsed() >= SLOW_BODY
-            && find(door, bucket).await.is_err_and(|error| *error.code() == S3ErrorCode::NoSuchBucket);
+            && check_exists(door, bucket).await.is_err_and(|error| *error.code() == S3ErrorCode::NoSuchBucket);
         is_deleted.store(gone, Ordering::Relaxed);
         gone.then(|| Err("the bucket has been deleted".to_owned()))
     });
@@ -136,7 +136,7 @@ async fn store_folder(door: &S3Session, bucket: &str, object: &Object, new: NewO
             return Err(not_empty());
         }
     }
-    find(door, bucket).await?;
+    check_exists(door, bucket).await?;
     let checksums = end.sums().and_then(|sums| sums.checksum).into_iter().collect();
     let attributes = Attributes { checksums, ..new.attributes }.kept();
     let metadata = FolderMetadata { content_type: new.content_type.unwrap_or_default(), attributes };
@@ -213,7 +213,7 @@ pub(super) async fn target(
     let found = match door.caller.stat(door.file_at(path)).await {
         Ok(stat) => stat.content.map(|content| (stat.file_id, content)),
         Err(error) if error.code == Code::NotFound => {
-            find(door, bucket).await?;
+            check_exists(door, bucket).await?;
             None
         }
         Err(error) => return Err(of(error, About::Object)),

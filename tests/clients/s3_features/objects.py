@@ -7,7 +7,7 @@ from common import User, client, equal, keys, must, outcome, read, refused, run
 
 ADA, BOB = User("ada"), User("bob")
 S3 = ADA.s3
-LATER = datetime(2140, 1, 1, 0, 0, 0, 42000, tzinfo=timezone.utc)
+LATER = datetime(2140, 1, 1, tzinfo=timezone.utc)
 
 
 def versioned():
@@ -145,6 +145,17 @@ def test_conditional_deletes():
     equal(history(bucket), {("k", new)})
 
 
+def test_a_delete_beyond_a_bound_key_is_refused():
+    bucket, other = ADA.bucket(), ADA.bucket()
+    for name, key in ((bucket, "in/k"), (bucket, "out"), (other, "k")):
+        put(name, key)
+    bound = client(ADA.make_key(path=f"/{bucket}/in"))
+    refused("NoSuchBucket", bound.delete_object, Bucket=other, Key="k")
+    refused("AccessDenied", bound.delete_object, Bucket=bucket, Key="out")
+    bound.delete_object(Bucket=bucket, Key="in/absent")
+    equal((keys(S3, bucket), keys(S3, other)), (["in/k", "out"], ["k"]))
+
+
 def test_deleting_a_large_directory_by_rest_leaves_markers():
     bucket = versioned()
     put(bucket, "source")
@@ -214,7 +225,7 @@ def test_a_retain_until_date_keeps_its_time_zone():
     bucket = ADA.bucket(ObjectLockEnabledForBucket=True)
     headers = {"x-amz-object-lock-mode": "GOVERNANCE", "x-amz-object-lock-retain-until-date": "2140-01-01T02:00:00.042+02:00"}
     equal(outcome(ADA.signed("PUT", f"/{bucket}/k", b"x", headers)), "200")
-    equal(S3.head_object(Bucket=bucket, Key="k")["ObjectLockRetainUntilDate"], LATER)
+    equal(S3.head_object(Bucket=bucket, Key="k")["ObjectLockRetainUntilDate"], LATER + timedelta(milliseconds=42))
 
 
 def test_every_write_takes_an_acl_and_a_copy_inherits_none():
@@ -241,7 +252,7 @@ def share(bucket, permission):
 
 
 def test_objects_in_another_users_bucket():
-    for admit in (lambda bucket: share(bucket, "write"), lambda bucket: allow(bucket, "s3:*")):
+    for owner, admit in ((ADA, lambda bucket: share(bucket, "write")), (BOB, lambda bucket: allow(bucket, "s3:*"))):
         bucket, own, s3 = versioned(), BOB.bucket(), BOB.s3
         admit(bucket)
         old = s3.put_object(Bucket=bucket, Key="d/k", Body=b"old")["VersionId"]
@@ -251,6 +262,8 @@ def test_objects_in_another_users_bucket():
         equal((read(S3, bucket, "in"), read(S3, bucket, "d/k")), (b"old", b"new"))
         upload = s3.create_multipart_upload(Bucket=bucket, Key="open")["UploadId"]
         equal([it["UploadId"] for it in s3.list_multipart_uploads(Bucket=bucket)["Uploads"]], [upload])
+        listed = s3.list_parts(Bucket=bucket, Key="open", UploadId=upload)
+        equal((listed["Owner"]["ID"], s3.list_objects(Bucket=bucket)["Contents"][0]["Owner"]["ID"]), (owner.id, owner.id))
         refused("NoSuchUpload", s3.list_parts, Bucket=bucket, Key="other", UploadId=upload)
         refused("NoSuchUpload", s3.list_parts, Bucket=own, Key="open", UploadId=upload)
         s3.abort_multipart_upload(Bucket=bucket, Key="open", UploadId=upload)
@@ -262,8 +275,10 @@ def test_readers_see_old_versions_only_if_a_policy_says_so():
     bucket = versioned()
     old, new = put(bucket, "k", b"old"), put(bucket, "k", b"new")
     share(bucket, "read")
-    for s3 in (BOB.s3, client(ADA.make_key(permission="read"))):
-        equal(read(s3, bucket, "k", VersionId=new), b"new")
+    read_only = client(ADA.make_key(permission="read"))
+    equal(read(read_only, bucket, "k", VersionId=new), b"new")
+    for s3 in (BOB.s3, read_only):
+        equal(read(s3, bucket, "k"), b"new")
         refused("AccessDenied", s3.get_object, Bucket=bucket, Key="k", VersionId=old)
         refused("AccessDenied", s3.list_object_versions, Bucket=bucket)
     allow(bucket, "s3:GetObjectVersion", "s3:ListBucketVersions")

@@ -19,8 +19,14 @@ PARTS = {"Parts": [{"PartNumber": 1, "ETag": hashlib.md5(b"first").hexdigest()}]
 
 # The implemented reads, and some text of their response.
 READS = {
+    "GetBucketAccelerateConfiguration": b"AccelerateConfiguration",
     "GetBucketAcl": b"FULL_CONTROL",
     "GetBucketLocation": b"LocationConstraint",
+    "GetBucketLogging": b"BucketLoggingStatus",
+    "GetBucketNotification": b"NotificationConfiguration",
+    "GetBucketNotificationConfiguration": b"NotificationConfiguration",
+    "GetBucketPolicyStatus": b"<IsPublic>false<",
+    "GetBucketRequestPayment": b"BucketOwner",
     "GetBucketVersioning": b"VersioningConfiguration",
     "GetObject": b"old bytes",
     "GetObjectAcl": b"FULL_CONTROL",
@@ -35,7 +41,48 @@ READS = {
     "ListObjectsV2": b"<Key>object<",
     "ListParts": b"<PartNumber>1<",
 }
-# The implemented writes: their arguments, and the parts of the state that they change.
+# Implemented operations that fail in a bucket without settings. The scripts in s3_features test them with settings.
+UNSET = {
+    "GetBucketCors": "NoSuchCORSConfiguration",
+    "GetBucketEncryption": "ServerSideEncryptionConfigurationNotFoundError",
+    "GetBucketLifecycle": "NoSuchLifecycleConfiguration",
+    "GetBucketLifecycleConfiguration": "NoSuchLifecycleConfiguration",
+    "GetBucketOwnershipControls": "OwnershipControlsNotFoundError",
+    "GetBucketPolicy": "NoSuchBucketPolicy",
+    "GetBucketReplication": "ReplicationConfigurationNotFoundError",
+    "GetBucketTagging": "NoSuchTagSet",
+    "GetBucketWebsite": "NoSuchWebsiteConfiguration",
+    "GetObjectLegalHold": "InvalidRequest",
+    "GetObjectLockConfiguration": "ObjectLockConfigurationNotFoundError",
+    "GetObjectRetention": "InvalidRequest",
+    "GetPublicAccessBlock": "NoSuchPublicAccessBlockConfiguration",
+}
+# Writes of settings that a key without the manage right must not make, with valid arguments.
+RULES = {"Rules": [{"Status": "Enabled", "Prefix": "", "Expiration": {"Days": 1}}]}
+POLICY = '{"Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "arn:aws:s3:::model/*"}]}'
+MANAGED: dict[str, dict[str, Any]] = {
+    "DeleteBucketCors": {},
+    "DeleteBucketLifecycle": {},
+    "DeleteBucketOwnershipControls": {},
+    "DeleteBucketPolicy": {},
+    "DeleteBucketTagging": {},
+    "DeletePublicAccessBlock": {},
+    "PutBucketCors": {"CORSConfiguration": {"CORSRules": [{"AllowedMethods": ["GET"], "AllowedOrigins": ["*"]}]}},
+    "PutBucketLifecycle": {"LifecycleConfiguration": RULES},
+    "PutBucketLifecycleConfiguration": {"LifecycleConfiguration": RULES},
+    "PutBucketOwnershipControls": {},
+    "PutBucketPolicy": {"Policy": POLICY},
+    "PutBucketTagging": {},
+    "PutBucketVersioning": {"VersioningConfiguration": {"Status": "Enabled"}},
+    "PutObjectLockConfiguration": {"ObjectLockConfiguration": {"ObjectLockEnabled": "Enabled"}},
+    "PutPublicAccessBlock": {"PublicAccessBlockConfiguration": {"BlockPublicAcls": True}},
+}
+# Writes that need a bucket with object lock.
+LOCKING = {
+    "PutObjectLegalHold": {"LegalHold": {"Status": "ON"}},
+    "PutObjectRetention": {"Retention": {"Mode": "GOVERNANCE", "RetainUntilDate": FUTURE}},
+}
+# The other implemented writes: their arguments, and the parts of the state that they change.
 WRITES: dict[str, tuple[dict[str, Any], set[str]]] = {
     "AbortMultipartUpload": ({}, {"uploads", "parts"}),
     "CompleteMultipartUpload": ({"MultipartUpload": PARTS}, {"objects", "tags", "uploads", "parts"}),
@@ -61,7 +108,7 @@ def zeros(length: int) -> str:
 
 # Members that are evaluated: a value that must stop the request, and the error.
 STOPPING: dict[str, tuple[Any, str]] = {
-    "ACL": ("public-read", "AccessControlListNotSupported"),
+    "ACL": ("other", "InvalidArgument"),
     "ChecksumCRC32": (zeros(4), "BadDigest"),
     "ChecksumCRC32C": (zeros(4), "BadDigest"),
     "ChecksumCRC64NVME": (zeros(8), "BadDigest"),
@@ -83,10 +130,15 @@ STOPPING: dict[str, tuple[Any, str]] = {
     "IfNoneMatch": ("*", "PreconditionFailed"),
     "MetadataDirective": ("OTHER", "InvalidArgument"),
     "MpuObjectSize": (999, "InvalidRequest"),
+    "ObjectLockEnabledForBucket": (True, "AccessDenied"),
+    "ObjectLockLegalHoldStatus": ("ON", "InvalidRequest"),
+    "ObjectLockMode": ("COMPLIANCE", "InvalidArgument"),
+    "ObjectLockRetainUntilDate": (FUTURE, "InvalidArgument"),
+    "ObjectOwnership": ("OTHER", "InvalidArgument"),
     "TaggingDirective": ("OTHER", "InvalidArgument"),
-    "VersionId": ("7", "NoSuchVersion"),
+    "VersionId": ("7", "InvalidArgument"),
 } | {
-    f"Grant{right}": ("id=7", "AccessControlListNotSupported")
+    f"Grant{right}": ("id=999999", "InvalidArgument")
     for right in ["FullControl", "Read", "ReadACP", "Write", "WriteACP"]
 }
 # Members that are stored, and the header with which the object is then served.
@@ -101,8 +153,8 @@ STORED = {
     "Tagging": ("x-amz-tagging-count", "1"),
     "WebsiteRedirectLocation": ("x-amz-website-redirect-location", "x"),
 }
-# Members that concern billing, retention, annotations or other owners, none of which exist here.
-WITHOUT_EFFECT = {"AnnotationDirective", "BypassGovernanceRetention", "MFA", "ObjectOwnership", "RequestPayer"}
+# Members that concern billing, object locks, MFA or annotations, none of which exist here.
+WITHOUT_EFFECT = {"AnnotationDirective", "BypassGovernanceRetention", "MFA", "RequestPayer"}
 
 
 def sample(shape: Any) -> Any:
@@ -193,13 +245,16 @@ def try_members(operation: Any) -> None:
         if not is_in_head or name in shape.required_members or name == "ContentLength":
             continue
         value, code = STOPPING.get(name, (sample(member), "NotImplemented"))
+        # Grants cannot be combined with a canned ACL.
+        if name.startswith("Grant") and "ACL" in arguments:
+            code = "InvalidRequest"
         if name in STORED or name in WITHOUT_EFFECT:
             expect(operation, arguments | {name: value}, None, changes, name)
         else:
             expect(operation, arguments | {name: value}, code, set(), name)
 
 
-assert set(MODEL.operation_names) >= {*READS, *WRITES, "PutObjectAnnotation", "RenameObject"}
+assert set(MODEL.operation_names) >= {*READS, *UNSET, *MANAGED, *LOCKING, *WRITES, "PutObjectAnnotation", "RenameObject"}
 for operation in map(MODEL.operation_model, MODEL.operation_names):
     if operation.name in READS:
         response = store.send(operation, {})
@@ -208,6 +263,12 @@ for operation in map(MODEL.operation_model, MODEL.operation_names):
     elif operation.name in WRITES:
         expect(operation, WRITES[operation.name][0], None, WRITES[operation.name][1])
         try_members(operation)
+    elif operation.name in UNSET:
+        expect(operation, {}, UNSET[operation.name], set())
+    elif operation.name in MANAGED:
+        expect(operation, MANAGED[operation.name], "AccessDenied", set())
+    elif operation.name in LOCKING:
+        expect(operation, LOCKING[operation.name], "InvalidRequest", set())
     # On the wire this one is ListBuckets: only the endpoint differs.
     elif operation.name != "ListDirectoryBuckets":
         # A request that is mistaken for DeleteBucket does harm only in an empty bucket.

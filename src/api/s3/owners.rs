@@ -1,0 +1,68 @@
+//! The owners of listed objects and uploads. A user whom only a policy or an ACL admits owns what they write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use s3s::S3Result;
+use s3s::dto::{Initiator, Owner};
+
+use super::error::{About, of};
+use super::session::S3Session;
+use ringmaster_domain::UserId;
+use ringmaster_domain::query::ResolvedBucket;
+use ringmaster_domain::response::Stat;
+use ringmaster_domain::rows::{Ownership, Upload};
+
+/// The names of the owners on one page.
+pub(super) struct Owners<'a> {
+    bucket: &'a ResolvedBucket,
+    /// Those other than the bucket's owner. A removed account has no name.
+    guests: BTreeMap<UserId, Option<String>>,
+}
+
+fn of_object(bucket: &ResolvedBucket, stat: &Stat) -> Option<UserId> {
+    Some(stat.content.as_ref()?.attributes.as_ref()?.acl_in(bucket.file_id)?.owner)
+}
+
+fn of_upload(upload: &Upload) -> Option<UserId> {
+    Some(upload.attributes.as_ref()?.acl.as_ref()?.owner)
+}
+
+impl<'a> Owners<'a> {
+    pub(super) async fn of_objects(door: &'a S3Session, stats: Vec<&Stat>) -> S3Result<Self> {
+        let bucket = door.bucket()?;
+        Self::find(door, stats.into_iter().filter_map(|stat| of_object(bucket, stat)).collect()).await
+    }
+
+    pub(super) async fn of_uploads(door: &'a S3Session, uploads: Vec<&Upload>) -> S3Result<Self> {
+        Self::find(door, uploads.into_iter().filter_map(of_upload).collect()).await
+    }
+
+    async fn find(door: &'a S3Session, mut ids: BTreeSet<UserId>) -> S3Result<Self> {
+        let bucket = door.bucket()?;
+        ids.remove(&bucket.owner_id);
+        if ids.is_empty() || bucket.settings.ownership == Some(Ownership::BucketOwnerEnforced) {
+            return Ok(Self { bucket, guests: BTreeMap::new() });
+        }
+        let names = door.caller.account_names(ids.iter().copied().collect()).await;
+        let names = names.map_err(|error| of(error, About::Bucket))?;
+        Ok(Self { bucket, guests: ids.into_iter().zip(names).collect() })
+    }
+
+    fn named(&self, id: Option<UserId>) -> Owner {
+        match id.and_then(|id| self.guests.get_key_value(&id)) {
+            Some((id, name)) => Owner { display_name: name.clone(), id: Some(id.to_string()) },
+            None => Owner { display_name: Some(self.bucket.owner.clone()), id: Some(self.bucket.owner_id.to_string()) },
+        }
+    }
+
+    pub(super) fn object(&self, stat: &Stat) -> Owner {
+        self.named(of_object(self.bucket, stat))
+    }
+
+    /// The initiator of an upload is not recorded apart from its owner.
+    pub(super) fn upload(&self, upload: &Upload) -> (Owner, Initiator) {
+        let owner = self.named(of_upload(upload));
+        let initiator = Initiator { display_name: owner.display_name.clone(), id: owner.id.clone() };
+        (owner, initiator)
+    }
+}
