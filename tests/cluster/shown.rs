@@ -144,7 +144,8 @@ fn the_examples_of_the_command_line_and_http_pages_run_against_serve() {
 const MINIO: &str = r#"
 trap 'kill $(jobs -p); wait' EXIT
 unset RINGMASTER_TOKEN RINGMASTER_PROFILE AWS_CA_BUNDLE
-export no_proxy='*' AWS_ACCESS_KEY_ID=photo-app AWS_SECRET_ACCESS_KEY=the-minio-secret AWS_DEFAULT_REGION=us-east-1
+export no_proxy='*' AWS_EC2_METADATA_DISABLED=true
+export AWS_ACCESS_KEY_ID=photo-app AWS_SECRET_ACCESS_KEY=the-minio-secret AWS_DEFAULT_REGION=us-east-1
 RINGMASTER_S3_ACCESS_KEY=photo-app RINGMASTER_S3_SECRET_KEY=the-minio-secret RINGMASTER_S3_BUCKETS=photos \
     ringmaster serve ~/minio &
 curl -fs --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:9000/minio/health/ready

@@ -34,7 +34,7 @@ pub(crate) async fn dry_run(caller: Caller, Json(body): Json<DryRun>) -> HttpRes
 
 /// Declares an object of optional fields, which are omitted when absent.
 macro_rules! optional_fields {
-    ($name:ident { $($field:ident: $type:ty,)* }) => {
+    ($name:ident { $($field:ident: $type:ty),* $(,)? }) => {
         #[derive(Default, PartialEq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields, rename_all = "PascalCase")]
         struct $name {

@@ -38,8 +38,11 @@ export function refreshPublicBuckets() {
  */
 export const isVersioned = (retention) => retention?.effective.versions_keep === 2 ** 32 - 1;
 
-/** @param {{kind: string, path: string}} entry */
-export const isBucket = ({ kind, path }) => kind === 'directory' && /^\/[^/]+$/.test(path);
+/**
+ * A name with other characters is not a valid bucket name.
+ * @param {{kind: string, path: string}} entry
+ */
+export const isBucket = ({ kind, path }) => kind === 'directory' && /^\/[\w.-]+$/.test(path);
 
 /**
  * Whether an item is a public bucket or lies in one.
