@@ -1,19 +1,23 @@
 //! Bucket settings, versions and access rules through boto3. The scripts are in `tests/clients/s3_features`.
 
 use std::io::{BufRead as _, BufReader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use rusty_s3::actions::GetObject;
 use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 use serde_json::Value;
 
 use crate::s3::must;
 use ringmaster_harness::{Cluster, Port, Setup};
+use ringmaster_testkit::packages::from_pypi;
+use ringmaster_testkit::skip::skip;
 
 const LIFECYCLE_DAY_SECONDS: u64 = 2;
 
-async fn run(script: &str) {
+/// `packages` has the Python packages that the script needs beyond boto3.
+async fn run(script: &str, packages: Option<PathBuf>) {
     let setup = Setup::new(1, 2).with("RINGMASTER__TEST__LIFECYCLE_DAY", format!("{LIFECYCLE_DAY_SECONDS}s"));
     let cluster = Cluster::set_up(setup).await;
     let mut command = Command::new("/usr/bin/python3");
@@ -21,6 +25,7 @@ async fn run(script: &str) {
     command.current_dir(cluster.dir.path()).env("HOME", cluster.dir.path()).env("PYTHONDONTWRITEBYTECODE", "1");
     command.env("ENDPOINT", cluster.s3_url(0)).env("API_URL", cluster.url(0)).env("ADMIN_TOKEN", &cluster.admin.token);
     command.env("LIFECYCLE_DAY_SECONDS", LIFECYCLE_DAY_SECONDS.to_string());
+    command.envs(packages.map(|path| ("PYTHONPATH", path)));
     must(command).await;
 }
 
@@ -28,12 +33,20 @@ macro_rules! scripts {
     ($($script:ident),*) => {
         $(#[tokio::test(flavor = "multi_thread")]
         async fn $script() {
-            run(stringify!($script)).await;
+            run(stringify!($script), None).await;
         })*
     };
 }
 
 scripts!(access, buckets, cors, forms, lifecycle, matrix, object_lock, objects, policy, signatures);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn applications() {
+    match tokio::task::spawn_blocking(|| from_pypi("clients/s3_features")).await.expect("it ends") {
+        Ok(packages) => run("applications", Some(packages)).await,
+        Err(why) => skip("django-storages", &why),
+    }
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn signature_version_2_can_be_disabled() {
@@ -80,12 +93,12 @@ async fn serve_takes_its_password_key_and_buckets_from_the_environment() {
     let line = BufReader::new(server.0.stdout.take().expect("piped")).lines().next();
     let welcome: Value = serde_json::from_str(&line.expect("a line").expect("text")).expect("JSON");
     assert_eq!((&welcome["username"], &welcome["password"]), (&"admin".into(), &Value::Null));
-    for (name, expected) in [("photos", 200), ("backups", 200), ("other", 404)] {
+    for (name, expected) in [("photos", "NoSuchKey"), ("backups", "NoSuchKey"), ("other", "NoSuchBucket")] {
         let endpoint = welcome["s3"].as_str().expect("an endpoint").parse().expect("a URL");
         let bucket = Bucket::new(endpoint, UrlStyle::Path, name, "us-east-1").expect("a bucket");
-        let url =
-            bucket.list_objects_v2(Some(&Credentials::new("minio", "minio secret"))).sign(Duration::from_secs(60));
+        let credentials = Credentials::new("minio", "minio secret");
+        let url = GetObject::new(&bucket, Some(&credentials), "absent").sign(Duration::from_secs(60));
         let (status, text) = get(url.as_str()).await;
-        assert_eq!(status, expected, "{text}");
+        assert!(status == 404 && text.contains(expected), "{name}: {status} {text}");
     }
 }

@@ -13,7 +13,7 @@ pub(super) fn status(node: &App, head: &Parts) -> Option<StatusCode> {
     }
     let is_healthy = match head.uri.path().strip_prefix("/minio/health/")? {
         "live" => true,
-        "ready" | "cluster" | "cluster/read" => node.is_ready().is_ok(),
+        "ready" | "cluster" | "cluster/read" => node.is_ready().is_ok() && !node.is_being_set_up(),
         _ => return None,
     };
     Some(if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE })

@@ -24,6 +24,7 @@ mod v2;
 mod verifier;
 
 pub(super) const SIGNATURE: &str = "X-Amz-Signature";
+const REGION: &str = ringmaster_protocol::accounts::Endpoints::S3_REGION;
 const CREDENTIAL: &str = "X-Amz-Credential";
 /// The start of the message for a region that cannot be accepted.
 pub(super) const WRONG_REGION: &str = "signed chunks need a region name in lower case";

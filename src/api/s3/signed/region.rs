@@ -11,10 +11,9 @@ use ring::{digest, hmac};
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::{
-    ALGORITHM, CONTENT_SHA256, CREDENTIAL, DATE_OF_SIGNATURE, Query, SIGNATURE, Signature, WRONG_REGION, malformed,
-    query_of, signing_key, with_path,
+    ALGORITHM, CONTENT_SHA256, CREDENTIAL, DATE_OF_SIGNATURE, Query, REGION, SIGNATURE, Signature, WRONG_REGION,
+    malformed, query_of, signing_key, with_path,
 };
-use crate::s3::buckets::REGION;
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/');

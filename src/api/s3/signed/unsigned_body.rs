@@ -10,8 +10,7 @@ use ring::hmac;
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::region::string_to_sign;
-use super::{ALGORITHM, CONTENT_SHA256, DATE_OF_SIGNATURE, Signature};
-use crate::s3::buckets::REGION;
+use super::{ALGORITHM, CONTENT_SHA256, DATE_OF_SIGNATURE, REGION, Signature};
 
 /// The access key and the secret of the carrier request.
 pub(super) const CARRIER_KEY: &str = "carrier";

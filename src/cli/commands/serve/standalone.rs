@@ -59,6 +59,7 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
     let (running, node) = start_directory(config.clone()).await.map_err(|error| failed(&error))?;
     // The client port is open before the policy requires invitations.
     node.pause_open_signups(welcome::is_newly_exposed(&folder, &config));
+    node.set_being_set_up(is_new);
     index.mark();
     let mut forming = Box::pin(async {
         joining::join(session, &folder, &config, &ring).await?;
@@ -87,6 +88,7 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
         if let Err(error) = printed.await {
             Output::note(&error);
         }
+        node.set_being_set_up(false);
         if let (Some(own), Some(by)) = (&own, issued_by) {
             own.renew(by).await;
         }
