@@ -3,8 +3,11 @@
 //! It stands in the row of the version, so that copies, old versions, the trash and backups have it with them. Most files have
 //! none, and then no byte of it.
 
+mod acl;
+
+pub use acl::*;
+
 use super::record::declare::{numbered, record, single};
-use super::rows::{Acl, ObjectLockMode};
 use super::{ClusterTime, FileId, Md5, Schema, WallTime};
 
 record! {
@@ -42,6 +45,14 @@ record! {
         pub date: WallTime = 2,
         /// The state machine derives this from `date` and ignores a request's value.
         pub deadline: ClusterTime = 3,
+    }
+}
+
+numbered! {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum ObjectLockMode as "object lock mode" {
+        Governance = 1,
+        Compliance = 2,
     }
 }
 

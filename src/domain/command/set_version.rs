@@ -1,11 +1,11 @@
 use super::{Act, Schema};
-use crate::attributes::{Attributes, RetainUntil, Tags};
+use crate::attributes::{Attributes, Tags};
 use crate::change::Change;
-use crate::record::declare::{choice, record};
+use crate::record::declare::record;
 use crate::rows::{Acl, EntryKind, VersionId};
 use crate::rules::{History, Reached};
 use crate::stop::{Stop, astray, reject, require};
-use crate::terms::{FileRef, PathRef};
+use crate::terms::{FileRef, PathRef, VersionChange};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
@@ -19,23 +19,6 @@ record! {
         /// `None` for the current version.
         pub version: Option<VersionId> = 4,
         pub change: VersionChange = 5,
-    }
-}
-
-choice! {
-    #[derive(Clone, Debug, PartialEq, Eq)]
-    pub enum VersionChange as "change of a version" {
-        Tags(Tags) = 1,
-        /// `None` is the private ACL.
-        Acl {
-            acl: Option<Acl> = 1,
-        } = 2,
-        /// `None` removes the date.
-        RetainUntil {
-            retain: Option<RetainUntil> = 1,
-            bypass_governance: bool = 2,
-        } = 3,
-        LegalHold(bool) = 4,
     }
 }
 

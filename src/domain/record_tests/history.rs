@@ -3,8 +3,8 @@
 use super::versions::version;
 use super::*;
 use crate::attributes::{Attributes, NamedText, RetainUntil, Tags};
-use crate::command::VersionChange;
 use crate::rows::{Acl, File, FileVersion, ObjectLockMode, OldVersion, VersionId};
+use crate::terms::VersionChange;
 
 pub(super) fn records(golden: &mut Golden) {
     let (user, id) = (UserId(1), Some(VersionId::Of(Etag { file_id: FileId(12), version: Version(3) })));

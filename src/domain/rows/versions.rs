@@ -2,8 +2,8 @@
 
 use super::{ClusterTime, ContentId, Fence, FilePath, Sha256, UserId, Version, WallTime};
 use crate::attributes::{Attributes, joined};
-use crate::record::declare::{choice, record};
-use crate::terms::{Etag, NewContent};
+use crate::record::declare::record;
+use crate::terms::{Etag, NewContent, VersionId};
 use crate::{FileId, Schema};
 
 record! {
@@ -50,16 +50,6 @@ impl File {
             VersionId::Null => self.null(),
             VersionId::Of(etag) => (self.id_of(file_id, etag.version) == id).then_some(etag.version),
         }
-    }
-}
-
-choice! {
-    /// An S3 version id.
-    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub enum VersionId as "version id" {
-        /// The version that was current when versioning was first enabled, or that was written while it was suspended.
-        Null = 1,
-        Of(Etag) = 2,
     }
 }
 

@@ -1,13 +1,13 @@
 //! A locked version survives every way to destroy it. Its owner ada is an admin, and acts in person unless a key is named.
 
 use ringmaster_domain::attributes::{Attributes, RetainUntil};
-use ringmaster_domain::command::VersionChange;
 use ringmaster_domain::query::LifecycleTime;
 use ringmaster_domain::rows::ObjectLockMode::{self, Compliance, Governance};
 use ringmaster_domain::rows::{
     BucketChange, DefaultLock, Expired, FolderMetadata, Lifecycle, LifecycleDay, LifecycleRule, ObjectLockSettings,
     VersionId,
 };
+use ringmaster_domain::terms::VersionChange;
 use ringmaster_domain::terms::{FileRef, Policy, Purpose, Replace};
 use ringmaster_domain::{
     ClusterTime, Command, ContentId, Proposal, RejectionKind, Stamped, Table, Version, WallTime, apply, command, query,
@@ -264,7 +264,7 @@ fn survives_lifecycle_rules() {
         let rules = Lifecycle { rules: vec![rule] }.with_ids();
         cluster.configure(BucketChange::Lifecycle { to: Some(rules) }).expect("the rules are valid");
         cluster.put_object("/b/unlocked", 1);
-        for _ in 0..6 {
+        for _ in 0..10 {
             cluster.now += 3 * DAY;
             let time = LifecycleTime { now: cluster.time(), wall: WallTime(cluster.now), day: LifecycleDay::REAL };
             let work = query::lifecycle_work(&cluster.store, time).expect("no fault");

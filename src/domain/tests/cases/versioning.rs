@@ -1,8 +1,8 @@
 //! Versioned buckets: the cases that `versioning_model` does not cover.
 
 use ringmaster_domain::attributes::{Attributes, NamedText, Tags};
-use ringmaster_domain::command::VersionChange;
 use ringmaster_domain::rows::{Acl, BucketChange, Lifecycle, LifecycleRule, VersionId};
+use ringmaster_domain::terms::VersionChange;
 use ringmaster_domain::terms::{FileRef, LockProof, NewLock, Precondition};
 use ringmaster_domain::{Outcome, Permission, RejectionKind, Sha256, Table, command, query};
 

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use ringmaster_domain::attributes::{Attributes, RetainUntil};
-use ringmaster_domain::command::VersionChange;
 use ringmaster_domain::query::Wanted;
 use ringmaster_domain::rows::{BucketChange, ObjectLockMode, ObjectLockSettings, VersionId};
 use ringmaster_domain::terms::Replace;
+use ringmaster_domain::terms::VersionChange;
 use ringmaster_domain::{Command, Table, WallTime, command, query};
 
 use crate::cases::cluster::{ADA, Cluster, at, file};

@@ -1,9 +1,9 @@
 //! The commands on single versions.
 
 use ringmaster_domain::attributes::{RetainUntil, Tags};
-use ringmaster_domain::command::VersionChange;
 use ringmaster_domain::iam::CannedAcl;
 use ringmaster_domain::rows::{Acl, ObjectLockMode, VersionId};
+use ringmaster_domain::terms::VersionChange;
 use ringmaster_domain::{Command, WallTime, command};
 
 use crate::faults::source::Source;
