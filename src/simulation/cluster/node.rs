@@ -21,6 +21,7 @@ const USERS_PORT: u16 = 3041;
 const PEER_PORT: u16 = 3141;
 /// `storage.reserve`.
 pub(crate) const RESERVE_BYTES: u64 = 1 << 20;
+const LIFECYCLE_DAY: Duration = Duration::from_millis(500);
 const SECRET_FILE: &str = "/simulated/etc/cluster.secret";
 
 pub(crate) struct Node {
@@ -130,6 +131,7 @@ fn config(id: u64, address: IpAddr, scenario: &Scenario) -> DirectoryConfig {
     config.detection.out_after = timers.out_after;
     config.storage.file_cache = storage.file_cache_bytes;
     config.storage.reserve = Some(RESERVE_BYTES);
+    config.test.lifecycle_day = LIFECYCLE_DAY;
     config.logins.address_signups = 10_000;
     config.raft.heartbeat = timers.raft_heartbeat;
     config.raft.election_min = timers.election_min;

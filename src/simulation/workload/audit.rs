@@ -14,7 +14,7 @@ use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::Uploads;
 
 /// For one request, with its retries. It allows for an election, the return of file servers, and several timeouts.
-const BOUND: Duration = Duration::from_secs(60);
+pub(super) const BOUND: Duration = Duration::from_secs(60);
 
 impl Actor {
     /// Reads every file, version and trashed item of the actor's own tree, and writes a file.
@@ -123,7 +123,7 @@ impl Actor {
     }
 
     /// Sends a request that is not part of the history, and returns the body of its response.
-    async fn tidy(&mut self, request: Request) -> Result<Vec<u8>, Code> {
+    pub(super) async fn tidy(&mut self, request: Request) -> Result<Vec<u8>, Code> {
         self.deadline = world::now() + BOUND;
         let may_fail = request.uri.ends_with("/complete") && self.may_be_unreadable();
         let result = self.insist(&request, if may_fail { 2 } else { u32::MAX }).await;

@@ -8,6 +8,7 @@
 //! | `mix`, `activity` | the operations of a seed, and the choice of the next one |
 //! | `perform`, `resumable`, `multipart` | operations, with their retries |
 //! | `reuse` | sequences that reuse the key or the path of an upload |
+//! | `buckets` | versioning, object lock and lifecycle rules, with a check of their own |
 //! | `actor`, `exchange` | single attempts |
 //! | `request`, `reply` | the translation between calls and HTTP |
 //! | `content`, `ledger` | the bytes and the records that clients share |
@@ -16,6 +17,7 @@
 mod activity;
 mod actor;
 mod audit;
+mod buckets;
 mod content;
 mod exchange;
 mod ledger;
@@ -38,6 +40,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use self::actor::{Actor, Stage};
+use self::buckets::Buckets;
 use self::ledger::TreeLedger;
 use self::mix::Mix;
 use self::request::Request;
@@ -72,6 +75,8 @@ pub(crate) const EXPECTED: &[&str] = &[
     "logout: done",
     "repetition: done",
     "repetition: refused",
+    "bucket version: kept",
+    "bucket version: expired",
 ];
 
 /// How long after the end of the faults clients still try to learn the outcomes of their requests.
@@ -82,6 +87,7 @@ const MOST_IN_FLIGHT: usize = 3;
 pub(crate) struct Workload {
     stage: Arc<Stage>,
     random: Mutex<Rng>,
+    buckets: Option<Arc<Buckets>>,
 }
 
 impl Workload {
@@ -92,10 +98,15 @@ impl Workload {
         let clients = (0..cluster.scenario.clients).map(|it| cluster.new_client(format!("client-{it}"))).collect();
         let (logins, ledger, background) = Default::default();
         let stage = Arc::new(Stage { cluster: Arc::clone(cluster), mix, clients, logins, ledger, background });
-        let workload = Self { stage, random: Mutex::new(random) };
+        let buckets = (random.u8(..4) == 0).then(Arc::default);
+        let workload = Self { stage, random: Mutex::new(random), buckets };
         for user in (0..workload.stage.mix.users).map(User) {
             let signed_up = workload.stage.clients[0].run(sign_up(workload.thorough_actor(user))).await;
             signed_up.flatten().with_context(|| format!("cannot set up {user:?}"))?;
+        }
+        if workload.buckets.is_some() {
+            let created = workload.stage.clients[0].run(buckets::create(workload.thorough_actor(User(0)))).await;
+            created.flatten().context("cannot set up the buckets")?;
         }
         Ok(workload)
     }
@@ -114,6 +125,11 @@ impl Workload {
             let actor = Actor { client, deadline, is_thorough: false, ..self.thorough_actor(User(0)) };
             run_client(actor, &starts, &stop)
         });
+        if let Some(buckets) = &self.buckets {
+            let mut actor = Actor { deadline, ..self.thorough_actor(User(0)) };
+            let work = Arc::clone(buckets).work(actor.fork(), stop.clone());
+            actor.in_background(work);
+        }
         join_all(clients).await;
         loop {
             let Some(task) = lock(&self.stage.background).pop() else { break };
@@ -127,6 +143,9 @@ impl Workload {
         for owner in (0..mix.trees).map(User) {
             let mut actor = self.thorough_actor(owner);
             clients[0].run(async move { actor.audit().await }).await;
+        }
+        if let Some(buckets) = &self.buckets {
+            clients[0].run(Arc::clone(buckets).audit(self.thorough_actor(User(0)))).await;
         }
         self.check_histories();
         let deletes_everything = lock(&self.random).u32(..4) == 0;

@@ -22,21 +22,6 @@ use ringmaster_protocol::join::JoinToken;
 use ringmaster_protocol::restore::{Done, Row, Rows};
 use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
-/// The order of the command. Access keys are left out, as they are without `--old-secret-file`.
-const TABLES: [Table; 11] = [
-    Table::Meta,
-    Table::Policy,
-    Table::Entries,
-    Table::Users,
-    Table::Versions,
-    Table::Trash,
-    Table::Usage,
-    Table::Retention,
-    Table::Properties,
-    Table::Groups,
-    Table::Grants,
-];
-
 /// Everything that a restore sends.
 struct Backup {
     digest: Sha256,
@@ -112,7 +97,8 @@ fn read() -> anyhow::Result<Backup> {
         groups: 0,
     };
     let mut rows = Vec::new();
-    for table in TABLES {
+    // Access keys are left out, as they are without `--old-secret-file`.
+    for table in restored::TABLES.into_iter().filter(|table| *table != Table::AccessKeys) {
         index.each(table, |key, value| {
             match restored::piece(table, key, value)? {
                 Piece::Content(..) | Piece::Left => return Ok(()),
@@ -124,7 +110,7 @@ fn read() -> anyhow::Result<Backup> {
                 Piece::Trash(..) => done.trash += 1,
                 Piece::Retention(..) => done.retentions += 1,
                 Piece::Property(..) => done.properties += 1,
-                _ => {}
+                piece => done.retentions += u64::from(piece.is_of_buckets()),
             }
             rows.push(restored_row(table.name(), key, value));
             Ok(())
