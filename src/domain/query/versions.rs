@@ -74,6 +74,7 @@ fn history(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<(Reach
         return Err(reject(RejectionKind::InvalidRequest, "this is a directory: only files have versions"));
     };
     check_history(store, reached.access)?;
+    rules::check_not_denied(store, user, &reached, Action::GetObjectVersion)?;
     Ok((reached, file))
 }
 
@@ -154,7 +155,6 @@ fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Ve
     let mut stat = names.stat(&reached.entry, reached.path, reached.access)?;
     if !is_current {
         let (reached, _) = history(store, user, file)?;
-        rules::check_not_denied(store, user, &reached, Action::GetObjectVersion)?;
         let old = tables::version(store, reached.entry.file_id, version)?;
         let old = old.filter(|old| !old.file.marker).ok_or_else(no_version)?;
         stat.content = Some(names.content(&old.file)?);
