@@ -10,9 +10,9 @@ use super::session::S3Session;
 use super::time::{stamp, wall_time};
 use super::versions;
 use ringmaster_domain::attributes::{Attributes, RetainUntil};
-use ringmaster_domain::command::VersionChange;
 use ringmaster_domain::iam::Action;
 use ringmaster_domain::rows::ObjectLockMode as Mode;
+use ringmaster_domain::terms::VersionChange;
 
 const MODE: &str = "x-amz-object-lock-mode";
 const DATE: &str = "x-amz-object-lock-retain-until-date";

@@ -7,7 +7,7 @@ use super::metadata::{tag_set, tags_of};
 use super::session::S3Session;
 use super::versions;
 use ringmaster_domain::attributes::Tags;
-use ringmaster_domain::command::VersionChange;
+use ringmaster_domain::terms::VersionChange;
 
 pub(super) async fn get(door: &S3Session, input: GetObjectTaggingInput) -> S3Result<GetObjectTaggingOutput> {
     let found = versions::find(door, &input.bucket, &input.key, input.version_id.as_deref()).await?;

@@ -11,11 +11,10 @@ use super::session::S3Session;
 use super::version_ids::{parse, text};
 use crate::headers::dates::http_date;
 use ringmaster_directory::error::ApiError;
-use ringmaster_domain::command::VersionChange;
 use ringmaster_domain::query::ObjectVersion;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::VersionId;
-use ringmaster_domain::terms::Etag;
+use ringmaster_domain::terms::{Etag, VersionChange};
 use ringmaster_protocol::problem::Code;
 
 const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker");

@@ -6,12 +6,11 @@
 use super::tree::Deletion;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::Outcome;
 use ringmaster_domain::attributes::Tags;
-use ringmaster_domain::command::{self, VersionChange};
 use ringmaster_domain::query::{self, ObjectVersion, ObjectVersionPage, Wanted};
 use ringmaster_domain::rows::VersionId;
-use ringmaster_domain::terms::{FileRef, PathRef, Precondition};
+use ringmaster_domain::terms::{FileRef, PathRef, Precondition, VersionChange};
+use ringmaster_domain::{Outcome, command};
 use ringmaster_protocol::problem::Code;
 
 /// The deletion of an object, or of one version of it.
