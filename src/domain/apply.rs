@@ -199,6 +199,7 @@ fn run(
     {
         rules::admin(change.store, operation.user)?;
     }
+    tables::follow_clock(change.store, change.now, change.wall)?;
     let outcome = command.act(&mut change)?;
     audit::note(&mut change, operation, command, &outcome)?;
     Ok(outcome)

@@ -82,10 +82,10 @@ pub(crate) fn needs_delegation(
         bucket_acl: settings.as_ref().and_then(|settings| settings.acl.as_ref()),
         ownership: settings.as_ref().and_then(|settings| settings.ownership),
         block: public_access_block(store, settings.as_ref())?,
-        object_acl: object.attributes.as_ref().and_then(|attributes| attributes.acl.as_ref()),
+        object_acl: object.attributes.as_ref().and_then(|attributes| attributes.acl_in(permit.bucket)),
         object_tags: object.attributes.as_ref().map_or(&[], |attributes| &attributes.tags),
     };
-    let is_shared = |action| share >= Some(needed_share(action));
+    let is_shared = |action| share >= Some(needed_share(action, object.is_current));
     for &action in &permit.actions {
         match iam::evaluate(&Request { action, ..request }, &target) {
             Decision::Allowed => {}
@@ -129,8 +129,13 @@ fn may_list(request: &Request<'_>, target: &Target<'_>) -> bool {
 }
 
 /// The least share that allows an action, as in the other APIs. No share gives the owner's access.
-const fn needed_share(action: Action) -> Access {
+const fn needed_share(action: Action, is_current: bool) -> Access {
     match action {
+        Action::GetObjectVersion | Action::GetObjectVersionAttributes | Action::GetObjectVersionTagging
+            if is_current =>
+        {
+            Access::Read
+        }
         Action::GetObject
         | Action::GetObjectAttributes
         | Action::GetObjectTagging
@@ -167,6 +172,8 @@ struct Object {
     way: Vec<FileId>,
     /// Of the addressed version. `None` if it does not exist or is a delete marker.
     attributes: Option<Attributes>,
+    /// The addressed version is a file's current one, which a reader may also ask for by its id.
+    is_current: bool,
 }
 
 impl Object {
@@ -174,11 +181,14 @@ impl Object {
         let mut way = vec![bucket.parent, bucket.file_id];
         let (mut parent, mut last) = (bucket.file_id, None);
         for segment in stored_key(key.unwrap_or_default()).split_inclusive('/') {
-            let Some(entry) = child(store, parent, segment)? else { return Ok(Self { way, attributes: None }) };
+            let Some(entry) = child(store, parent, segment)? else {
+                return Ok(Self { way, attributes: None, is_current: false });
+            };
             parent = entry.file_id;
             way.push(parent);
             last = Some(entry);
         }
+        let mut is_current = false;
         let attributes = match last {
             None => None,
             Some(entry) if entry.is_directory() => {
@@ -186,10 +196,12 @@ impl Object {
             }
             Some(entry) => {
                 let version = find_version(store, &entry, id)?.map(|found| found.file);
+                is_current =
+                    version.as_ref().zip(entry.file()).is_some_and(|(it, file)| it.version == file.current.version);
                 version.filter(|version| !version.marker).map(|version| version.attributes)
             }
         };
-        Ok(Self { way, attributes: attributes.map(|stored| *stored.unwrap_or_default()) })
+        Ok(Self { way, attributes: attributes.map(|stored| *stored.unwrap_or_default()), is_current })
     }
 }
 

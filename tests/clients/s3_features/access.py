@@ -1,7 +1,9 @@
 """Who reaches a bucket: owners, shares, policies, ACLs and anonymous clients, through S3, the HTTP API and WebDAV."""
 import base64
+import io
 import itertools
 import json
+import zipfile
 
 from common import ADMIN_TOKEN, API_URL, User, api, client, equal, error_code, http, keys, must, read, refused, run, unique
 
@@ -143,7 +145,8 @@ def test_headers_and_bodies_need_their_own_actions():
     set_policy(bucket, statement("Allow", ["PutObject", "GetObject", "DeleteObject"], bucket),
                statement("Allow", ["PutObjectTagging"], bucket, Condition=tagged))
     at = {"Bucket": bucket, "Key": "a"}
-    version = OTHER.s3.put_object(**at, Tagging="kind=photo")["VersionId"]
+    version = OWNER.s3.head_object(**at)["VersionId"]
+    OTHER.s3.put_object(**at, Tagging="kind=photo")
     for more in ({"ACL": "public-read"}, {"Tagging": "kind=film"}, {"ObjectLockLegalHoldStatus": "ON"}):
         refused("AccessDenied", OTHER.s3.put_object, **at, **more)
     for value, code in (("photo", None), ("film", "AccessDenied")):
@@ -204,7 +207,24 @@ def test_a_deny_binds_other_users_in_every_api():
     login = {"Authorization": "Basic " + base64.b64encode(":".join(OTHER.key).encode()).decode()}
     urls = [f"{API_URL}/shared/{OWNER.name}/{bucket}/{key}" for key in ("fixed/a", "secret/a")]
     equal([http("GET", url, None, login)[0] for url in urls], [200, 403])
+    set_policy(bucket, statement("Deny", ["GetObject"], bucket, keys="secret/*"))
+    archive = zipfile.ZipFile(io.BytesIO(must(OTHER.api("GET", f"/zip?owner={OWNER.name}&path=/{bucket}"))))
+    equal([name.split("/", 1)[1] for name in archive.namelist() if name.endswith("/a")], ["fixed/a"])
     equal(OWNER.api("GET", f"/read?path=/{bucket}/secret/a")[0], 200)
+
+
+def test_old_versions_need_a_write_share_and_obey_a_deny():
+    bucket = OWNER.bucket(ObjectLockEnabledForBucket=True)
+    old, current = (OWNER.s3.put_object(Bucket=bucket, Key="a", Body=body)["VersionId"] for body in (b"old", b"new"))
+    share(bucket, OTHER.name, "read")
+    equal(read(OTHER.s3, bucket, "a", VersionId=current), b"new")
+    refused("AccessDenied", OTHER.s3.get_object, Bucket=bucket, Key="a", VersionId=old)
+    share(bucket, OTHER.name)
+    equal(read(OTHER.s3, bucket, "a", VersionId=old), b"old")
+    set_policy(bucket, statement("Deny", ["GetObjectVersion"], bucket))
+    query = f"owner={OWNER.name}&path=/{bucket}/a"
+    equal([OTHER.api("GET", route)[0] for route in (f"/read?{query}&version=1", f"/versions?{query}")], [403, 403])
+    equal(OTHER.api("POST", "/versions/restore", {"owner": OWNER.name, "path": f"/{bucket}/a", "version": 1})[0], 403)
 
 
 run(globals())

@@ -2,9 +2,10 @@
 
 use ringmaster_domain::iam::{Action, CannedAcl, Context, Syntax, compile_pattern};
 use ringmaster_domain::rows::{BucketChange, BucketPolicy, Effect, Statement};
-use ringmaster_domain::terms::PathRef;
+use ringmaster_domain::terms::{PathRef, Purpose};
 use ringmaster_domain::{
-    AccessKey, Command, CommandResult, Permission, Permit, Proposal, RejectionKind, Schema, UserId, command, query,
+    AccessKey, Command, CommandResult, ContentId, Permission, Permit, Proposal, RejectionKind, Schema, UserId, command,
+    query,
 };
 
 use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
@@ -71,10 +72,10 @@ fn put(cluster: &mut Cluster, key: Option<AccessKey>, permit: &Permit, path: &st
 fn a_delegated_write_records_its_true_author() {
     let (mut cluster, permit) = open_bucket();
     make_key(&mut cluster, BOB, BOBS, None, Permission::Write);
-    for (key, path, author) in [(None, "/drop/a", UserId(0)), (Some(BOBS), "/drop/b", BOB)] {
+    for (key, path, author) in [(None, "/drop/a", "(account 0)"), (Some(BOBS), "/drop/b", "bob")] {
         assert_eq!(put(&mut cluster, key, &permit, path), None);
-        let version = query::object_version(&cluster.store, ADA, &at(path), None).expect("no fault");
-        assert_eq!(version.expect("it was written").made_by, author);
+        let page = query::versions(&cluster.store, ADA, &file(path), None, 1).expect("no fault");
+        assert_eq!(page.expect("it was written").versions[0].made_by, author);
     }
     cluster.sound();
 }
@@ -135,6 +136,17 @@ fn a_delegated_request_keeps_the_limits_of_its_key() {
     for key in [BOBS, AccessKey(3)] {
         assert_eq!(put(&mut cluster, Some(key), &permit, "/drop/a"), Some(RejectionKind::Forbidden));
     }
+}
+
+#[test]
+fn guests_leave_half_of_the_uploads_to_the_owner() {
+    let (mut cluster, permit) = open_bucket();
+    let begin = |number| -> Command {
+        let (upload_id, content_type, purpose) = (ContentId(number), String::new(), Purpose::write(at("/drop/a")));
+        command::BeginParts { user: ADA, upload_id, content_type, idle_ms: 1000, attributes: None, purpose }.into()
+    };
+    assert_eq!((1..=501).filter(|number| send(&mut cluster, None, &permit, begin(*number)).is_ok()).count(), 500);
+    cluster.must(begin(502));
 }
 
 #[test]
