@@ -27,18 +27,23 @@ pub(super) async fn find(door: &S3Session, name: &str) -> S3Result<Stat> {
     if stat.content.is_some() { Err(names::no_bucket()) } else { Ok(stat) }
 }
 
+/// Fails if the bucket no longer exists. Another user may see only a folder in it, and that user's permit checks the bucket in
+/// every read and commit.
+pub(super) async fn check_exists(door: &S3Session, name: &str) -> S3Result<()> {
+    if door.requester() != Some(door.bucket()?.owner_id) {
+        return Ok(());
+    }
+    find(door, name).await.map(drop)
+}
+
 /// The error of a call about an object. What is not there may be its bucket.
 pub(super) async fn missing(door: &S3Session, bucket: &str, error: ApiError) -> S3Error {
     if error.code == Code::NotFound
-        && let Err(missing) = find(door, bucket).await
+        && let Err(missing) = check_exists(door, bucket).await
     {
         return missing;
     }
     of(error, About::Object)
-}
-
-pub(super) fn owner(stat: &Stat) -> Owner {
-    Owner { display_name: Some(stat.owner.clone()), id: Some(stat.owner_id.to_string()) }
 }
 
 pub(super) async fn list(door: &S3Session, input: ListBucketsInput) -> S3Result<ListBucketsOutput> {

@@ -252,6 +252,13 @@ async fn restore(
         Output::note(format_args!("note: skipped the access key {key}: it is encrypted with another cluster secret"));
     }
     report.left_out_keys = keys;
+    let reading = index.clone();
+    if let count @ 1.. = blocking(move || rows::lifecycle_buckets(&reading)).await? {
+        Output::note(format_args!(
+            "note: {count} buckets have lifecycle rules, so the cluster starts in safe mode: review the rules, and then \
+             run `ringmaster safe-mode off`"
+        ));
+    }
 
     // Bytes come first: a file that is there has them, however often this breaks off.
     let seen = progress.begin("sending", all - left.contents.len() as u64);

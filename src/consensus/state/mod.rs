@@ -463,6 +463,10 @@ pub(crate) fn digest(store: &dyn ReadStore) -> Result<(String, u64), Fault> {
         hash.update(bytes);
     };
     for table in Table::ALL {
+        // An upgraded node has the same digest as the others until the schema rises.
+        if table.since() > Schema::FIRST && store.scan(table, &[], None, 1)?.is_empty() {
+            continue;
+        }
         add(table.name().as_bytes());
         let mut from = Vec::new();
         loop {

@@ -111,6 +111,10 @@ impl Change<'_> {
             before.map_or(Ok(()), |name| self.take_name(&name))?;
             row.published = Some(bucket.name.clone());
         }
+        if is_public && !before.is_some_and(|name| name.was_public) {
+            // A share publishes the name too, so having the name does not show that the owner wants anything public.
+            rules::check_manage(self.store)?;
+        }
         // What a previous bucket has served under this name may still be linked to.
         let was_public = is_public || row.has_public_setting() || before.is_some_and(|name| name.was_public);
         let name = PublishedName { owner: bucket.owner, bucket: Some(bucket.file_id), was_public };

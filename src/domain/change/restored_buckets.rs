@@ -18,7 +18,11 @@ impl Change<'_> {
         if restore.buckets >= MAX_BUCKETS as u64 {
             return Err(unfit("the backup has too many buckets with settings"));
         }
-        tables::put_bucket(self.store, id, row)?;
+        // A revision is also the cluster time of the last change, and the old cluster's time means nothing here.
+        tables::put_bucket(self.store, id, &Bucket { revision: self.now.0, ..row.clone() })?;
+        if row.has_lifecycle {
+            tables::restart_lifecycle(self.store, id, self.now, self.wall)?;
+        }
         restore.buckets = restore.buckets.saturating_add(1);
         let documents = DocumentKind::ALL.into_iter().filter(|kind| row.has(*kind)).count();
         let expected = documents as u64 + u64::from(row.published.is_some());

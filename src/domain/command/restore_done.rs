@@ -1,6 +1,7 @@
 use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::record;
+use crate::safe_mode::{self, SafeModeReason};
 use crate::stop::{Stop, reject, require};
 use crate::{Outcome, RejectionKind, Sha256, tables};
 
@@ -55,6 +56,12 @@ impl Act for RestoreDone {
         require(named, RejectionKind::InvalidRequest, "the backup has unreferenced contents: verify the backup")?;
         let detail = "the backup lacks a document or the name of a bucket: verify the backup";
         require(restore.missing_bucket_rows == 0, RejectionKind::InvalidRequest, detail)?;
+        // The rules would at once delete what has become due since the backup, which may be the reason for the restore.
+        if restore.buckets > 0 && tables::buckets(change.store)?.iter().any(|(_, bucket)| bucket.has_lifecycle) {
+            let detail =
+                "a backup with lifecycle rules was restored: review them with `ringmaster bucket lifecycle --dry-run`";
+            safe_mode::enter(change.store, SafeModeReason::Operator, detail)?;
+        }
         restore.done = true;
         tables::put_restore(change.store, &restore)?;
         Ok(Outcome::Done)

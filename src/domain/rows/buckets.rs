@@ -1,7 +1,7 @@
 //! The settings of buckets. A bucket is a top-level directory; one without settings has no rows here.
 
 use super::{Acl, BucketPolicy, Lifecycle};
-use crate::attributes::Tags;
+use crate::attributes::{ObjectLockMode, Tags};
 use crate::record::declare::{choice, numbered, record};
 use crate::{FileId, UserId};
 
@@ -174,14 +174,6 @@ pub const MAX_LOCK_YEARS: u32 = 100;
 impl DefaultLock {
     pub const fn is_valid(self) -> bool {
         (self.days == 0) != (self.years == 0) && self.years <= MAX_LOCK_YEARS && self.days <= MAX_LOCK_YEARS * 365
-    }
-}
-
-numbered! {
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-    pub enum ObjectLockMode as "object lock mode" {
-        Governance = 1,
-        Compliance = 2,
     }
 }
 

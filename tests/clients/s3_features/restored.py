@@ -34,7 +34,7 @@ def check_restored(live):
     assert api(ADMIN_TOKEN, "POST", "/delete", {"path": "/vault", "recursive": True, "permanently": True})[0] >= 400
 
 
-def test_after_a_complete_restore():
+def test_intact():
     check_restored(["replaced"])
 
 

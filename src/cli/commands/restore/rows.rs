@@ -37,9 +37,11 @@ impl LeftOut {
         if left.contents.is_empty() {
             return Ok(left);
         }
+        let mut versioned = BTreeSet::new();
         index.each_version(|file, version, current| {
             if current && left.contents.contains(&version.content_id) {
                 left.files.insert(file);
+                versioned.extend(version.attributes.as_ref().filter(|it| it.versioned).map(|_| file));
             }
             Ok(())
         })?;
@@ -49,7 +51,7 @@ impl LeftOut {
                 old.file.attributes.as_ref().is_some_and(|it| it.retain_until.is_some() || it.legal_hold == Some(true));
             if left.contents.contains(&old.file.content_id) {
                 left.versions.insert((file, old.file.version));
-            } else if (is_locked || !old.expires()) && left.files.remove(&file) {
+            } else if (is_locked || !old.expires() || versioned.contains(&file)) && left.files.remove(&file) {
                 left.hidden.insert(file);
             }
             Ok(())
@@ -96,6 +98,16 @@ pub(super) struct Counts {
     pub(super) keys: u64,
     pub(super) groups: u64,
     pub(super) bucket_rows: u64,
+}
+
+/// The number of buckets that have lifecycle rules.
+pub(super) fn lifecycle_buckets(index: &Index) -> anyhow::Result<u64> {
+    let mut count = 0;
+    index.each(Table::Buckets, |key, value| {
+        count += u64::from(matches!(piece(Table::Buckets, key, value)?, Piece::Bucket(_, row) if row.has_lifecycle));
+        Ok(())
+    })?;
+    Ok(count)
 }
 
 /// Gives the rows to `send` in bounded batches, and counts them.

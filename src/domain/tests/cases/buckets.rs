@@ -2,14 +2,14 @@
 
 mod restore;
 
-use ringmaster_domain::attributes::{NamedText, Tags};
+use ringmaster_domain::attributes::{Attributes, NamedText, Tags};
 use ringmaster_domain::iam::CannedAcl;
 use ringmaster_domain::query::ResolvedBucket;
 use ringmaster_domain::rows::{
     BucketChange, Cors, CorsRule, DefaultLock, ObjectLockMode, ObjectLockSettings, Ownership, PublicAccessBlock,
     Versioning,
 };
-use ringmaster_domain::terms::{FileRef, PathRef, Policy, SignupMode};
+use ringmaster_domain::terms::{FileRef, NewContent, PathRef, Policy, SignupMode};
 use ringmaster_domain::{
     AccessKey, Command, Permission, ReadStore, RejectionKind, Scoped, Table, UserId, command, query,
 };
@@ -125,6 +125,20 @@ fn only_the_owner_changes_settings_and_a_key_needs_manage() {
     let inner = make_key(&mut cluster, ADA, 3, Some(file("team/inner")), true);
     assert_eq!(cluster.refused_by(inner, set(ADA, "team", ENABLE)), RejectionKind::NotFound);
     cluster.sound();
+}
+
+#[test]
+fn the_first_public_object_of_a_shared_bucket_needs_manage() {
+    let mut cluster = cluster();
+    cluster.mkdir("/team");
+    cluster.share("/team", "bob");
+    let (plain, manager) = (make_key(&mut cluster, ADA, 1, None, false), make_key(&mut cluster, ADA, 2, None, true));
+    for (key, path, is_allowed) in [(plain, "team/a", false), (manager, "team/b", true), (plain, "team/c", true)] {
+        let acl = CannedAcl::named("public-read").map(|canned| canned.acl(ADA, ADA));
+        let content =
+            NewContent { attributes: Attributes { acl, ..Attributes::default() }.kept(), ..cluster.content() };
+        assert_eq!(cluster.by(key, command::Write::new(ADA, at(path), content)).is_ok(), is_allowed, "{path}");
+    }
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! A restore brings back settings, names, delete markers and object locks.
 
-use ringmaster_domain::attributes::{Attributes, RetainUntil};
-use ringmaster_domain::rows::VersionId;
-use ringmaster_domain::terms::{Etag, NewContent, Replace, RestoredRow};
-use ringmaster_domain::{Sha256, Store, WallTime, check};
+use ringmaster_domain::attributes::RetainUntil;
+use ringmaster_domain::rows::{Lifecycle, LifecycleRule, VersionId};
+use ringmaster_domain::terms::{Etag, Replace, RestoredRow};
+use ringmaster_domain::{Sha256, Store, WallTime, check, safe_mode};
 
 use super::*;
 use crate::cases::backup::{new_cluster, put, restore, rows_of, seal, stored};
@@ -65,12 +65,24 @@ fn with_settings() -> Cluster {
 #[test]
 fn settings_names_and_reservations_are_restored() {
     let old = with_settings();
-    let new = restored(&old, 0);
-    for table in [Table::Buckets, Table::BucketDocuments, Table::BucketNames] {
+    let new = restored(&old, 7);
+    for table in [Table::BucketDocuments, Table::BucketNames] {
         let all = |cluster: &Cluster| cluster.store.scan(table, &[], None, usize::MAX).expect("no fault");
         assert_eq!(all(&new), all(&old), "{table:?}");
     }
-    assert_eq!(resolve(&new, Some(CYD), "site"), resolve(&old, Some(CYD), "site"));
+    let mut expected = resolve(&old, Some(CYD), "site").expect("it is attached");
+    expected.settings.revision = 7;
+    assert_eq!(resolve(&new, Some(CYD), "site"), Some(expected));
+}
+
+#[test]
+fn restored_lifecycle_rules_wait_in_safe_mode() {
+    let mut old = with_settings();
+    let is_safe = |new: Cluster| !safe_mode::causes(&new.store).expect("no fault").is_empty();
+    assert!(!is_safe(restored(&old, 0)));
+    let rule = LifecycleRule { enabled: true, expire_days: Some(30), ..LifecycleRule::default() };
+    old.must(set(BOB, "site", BucketChange::Lifecycle { to: Some(Lifecycle { rules: vec![rule] }.with_ids()) }));
+    assert!(is_safe(restored(&old, YEAR)));
 }
 
 #[test]
