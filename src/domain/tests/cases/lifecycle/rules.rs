@@ -1,8 +1,9 @@
 //! What each action and filter selects, and which rules are refused.
 
 use ringmaster_domain::attributes::{NamedText, RetainUntil};
-use ringmaster_domain::command::{self, VersionChange};
+use ringmaster_domain::command;
 use ringmaster_domain::rows::{BucketChange, Lifecycle, LifecycleRule, ObjectLockMode, ObjectLockSettings};
+use ringmaster_domain::terms::VersionChange;
 use ringmaster_domain::terms::{NewLock, PathRef, Purpose};
 use ringmaster_domain::{ContentId, Permission, RejectionKind, Sha256, WallTime, query};
 
