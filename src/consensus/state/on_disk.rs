@@ -9,7 +9,7 @@ use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, WriteBatch};
 use super::super::damage;
 use super::medium::{Access, Change, Pace, Rows, Walk};
 use super::view::{Families, Latest, View};
-use ringmaster_domain::{Fault, ReadStore, Table};
+use ringmaster_domain::{Fault, ReadStore, Schema, Table};
 use ringmaster_listener::descriptors;
 use ringmaster_rocks::Backlog;
 
@@ -37,7 +37,16 @@ pub(super) fn open(shared: &ringmaster_rocks::Shared, dir: &Path, access: Access
     }
     let db = match access {
         Access::Write => DB::open_cf_descriptors(&options(shared), dir, known()),
-        Access::Read => DB::open_cf_descriptors_read_only(&options(shared), dir, known(), false),
+        Access::Read => {
+            // A folder of an earlier release lacks the tables of later schemas, which then read as empty.
+            let names = DB::list_cf(&Options::default(), dir).unwrap_or_default();
+            let is_needed = |name: &str| {
+                names.iter().any(|present| present == name)
+                    || Table::named(name).is_none_or(|table| table.since() == Schema::FIRST)
+            };
+            let families = known().filter(|family| is_needed(family.name()));
+            DB::open_cf_descriptors_read_only(&options(shared), dir, families, false)
+        }
         Access::Verify => {
             // A snapshot of an earlier release lacks the newer tables, and a read-only open cannot add them.
             let names = DB::list_cf(&Options::default(), dir).unwrap_or_default();
@@ -103,7 +112,7 @@ impl Rows for OnDisk {
     }
 
     fn backlog(&self) -> Backlog {
-        ringmaster_rocks::backlog(&self.db, Table::ALL.iter().map(|table| table.name()))
+        ringmaster_rocks::backlog(&self.db, Table::KNOWN.iter().map(|table| table.name()))
     }
 
     #[cfg(test)]
@@ -121,7 +130,7 @@ impl Rows for OnDisk {
 }
 
 fn families(shared: &ringmaster_rocks::Shared) -> impl Iterator<Item = ColumnFamilyDescriptor> {
-    let tables = Table::ALL.into_iter().map(|table| {
+    let tables = Table::KNOWN.into_iter().map(|table| {
         let options = match table {
             Table::Repairs | Table::Garbage => shared.queue(JOB_BUFFER),
             table if is_queue(table) => shared.queue(WRITE_BUFFER),
@@ -195,4 +204,22 @@ fn open_table_files(db: &DB) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tables_of_later_schemas_read_as_empty_in_a_folder_of_the_first() {
+        let (shared, dir) = (ringmaster_rocks::Shared::new(), tempfile::tempdir().unwrap());
+        let is_old = |name: &str| Table::named(name).is_none_or(|table| table.since() == Schema::FIRST);
+        let old = families(&shared).filter(|family| is_old(family.name()));
+        drop(DB::open_cf_descriptors(&options(&shared), dir.path(), old).unwrap());
+        let rows = open(&shared, dir.path(), Access::Read).unwrap();
+        for store in [rows.view(Walk::Everywhere), rows.latest(Pace::Patient)] {
+            assert_eq!(store.get(Table::Buckets, b"key").unwrap(), None);
+            assert!(store.scan(Table::DeletedNames, &[], None, 1).unwrap().is_empty());
+        }
+    }
 }

@@ -6,7 +6,7 @@ use rocksdb::{ColumnFamily, DB, Direction, IteratorMode, ReadOptions, ReadTier, 
 
 use super::medium::Pace;
 use ringmaster_domain::store::Row;
-use ringmaster_domain::{Fault, ReadStore, Scope, Table};
+use ringmaster_domain::{Fault, ReadStore, Schema, Scope, Table};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 /// How far a walk over the whole state reads ahead.
@@ -56,6 +56,9 @@ impl ReadStore for View<'_> {
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
+        if self.families.lacks(table) {
+            return Ok(Vec::new());
+        }
         if is_injected(InjectedBug::QueryOverTwoSnapshots) {
             return Latest::new(self.families.db, Pace::Patient).scan(table, from, to, limit);
         }
@@ -114,6 +117,9 @@ impl ReadStore for Latest<'_> {
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
+        if self.families.lacks(table) {
+            return Ok(Vec::new());
+        }
         let db = self.families.db;
         let options = at_pace(self.pace, upto(to));
         let mode = IteratorMode::From(from, Direction::Forward);
@@ -131,12 +137,12 @@ impl ReadStore for Latest<'_> {
 /// The handles of the column families. RocksDB's binding finds them by name, in a map; each is looked for once.
 pub(super) struct Families<'a> {
     db: &'a DB,
-    known: [Cell<Option<&'a ColumnFamily>>; Table::ALL.len()],
+    known: [Cell<Option<&'a ColumnFamily>>; Table::KNOWN.len()],
 }
 
 impl<'a> Families<'a> {
     pub(super) fn new(db: &'a DB) -> Self {
-        Self { db, known: [const { Cell::new(None) }; Table::ALL.len()] }
+        Self { db, known: [const { Cell::new(None) }; Table::KNOWN.len()] }
     }
 
     pub(super) fn of(&self, table: Table) -> &'a ColumnFamily {
@@ -149,7 +155,17 @@ impl<'a> Families<'a> {
         })
     }
 
+    /// Whether this is a folder of an earlier release, opened read-only, that does not have the table yet.
+    fn lacks(&self, table: Table) -> bool {
+        table.since() > Schema::FIRST
+            && self.known[table as usize].get().is_none()
+            && self.db.cf_handle(table.name()).is_none()
+    }
+
     fn get(&self, table: Table, key: &[u8], options: &ReadOptions) -> Result<Option<Vec<u8>>, Fault> {
+        if self.lacks(table) {
+            return Ok(None);
+        }
         self.db.get_cf_opt(self.of(table), key, options).map_err(|error| fault(self.db, table, &error))
     }
 }
