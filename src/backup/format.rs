@@ -91,7 +91,7 @@ pub fn write_index(
     let mut writer = Writer { sink, hash: Hasher::new(), rows: 0, extents: 0, backed_up: BackedUp::default() };
     writer.put(MAGIC.to_vec())?;
     writer.frame(HEAD, &serde_json::to_vec(head).map_err(|error| Fault(error.to_string()))?)?;
-    for table in Table::ALL {
+    for table in Table::KNOWN {
         writer.table(store, table)?;
     }
     let sha256 = writer.hash.clone().finish().0;

@@ -194,7 +194,7 @@ fn block_of(frame: &Frame) -> Result<(Table, Vec<Row>), String> {
 
 /// Where a table is in an index.
 fn place(table: Table) -> usize {
-    Table::ALL.iter().position(|known| *known == table).unwrap_or(usize::MAX)
+    Table::KNOWN.iter().position(|known| *known == table).unwrap_or(usize::MAX)
 }
 
 impl ReadStore for Index {

@@ -49,7 +49,7 @@ fn an_index_reads_as_the_store_that_it_was_made_of() {
     fs::write(&path, bytes()).expect("it is written");
     let (index, store) = (Index::open(&path).expect("it is whole"), store());
     assert_eq!(index.head, head());
-    for table in Table::ALL {
+    for table in Table::KNOWN {
         assert_eq!(all(&index, table), all(&store, table), "{table:?}");
     }
     for key in [0_u32, 1, 2_500, 4_999, 5_000, u32::MAX] {

@@ -64,6 +64,12 @@ pub(super) async fn new_password(what: &'static str) -> Result<String, CliError>
     reading.await.expect("reading a password does not panic, and nobody aborts it")
 }
 
+/// The first line of a file. Its mode is not checked, because container secrets are readable by everybody.
+pub(super) fn read_secret_file(path: &std::path::Path) -> Result<String, CliError> {
+    let file = File::open(path).map_err(|error| CliError::local(format!("cannot read {}", path.display()), &error))?;
+    first_line(file).map_err(|error| error.about(path.display()))
+}
+
 fn first_line(reader: impl Read) -> Result<String, CliError> {
     let mut line = String::new();
     BufReader::new(reader.take(MAX_PASSWORD_BYTES))

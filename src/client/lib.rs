@@ -9,6 +9,7 @@ mod admin;
 mod attempt;
 mod backup;
 pub mod blobs;
+mod buckets;
 mod calls;
 mod directory;
 mod download;

@@ -236,6 +236,7 @@ async fn start_on(
         kept_blobs: Arc::new(BlobCache::new(config.storage.file_cache, &metrics)),
         joining: tokio::sync::Semaphore::new(node::MOST_JOINING),
         open_signups_paused: false.into(),
+        being_set_up: false.into(),
         counters: Counters::new(&metrics),
         progress,
         latest_servers: ServerListCache::default(),

@@ -33,7 +33,8 @@ use ringmaster_config::{BaseUrl, DirectoryConfig, WriteRouting};
 use ringmaster_consensus::Handle;
 use ringmaster_domain::placement::LevelBy;
 use ringmaster_domain::plan::GracePeriods;
-use ringmaster_domain::rows::Server;
+use ringmaster_domain::query::LifecycleTime;
+use ringmaster_domain::rows::{LifecycleDay, Server};
 use ringmaster_domain::{Command, NodeId, Outcome, Proposal, ServerId};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::secret::ClusterSecret;
@@ -70,6 +71,8 @@ pub struct Node {
     pub joining: Semaphore,
     /// Set while `serve` is about to require invitations.
     pub(crate) open_signups_paused: std::sync::atomic::AtomicBool,
+    /// Set while the first start of `serve` creates the admin, and the key and buckets from the environment.
+    pub(crate) being_set_up: std::sync::atomic::AtomicBool,
     pub(super) metrics: Metrics,
     pub(super) counters: Counters,
     pub(super) progress: Arc<Progress>,
@@ -112,6 +115,7 @@ pub struct Settings {
     /// The percent of its capacity above which a file server is full.
     pub(crate) high_water: u64,
     pub(crate) replication: ReplicationSettings,
+    pub(crate) lifecycle_day: LifecycleDay,
 }
 
 impl Settings {
@@ -125,6 +129,9 @@ impl Settings {
             patience: config.detection.patience(),
             level_by: config.placement.by,
             high_water: config.placement.high_water,
+            lifecycle_day: LifecycleDay {
+                ms: u64::try_from(config.test.lifecycle_day.as_millis()).unwrap_or(u64::MAX).max(1),
+            },
             replication: ReplicationSettings {
                 interval: config.replication.interval,
                 streams: config.replication.streams,
@@ -215,7 +222,7 @@ impl Node {
 
     /// The same for a change that takes effect once by itself, or whose repetition does no harm.
     pub(super) async fn command(&self, command: Command) -> ApiResult<()> {
-        self.propose(Proposal { operation: None, key: None, session: None, command }).await.map(drop)
+        self.propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await.map(drop)
     }
 
     /// Where users reach this node, as the cluster knows it.
@@ -242,6 +249,16 @@ impl Node {
     /// `took` is the time to the head of the answer.
     pub fn count(&self, asked: Asked, status: u16, took: Duration) {
         self.counters.answered.count(asked, status, took);
+    }
+
+    /// The time by which lifecycle rules are evaluated. On a follower it is an estimate.
+    pub(crate) fn lifecycle_time(&self) -> LifecycleTime {
+        let now = self.handle().estimated_time().unwrap_or_else(|| self.handle().cluster_time());
+        LifecycleTime {
+            now,
+            wall: ringmaster_domain::WallTime(self.clock.agreed_ms()),
+            day: self.settings.lifecycle_day,
+        }
     }
 
     pub(crate) fn is_stopping(&self) -> bool {

@@ -10,8 +10,11 @@
 use sha2::Digest as _;
 
 use super::change::Change;
+use super::command::SetVersion;
 use super::record::Record as _;
 use super::rows::AuditRow;
+use super::rows::VersionId;
+use super::terms::VersionChange;
 use super::terms::{FileRef, Operation, PathRef};
 use super::{Command, Fault, Outcome, Permission, Sha256, UserId, tables};
 
@@ -51,13 +54,13 @@ fn write(change: &mut Change<'_>, operation: Option<&Operation>, told: Told) -> 
     let row = AuditRow {
         at: change.now,
         wall: change.wall,
-        actor: told.by,
+        actor: super::rules::author(change.store, told.by),
         what: told.what.to_owned(),
         on: told.on,
         detail: told.detail,
         from: from.unwrap_or_default().to_owned(),
         before: state.head,
-        key: change.store.scope().map(|scope| scope.key),
+        key: change.store.scope().filter(|scope| scope.requester().is_some()).map(|scope| scope.key),
     };
     let bytes = tables::put_audit(change.store, state.next, &row)?;
     state.head = hash(&bytes);
@@ -123,6 +126,17 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
         Command::Share(share) => {
             of(share.user, "share", named(&share.file), format!("{} {}", permission(share.permission), share.with))
         }
+        Command::SetBucket(set) => of(set.user, "bucket.set", named(&set.bucket), set.change.name().to_owned()),
+        Command::CreateBucket(create) => {
+            let settings: Vec<&str> = create.settings.iter().map(|setting| setting.name()).collect();
+            of(create.user, "bucket.create", create.name.clone(), settings.join(", "))
+        }
+        Command::AttachBucket(attach) => {
+            let what = if attach.attach { "bucket.attach" } else { "bucket.detach" };
+            of(attach.user, what, attach.name.clone(), none())
+        }
+        Command::FreeBucketName(free) => of(free.user, "bucket.free", free.name.clone(), none()),
+        Command::SetPublicAccessBlock(set) => of(set.user, "public_access_block.set", none(), none()),
         Command::Unshare(unshare) => of(unshare.user, "unshare", named(&unshare.file), unshare.with.clone()),
         Command::AddGroup(group) => of(group.user, "group.add", group.name.clone(), none()),
         Command::RemoveGroup(group) => of(group.user, "group.remove", group.name.clone(), none()),
@@ -143,7 +157,9 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
                     terms.uploads.map(|it| format!(" upload-only files={} bytes={}", it.max_files, it.max_bytes));
                 password.to_owned() + &downloads.or(uploads).unwrap_or_default()
             });
-            of(make.user, "key.make", make.access_key.to_string(), format!("{may}{bound}{terms}"))
+            let manage = if make.manage { " manage" } else { "" };
+            let imported = make.imported_id.as_ref().map(|id| format!(" imported={id}")).unwrap_or_default();
+            of(make.user, "key.make", make.access_key.to_string(), format!("{may}{bound}{terms}{manage}{imported}"))
         }
         Command::RevokeKey(revoke) => of(revoke.user, "key.revoke", revoke.access_key.to_string(), none()),
         Command::LeaveShare(leave) => {
@@ -169,6 +185,27 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
                 }
             }
             of(delete.user, "delete", named(&delete.file), detail.join(" "))
+        }
+        Command::DeleteObject(delete) => {
+            let bypass = if delete.bypass_governance { " bypass_governance" } else { "" };
+            of(
+                delete.user,
+                "delete",
+                placed(&delete.at),
+                format!("{}{bypass}", version(delete.version)).trim().to_owned(),
+            )
+        }
+        Command::SetVersion(set) => {
+            let (what, value) = match &set.change {
+                VersionChange::Tags(_) => return None,
+                VersionChange::Acl { .. } => ("file.acl", none()),
+                VersionChange::RetainUntil { retain, .. } => {
+                    let until = retain.map(|retain| format!("{:?} {}", retain.mode, retain.date).to_lowercase());
+                    ("file.retain_until", until.unwrap_or_else(|| "none".to_owned()))
+                }
+                VersionChange::LegalHold(on) => ("file.legal_hold", (if *on { "on" } else { "off" }).to_owned()),
+            };
+            of(set.user, what, placed(&set.at), format!("{value} {}", version(set.version)).trim().to_owned())
         }
         Command::DeleteFolder(delete) => {
             of(delete.user, "delete", named(&delete.directory), "folder object".to_owned())
@@ -207,7 +244,9 @@ fn filed(command: &Command, outcome: &Outcome) -> Option<Told> {
     let (by, what, detail) = match command {
         Command::Mkdir(mkdir) => (mkdir.user, "directory.make", String::new()),
         Command::PutFolder(put) => (put.user, "directory.make", String::new()),
-        Command::TagFolder(tag) => (tag.user, "file.tags", String::new()),
+        Command::SetVersion(SetVersion { user, change: VersionChange::Tags(_), .. }) => {
+            (*user, "file.tags", String::new())
+        }
         Command::Write(write) => (write.user, "file.write", stored(outcome)),
         Command::Update(update) => (update.user, "file.write", stored(outcome)),
         Command::FinishUpload(finish) => (finish.user, "file.write", stored(outcome)),
@@ -224,12 +263,21 @@ fn filed(command: &Command, outcome: &Outcome) -> Option<Told> {
         (Outcome::Stat(stat), _) => format!("{}:{}", stat.owner, stat.path),
         (_, Command::SetProperties(set)) => named(&set.file),
         (_, Command::SetTags(set)) => named(&set.file),
-        (_, Command::TagFolder(tag)) => named(&tag.directory),
+        (_, Command::SetVersion(set)) => placed(&set.at),
         (_, Command::SetRetention(set)) => named(&set.directory),
         // A part of something that has no name yet.
         _ => return None,
     };
     Some(Told { by, what, on, detail })
+}
+
+/// Empty for the current version.
+fn version(id: Option<VersionId>) -> String {
+    match id {
+        None => String::new(),
+        Some(VersionId::Null) => "version null".to_owned(),
+        Some(VersionId::Of(etag)) => format!("version {}", etag.version),
+    }
 }
 
 fn stored(outcome: &Outcome) -> String {

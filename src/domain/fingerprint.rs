@@ -39,6 +39,9 @@ choice! {
             expires_at: Option<WallTime> = 4,
             password: Option<String> = 5,
             downloads: Option<u32> = 6,
+            manage: bool = 7,
+            imported_id: Option<String> = 8,
+            imported_secret: Option<String> = 9,
         } = 6,
         /// As for a key.
         UploadLink {
@@ -145,7 +148,7 @@ fn stripped(mut command: Command, strip: impl FnOnce(&mut NewContent)) -> Propos
         Command::BeginParts(begin) => (begin.upload_id, begin.idle_ms) = (ContentId(0), 0),
         _ => {}
     }
-    Proposal { operation: None, key: None, session: None, command }
+    Proposal { operation: None, key: None, session: None, permit: None, command }
 }
 
 #[cfg(test)]

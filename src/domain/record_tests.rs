@@ -2,13 +2,17 @@
 //! every disk that was written before. `UPDATE_GOLDEN=1` writes the file anew.
 
 mod accounts;
+mod buckets;
 mod folders;
 mod groups;
+mod history;
+mod lifecycle;
 mod locks;
 mod machines;
 mod member_keys;
 mod operations;
 mod parts;
+mod policies;
 mod properties;
 mod reading;
 mod retention;
@@ -50,7 +54,10 @@ impl Golden {
     }
 
     fn command(&mut self, name: &str, command: Command) {
-        self.add(&format!("command.{name}"), &Proposal { operation: None, key: None, session: None, command });
+        self.add(
+            &format!("command.{name}"),
+            &Proposal { operation: None, key: None, session: None, permit: None, command },
+        );
     }
 
     fn answer(&mut self, name: &str, answer: CommandResult) {
@@ -117,6 +124,8 @@ fn entry(kind: EntryKind) -> Entry {
         implicit: false,
         stays: false,
         folder: None,
+        deleted: false,
+        deletions: 0,
     }
 }
 
@@ -223,6 +232,7 @@ fn commands(golden: &mut Golden) {
                 }),
                 key: None,
                 session: None,
+                permit: None,
                 command: Command::Expire(command::Expire { limit: 10 }),
             }],
         },
@@ -475,6 +485,10 @@ fn records_keep_their_bytes() {
     answers(&mut golden);
     safe_mode::records(&mut golden);
     folders::records(&mut golden);
+    history::records(&mut golden);
+    policies::add(&mut golden);
+    buckets::records(&mut golden);
+    lifecycle::records(&mut golden);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/records.txt");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(&file, &golden.lines).expect("the golden file can be written");

@@ -3,6 +3,7 @@
 use super::attributes::Attributes;
 use super::record::Record;
 use super::record::declare::{choice, numbered, record};
+use super::terms::VersionId;
 use super::{
     AccessKey, BlobId, ClusterTime, ContentId, CopyId, Depth, Epoch, Fault, Fence, FileId, FilePath, LockSeed,
     Permission, ServerId, Sha256, UserId, Version, WallTime,
@@ -71,6 +72,12 @@ choice! {
             access_key: AccessKey = 1,
             expires_at: Option<WallTime> = 2,
         } = 20,
+        /// The version that a command created, changed or deleted, and whether it is a delete marker. No id in a bucket
+        /// without versioning.
+        Version {
+            id: Option<VersionId> = 1,
+            marker: bool = 2,
+        } = 30,
     }
 }
 

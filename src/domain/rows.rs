@@ -2,10 +2,14 @@
 
 mod accounts;
 mod audit;
+mod bucket_policy;
+mod buckets;
+mod clock_steps;
 mod contents;
 mod folders;
 mod groups;
 mod idempotency;
+mod lifecycle;
 mod maintenance;
 mod member_keys;
 mod parts;
@@ -18,10 +22,14 @@ mod versions;
 
 pub use accounts::*;
 pub use audit::*;
+pub use bucket_policy::*;
+pub use buckets::*;
+pub(crate) use clock_steps::ClockSteps;
 pub use contents::*;
 pub use folders::*;
 pub use groups::*;
 pub use idempotency::*;
+pub use lifecycle::*;
 pub use maintenance::*;
 pub use member_keys::*;
 pub use parts::*;
@@ -31,6 +39,10 @@ pub use secrets::*;
 pub use servers::*;
 pub use uploads::*;
 pub use versions::*;
+
+// Rows hold these values, but the attributes and terms that also hold them must not depend on rows.
+pub use super::attributes::{Acl, AclGrant, AclGrantee, AclPermission, ObjectLockMode};
+pub use super::terms::VersionId;
 
 use super::record::declare::{choice, record, single};
 use super::response::Access;
@@ -73,6 +85,11 @@ record! {
         pub stays: bool = 20 since super::Schema::SECOND,
         /// The metadata of an explicit directory as an S3 folder object, if it has any.
         pub folder: Option<Box<FolderMetadata>> = 21 since super::Schema::SECOND,
+        /// Its name is in `DeletedNames`: a file whose current version is a delete marker, or a directory that holds only
+        /// deleted entries.
+        pub deleted: bool = 22 since super::Schema::SECOND,
+        /// How often it has moved to `DeletedNames`. Each time ends the access keys and links that are bound to it.
+        pub deletions: u64 = 23 since super::Schema::SECOND,
     }
 }
 
@@ -105,6 +122,8 @@ record! {
         pub(crate) all: u64 = 1,
         /// Those of them that stand in `Names` because they lead to files.
         pub(crate) filled: u64 = 2,
+        /// Its names in `DeletedNames`, which `all` does not include.
+        pub(crate) deleted: u64 = 3 since super::Schema::SECOND,
     }
 }
 
@@ -238,6 +257,18 @@ record! {
         /// Access keys.
         pub keys: u64 = 30,
         pub groups: u64 = 31,
+        /// Documents and names of buckets, and the cluster's public access block.
+        pub bucket_rows: u64 = 40 since super::Schema::SECOND,
+        /// Documents and names that the restored buckets refer to and that have not arrived yet.
+        pub missing_bucket_rows: u64 = 41 since super::Schema::SECOND,
+        pub buckets: u64 = 42 since super::Schema::SECOND,
+    }
+}
+
+impl Restore {
+    /// The retention rules and all rows of buckets, which the restore protocol counts together.
+    pub const fn settings(&self) -> u64 {
+        self.retentions.saturating_add(self.buckets).saturating_add(self.bucket_rows)
     }
 }
 

@@ -6,7 +6,7 @@
 pub use ringmaster_types::Fault;
 
 use super::Scope;
-use super::record::{Payload, Value, Wire, Writer, bad};
+use super::record::{Payload, Schema, Value, Wire, Writer, bad};
 
 /// Declares the tables: each with its name on disk, which never changes.
 macro_rules! tables {
@@ -19,7 +19,9 @@ macro_rules! tables {
 
         #[allow(unused_doc_comments, reason = "each line of the list is used with all its attributes")]
         impl Table {
-            pub const ALL: [Self; [$($(#[$meta])* $name),*].len()] = [$($(#[$meta])* Self::$table),*];
+            /// Every table of this release. The length of the array grows with later ones.
+            #[doc(hidden)]
+            pub const KNOWN: [Self; [$($(#[$meta])* $name),*].len()] = [$($(#[$meta])* Self::$table),*];
 
             /// The column family's name on disk.
             pub const fn name(self) -> &'static str {
@@ -126,15 +128,39 @@ tables! {
     GroupNames = "group_names",
     /// user_id → the group_ids of the groups that the user is in
     GroupsOf = "groups_of",
+    /// file_id of a top-level directory → its small settings
+    Buckets = "buckets",
+    /// file_id of a bucket, kind → its policy, CORS rules, lifecycle rules or tags
+    BucketDocuments = "bucket_documents",
+    /// published name → file_id of a bucket
+    BucketNames = "bucket_names",
+    /// parent file_id, name, kind → file_id: files whose newest version is a delete marker, and directories with only such files
+    DeletedNames = "deleted_names",
     /// file_id → label
     #[cfg(feature = "next-schema")]
     Labels = "labels",
 }
 
 impl Table {
+    /// The tables of schema 1. The length is part of a released type, so later tables are only in [`Self::all`].
+    pub const ALL: [Self; 47] = *Self::KNOWN.first_chunk().expect("tables are never removed");
+
+    /// Every table of this release.
+    pub const fn all() -> &'static [Self] {
+        &Self::KNOWN
+    }
+
     /// The table of that name.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|table| table.name() == name)
+        Self::KNOWN.into_iter().find(|table| table.name() == name)
+    }
+
+    /// The schema from which the table has rows. Older releases do not know its name.
+    pub const fn since(self) -> Schema {
+        match self {
+            Self::Buckets | Self::BucketDocuments | Self::BucketNames | Self::DeletedNames => Schema::SECOND,
+            _ => Schema::FIRST,
+        }
     }
 
     /// Whether commands read the same few of its rows again and again: who acts, where, and what that user has.
@@ -149,7 +175,17 @@ impl Table {
         use Table::*;
         matches!(
             self,
-            Servers | Ring | Sweeps | Policy | Meta | Pins | Retention | MemberKeys | Removals | LockedDirectories
+            Servers
+                | Ring
+                | Sweeps
+                | Policy
+                | Meta
+                | Pins
+                | Retention
+                | MemberKeys
+                | Removals
+                | LockedDirectories
+                | Buckets
         )
     }
 }
@@ -159,12 +195,15 @@ impl Value for Table {
     const WIRE: Wire = Wire::Bytes;
 
     fn put(&self, out: &mut Writer) {
+        out.needs(self.since());
         out.bytes(self.name().as_bytes());
     }
 
     fn take(payload: Payload<'_>) -> Result<Self, Fault> {
         let name = std::str::from_utf8(payload.bytes()?).map_err(|_| bad("table"))?;
-        Self::named(name).ok_or_else(|| bad("table"))
+        let table = Self::named(name).ok_or_else(|| bad("table"))?;
+        payload.needs(table.since());
+        Ok(table)
     }
 }
 

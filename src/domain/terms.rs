@@ -1,6 +1,6 @@
 //! The words that commands are made of: how a request names things, and what it brings.
 
-use super::attributes::Attributes;
+use super::attributes::{Acl, Attributes, RetainUntil, Tags};
 use super::record::declare::{choice, numbered, record};
 use super::{
     BlobId, ClusterTime, ContentId, CopyId, Depth, Epoch, ExtentAt, Fence, FileId, FilePath, LockSeed, ServerId,
@@ -112,6 +112,34 @@ record! {
     pub struct Etag as "etag" {
         pub file_id: FileId = 1,
         pub version: Version = 2,
+    }
+}
+
+choice! {
+    /// An S3 version id.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum VersionId as "version id" {
+        /// The version that was current when versioning was first enabled, or that was written while it was suspended.
+        Null = 1,
+        Of(Etag) = 2,
+    }
+}
+
+choice! {
+    /// A setting of one version that can change in place.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub enum VersionChange as "change of a version" {
+        Tags(Tags) = 1,
+        /// `None` is the private ACL.
+        Acl {
+            acl: Option<Acl> = 1,
+        } = 2,
+        /// `None` removes the date.
+        RetainUntil {
+            retain: Option<RetainUntil> = 1,
+            bypass_governance: bool = 2,
+        } = 3,
+        LegalHold(bool) = 4,
     }
 }
 

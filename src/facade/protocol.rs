@@ -80,7 +80,9 @@ pub mod key_ring {
 }
 
 pub mod keys {
-    pub use ringmaster_protocol::keys::{KeyInfo, Keys, LinkQuery, MadeKey, MakeKey, Visit, key_of, link_of};
+    pub use ringmaster_protocol::keys::{
+        KeyDetails, KeyInfo, KeyList, KeyRequest, Keys, LinkQuery, MadeKey, MakeKey, Visit, key_of, link_of,
+    };
 }
 
 pub mod links {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use ringmaster_domain::path::MAX_COMPONENTS;
 use ringmaster_domain::rows::{self as new, DOOMED, NO_PARENT};
-use ringmaster_domain::{ContentId, Fault, FileId, LockSeed, ReadStore, Store, Table, Version};
+use ringmaster_domain::{ContentId, Fault, FileId, LockSeed, ReadStore, Store, Table};
 use ringmaster_types::record::Record as NewRecord;
 use ringmaster_types::record::declare::record;
 
@@ -55,7 +55,7 @@ pub fn has_old_rows(store: &dyn ReadStore) -> Result<bool, Fault> {
     if !Policy::from_bytes(&policy).is_ok_and(|known| known.to_bytes() == policy) {
         return Ok(false);
     }
-    for table in Table::ALL.into_iter().filter(|table| !TABLES.contains(table)) {
+    for table in Table::KNOWN.into_iter().filter(|table| !TABLES.contains(table)) {
         if !store.scan(table, &[], None, 1)?.is_empty() {
             return Ok(false);
         }
@@ -263,8 +263,9 @@ impl Converter<'_> {
                     // The release did not record who wrote a version.
                     made_by: owner,
                     attributes: None,
+                    marker: false,
                 };
-                let file = new::File { current, last_fence: content.last_fence, kept: 0, oldest: Version(0) };
+                let file = new::File { last_fence: content.last_fence, ..new::File::new(current) };
                 new::EntryKind::File(Box::new(file))
             }
         };
@@ -280,6 +281,8 @@ impl Converter<'_> {
             implicit: false,
             stays: false,
             folder: None,
+            deleted: false,
+            deletions: 0,
         };
         self.set(Table::Entries, &keys::entry(file_id), &entry.to_bytes())?;
         if parent == NO_PARENT { Ok(()) } else { self.link(&entry) }

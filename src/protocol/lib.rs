@@ -8,6 +8,7 @@ pub mod admin;
 pub mod api;
 pub mod batch;
 pub mod blob;
+pub mod buckets;
 pub mod capability;
 pub mod cluster_health;
 pub mod generation;

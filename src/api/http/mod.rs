@@ -7,6 +7,7 @@ pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod backup;
 pub(crate) mod body;
+mod buckets;
 pub(crate) mod cluster;
 pub(crate) mod conditional;
 pub(crate) mod digests;
@@ -136,6 +137,15 @@ fn routes() -> Vec<Route> {
         Route::post("/trash/empty", versions::empty_trash),
         Route::get_and_post("/retention", retention::show, retention::set),
         Route::get("/retention/all", retention::all),
+        Route::get("/buckets", buckets::list).of(Class::Listings),
+        Route::get_and_post("/buckets/settings", buckets::show, buckets::set),
+        Route::post("/buckets/dry-run", buckets::dry_run).of(Class::Listings),
+        Route::post("/buckets/attach", buckets::attach),
+        Route::post("/buckets/detach", buckets::detach),
+        Route::get("/public-access-block", buckets::cluster_block),
+        Route::post("/admin/public-access-block", buckets::set_cluster_block).of(Class::Cluster),
+        Route::get("/admin/buckets", buckets::names).of(Class::Listings),
+        Route::post("/admin/buckets/free", buckets::free).of(Class::Cluster),
         Route::get("/usage", usage::usage),
         Route::post("/lock", locks::lock),
         Route::post("/renew", locks::renew),

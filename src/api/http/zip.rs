@@ -112,7 +112,7 @@ impl Walk {
             let mut cursor = Some(None);
             while let Some(from) = cursor.take() {
                 let page = match caller.list(FileRef::Id(directory), Paging { cursor: from, limit: PAGE }).await {
-                    Err(error) if error.code == Code::NotFound => break,
+                    Err(error) if matches!(error.code, Code::NotFound | Code::Forbidden) => break,
                     page => page?,
                 };
                 cursor = page.next.map(Some);
@@ -192,7 +192,8 @@ async fn begin(caller: &Caller, entry: &Entry, writer: &mut Writer) -> ApiResult
         Ok(((said.unwrap_or(stat.modified_at), content.size), 0..content.size))
     });
     let ((modified_at, size), bytes) = match opened.await {
-        Err(error) if error.code == Code::NotFound => return Ok(None),
+        // A bucket policy can deny single files of a shared folder.
+        Err(error) if matches!(error.code, Code::NotFound | Code::Forbidden) => return Ok(None),
         opened => opened?,
     };
     writer.start_file(&entry.name, modified_at, size).map_err(ApiError::internal)?;

@@ -10,11 +10,11 @@ use super::session::S3Session;
 use super::{settings, versions};
 use ringmaster_domain::UserId;
 use ringmaster_domain::attributes::Attributes;
-use ringmaster_domain::command::VersionChange;
 use ringmaster_domain::iam::{self, AclRefusal, AclRequest};
 use ringmaster_domain::query::ResolvedBucket;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::{Acl, AclGrantee, BucketChange, Ownership};
+use ringmaster_domain::terms::VersionChange;
 
 /// The ACL to store with a new object. A request without ACL headers may need one too, to record who owns the object.
 pub(super) async fn from_headers(door: &S3Session, headers: &HeaderMap) -> S3Result<Option<Acl>> {

@@ -8,7 +8,7 @@ use s3s::{S3Error, S3Result, s3_error};
 
 use super::body::{is_algorithm, is_checksum_header};
 use super::metadata::refuse_promises;
-use super::reading::check_version;
+use super::version_ids;
 
 /// Names of headers or parameters. One that ends in a dash is a prefix.
 type Names = &'static [&'static str];
@@ -32,10 +32,17 @@ const COMMON: Names = &[
 ];
 /// `check_checksums` narrows the prefix down to the algorithms that are verified.
 const CHECKSUMS: Names = &["x-amz-checksum-", "x-amz-trailer"];
-/// `refuse_promises` narrows the values down to private ACLs.
-const ACL: Names = &["x-amz-acl"];
-const DESCRIPTION: Names =
-    &["x-amz-acl", "x-amz-meta-", "x-amz-storage-class", "x-amz-tagging", "x-amz-website-redirect-location"];
+const ACL: Names = &[
+    "x-amz-acl",
+    "x-amz-grant-full-control",
+    "x-amz-grant-read",
+    "x-amz-grant-read-acp",
+    "x-amz-grant-write",
+    "x-amz-grant-write-acp",
+];
+const DESCRIPTION: Names = &["x-amz-meta-", "x-amz-storage-class", "x-amz-tagging", "x-amz-website-redirect-location"];
+const OBJECT_LOCK: Names =
+    &["x-amz-object-lock-legal-hold", "x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date"];
 const CONDITIONS: Names = &["if-match", "if-none-match"];
 const SOURCE: Names = &[
     "x-amz-copy-source",
@@ -54,7 +61,7 @@ const COPY: Names = &[
     // s3cmd sends back the headers of its HEAD request.
     "x-amz-tagging-count",
 ];
-/// There is neither MFA delete nor retention, so the proofs that override them change nothing.
+/// There is no MFA delete, so its proof changes nothing.
 const OVERRIDES: Names = &["x-amz-bypass-governance-retention", "x-amz-mfa"];
 /// Clients send the parameters of one kind of listing with another, often without a value.
 const LISTING: Names = &[
@@ -85,22 +92,43 @@ fn of_write(operation: &str) -> Option<(Names, &'static [Names])> {
     let lists: (Names, &'static [Names]) = match operation {
         "CreateBucket" => (&[], &[ACL, &["x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"]]),
         "DeleteBucket" => (&[], &[]),
+        "PutBucketCors" => (&["cors"], &[CHECKSUMS]),
+        "DeleteBucketCors" => (&["cors"], &[]),
+        "PutBucketVersioning" => (&["versioning"], &[CHECKSUMS]),
+        "PutObjectLockConfiguration" => (&["object-lock"], &[CHECKSUMS, &["x-amz-bucket-object-lock-token"]]),
+        "PutBucketTagging" => (&["tagging"], &[CHECKSUMS]),
+        "DeleteBucketTagging" => (&["tagging"], &[]),
+        // Terraform always sends this header. It concerns transitions only, which are refused.
+        "PutBucketLifecycleConfiguration" => {
+            (&["lifecycle"], &[CHECKSUMS, &["x-amz-transition-default-minimum-object-size"]])
+        }
+        "DeleteBucketLifecycle" => (&["lifecycle"], &[]),
+        "PutBucketOwnershipControls" => (&["ownershipControls"], &[CHECKSUMS]),
+        "DeleteBucketOwnershipControls" => (&["ownershipControls"], &[]),
+        "PutPublicAccessBlock" => (&["publicAccessBlock"], &[CHECKSUMS]),
+        "DeletePublicAccessBlock" => (&["publicAccessBlock"], &[]),
+        "PutBucketPolicy" => (&["policy"], &[CHECKSUMS, &["x-amz-confirm-remove-self-bucket-access"]]),
+        "DeleteBucketPolicy" => (&["policy"], &[]),
         "PutBucketAcl" => (&["acl"], &[ACL, CHECKSUMS]),
-        "PutObject" => (&[], &[DESCRIPTION, CHECKSUMS, CONDITIONS]),
-        "CopyObject" => (&[], &[DESCRIPTION, SOURCE, COPY, CONDITIONS]),
+        "PutObject" => (&[], &[ACL, OBJECT_LOCK, DESCRIPTION, CHECKSUMS, CONDITIONS]),
+        "CopyObject" => (&[], &[ACL, OBJECT_LOCK, DESCRIPTION, SOURCE, COPY, CONDITIONS]),
         "PutObjectAcl" => (&["acl", "versionId"], &[ACL, CHECKSUMS]),
+        "PutObjectRetention" => (&["retention", "versionId"], &[CHECKSUMS, &["x-amz-bypass-governance-retention"]]),
+        "PutObjectLegalHold" => (&["legal-hold", "versionId"], &[CHECKSUMS]),
         "PutObjectTagging" => (&["tagging", "versionId"], &[CHECKSUMS]),
         "DeleteObjectTagging" => (&["tagging", "versionId"], &[]),
         "DeleteObject" => {
             (&["versionId"], &[OVERRIDES, &["if-match", "x-amz-if-match-last-modified-time", "x-amz-if-match-size"]])
         }
         "DeleteObjects" => (&["delete"], &[OVERRIDES, CHECKSUMS]),
-        "CreateMultipartUpload" => (&["uploads"], &[DESCRIPTION, &["x-amz-checksum-algorithm", "x-amz-checksum-type"]]),
+        "CreateMultipartUpload" => {
+            (&["uploads"], &[DESCRIPTION, ACL, OBJECT_LOCK, &["x-amz-checksum-algorithm", "x-amz-checksum-type"]])
+        }
         "UploadPart" => (&["partNumber", "uploadId"], &[CHECKSUMS]),
         "UploadPartCopy" => (&["partNumber", "uploadId"], &[SOURCE, &["x-amz-copy-source-range"]]),
         // minio-go repeats the description that it sent with CreateMultipartUpload.
         "CompleteMultipartUpload" => {
-            (&["uploadId"], &[DESCRIPTION, CONDITIONS, &["x-amz-checksum-", "x-amz-mp-object-size"]])
+            (&["uploadId"], &[DESCRIPTION, ACL, CONDITIONS, &["x-amz-checksum-", "x-amz-mp-object-size"]])
         }
         "AbortMultipartUpload" => (&["uploadId"], &[&["x-amz-if-match-initiated-time"]]),
         _ => return None,
@@ -117,11 +145,29 @@ fn of_read(operation: &str) -> Option<&'static [Names]> {
         "ListMultipartUploads" => &[&["uploads"], LISTING],
         "ListParts" => &[&["uploadId", "max-parts", "part-number-marker", "encoding-type"]],
         "GetBucketLocation" => &[&["location"]],
+        "GetBucketCors" => &[&["cors"]],
         "GetBucketVersioning" => &[&["versioning"]],
+        "GetObjectLockConfiguration" => &[&["object-lock"]],
+        "GetBucketTagging" => &[&["tagging"]],
+        // minio-go adds `withUpdatedAt`, which has a value.
+        "GetBucketLifecycleConfiguration" => &[&["lifecycle"]],
+        "GetBucketOwnershipControls" => &[&["ownershipControls"]],
+        "GetPublicAccessBlock" => &[&["publicAccessBlock"]],
+        "GetBucketAccelerateConfiguration" => &[&["accelerate"]],
+        "GetBucketEncryption" => &[&["encryption"]],
+        "GetBucketLogging" => &[&["logging"]],
+        "GetBucketNotificationConfiguration" => &[&["notification"]],
+        "GetBucketReplication" => &[&["replication"]],
+        "GetBucketRequestPayment" => &[&["requestPayment"]],
+        "GetBucketWebsite" => &[&["website"]],
         "GetBucketAcl" => &[&["acl"]],
+        "GetBucketPolicy" => &[&["policy"]],
+        "GetBucketPolicyStatus" => &[&["policyStatus"]],
         "GetObject" | "HeadObject" => &[&["partNumber", "versionId"]],
         "GetObjectAcl" => &[&["acl", "versionId"]],
         "GetObjectAttributes" => &[&["attributes", "versionId"]],
+        "GetObjectRetention" => &[&["retention", "versionId"]],
+        "GetObjectLegalHold" => &[&["legal-hold", "versionId"]],
         "GetObjectTagging" => &[&["tagging", "versionId"]],
         _ => return None,
     };
@@ -149,7 +195,7 @@ pub(super) fn check(operation: &str, method: &Method, query: &str, headers: &Hea
             "x-id" if value != operation => {
                 return Err(s3_error!(NotImplemented, "x-id does not match the requested operation, {operation}"));
             }
-            "versionId" if parameters.contains(&"versionId") => check_version(Some(&*value))?,
+            "versionId" if parameters.contains(&"versionId") => version_ids::parse(Some(&*value)).map(drop)?,
             // Amazon leaves names that start with `x-` to applications.
             name if name.starts_with("x-") && !name.to_ascii_lowercase().starts_with("x-amz-") => {}
             name if parameters.contains(&name) => {}

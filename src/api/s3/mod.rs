@@ -1,7 +1,7 @@
 //! The S3 API. It has its own port, because bucket names would collide with the routes of the HTTP API.
 //!
 //! ```text
-//! CORS preflight (cors) → access key and signed headers (signed) → large chunks cut (chunks) → s3s: signature
+//! CORS preflight (cors) → access key and signature (signed), or a form's policy (form) → large chunks cut (chunks)
 //!   → opaque headers taken out (prepared) → s3s: operation → allow-list (allowed) → s3s: input
 //!   → one method of `S3Session` (calls) → the directory's service → s3s: response → missing fields added (responses)
 //! ```
@@ -9,9 +9,12 @@
 //! s3s speaks the protocol and knows nothing of files. A service of its own is made for each request, because it has the
 //! request's caller in it: that costs a few small allocations, and no call can forget to ask who sent it.
 
+mod acl;
+mod acl_request;
 mod allowed;
 mod attributes;
 mod body;
+mod bucket_creation;
 mod buckets;
 mod calls;
 mod checksums;
@@ -24,20 +27,32 @@ mod deleting;
 mod error;
 mod etag;
 mod folders;
+mod form;
+mod gate;
+mod health;
 mod host;
+mod lifecycle;
 mod listing;
 mod metadata;
 mod names;
+mod object_lock;
+mod owners;
 mod parts;
+mod policy;
+mod policy_context;
 mod prepared;
 mod reading;
 mod requests;
 mod responses;
 mod session;
+mod settings;
+mod settings_unset;
 mod signed;
 mod tagging;
 mod time;
 mod uploads;
+mod version_ids;
+mod versions;
 mod writing;
 
 pub(crate) use requests::router;

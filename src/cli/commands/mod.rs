@@ -4,6 +4,7 @@ mod admin_reset;
 mod audit;
 mod backup;
 mod bench;
+mod bucket;
 mod cat;
 mod certificate;
 mod cluster;
@@ -116,6 +117,9 @@ pub(super) enum Command {
     /// Manage custom metadata of a file or directory
     #[command(subcommand, visible_alias = "metadata")]
     Prop(prop::Command),
+    /// Show or change the S3 settings of top-level directories
+    #[command(subcommand, visible_alias = "buckets")]
+    Bucket(bucket::Command),
     Du(du::Args),
     Share(share::Args),
     Unshare(unshare::Args),
@@ -226,6 +230,7 @@ impl Command {
             Self::History(args) => history::run(args, session).await,
             Self::Retention(args) => retention::run(args, session).await,
             Self::Prop(command) => prop::run(command, session).await,
+            Self::Bucket(command) => bucket::run(command, session).await,
             Self::Du(args) => du::run(args, session).await,
             Self::Share(args) => share::run(args, session).await,
             Self::Shares(args) => shares::run(args, session).await,

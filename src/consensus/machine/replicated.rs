@@ -65,7 +65,7 @@ impl Machine for Replicated {
 
     fn rise(&self, to: Schema) -> Vec<u8> {
         let command = command::RaiseSchema { to: command::Raised(to) }.into();
-        Proposal { operation: None, key: None, session: None, command }.encode()
+        Proposal { operation: None, key: None, session: None, permit: None, command }.encode()
     }
 
     fn apply(&self, store: &mut dyn Store, index: u64, entry: &[u8]) -> Result<Vec<Vec<u8>>, Fault> {
@@ -129,7 +129,7 @@ impl Machine for Replicated {
             name: name.to_owned(),
             policy: self.policy.clone(),
         });
-        Ok(Some(Proposal { operation: None, key: None, session: None, command }.encode()))
+        Ok(Some(Proposal { operation: None, key: None, session: None, permit: None, command }.encode()))
     }
 }
 

@@ -109,7 +109,7 @@ fn rebuild(dir: Option<&Path>, staging: &Staging, node: NodeId, purged: Option<u
 /// Stages a state with all of `rows`.
 pub(super) fn load(rows: &dyn ReadStore, staging: &Staging, node: NodeId) -> anyhow::Result<StateStore> {
     let state = open_state(staging, node)?;
-    for table in Table::ALL {
+    for table in Table::KNOWN {
         let mut from = Vec::new();
         loop {
             let page = rows.scan(table, &from, None, BATCH_ROWS)?;

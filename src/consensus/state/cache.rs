@@ -29,7 +29,7 @@ impl Held {
     /// Reads them from a generation that nobody writes meanwhile.
     pub(super) fn load(store: &dyn ReadStore) -> Result<Self, Fault> {
         let mut held = Rows::new();
-        for table in Table::ALL.into_iter().filter(|table| table.is_small()) {
+        for table in Table::KNOWN.into_iter().filter(|table| table.is_small()) {
             let rows = held.entry(table).or_default();
             let mut from = Vec::new();
             loop {

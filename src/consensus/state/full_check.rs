@@ -145,7 +145,7 @@ fn digest(
     mut pause: impl FnMut(u64) -> bool,
 ) -> Result<Option<(String, u64)>, Fault> {
     let (mut hash, mut rows, mut buffer) = (Hasher::new(), 0, Vec::new());
-    let mut tables = Table::ALL;
+    let mut tables = Table::KNOWN;
     tables.sort_unstable_by_key(|table| table.name());
     for table in tables {
         let mut from = Some(Vec::new());

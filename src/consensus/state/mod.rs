@@ -462,7 +462,7 @@ pub(crate) fn digest(store: &dyn ReadStore) -> Result<(String, u64), Fault> {
         hash.update((bytes.len() as u64).to_be_bytes());
         hash.update(bytes);
     };
-    for table in Table::ALL {
+    for table in Table::KNOWN {
         // An upgraded node has the same digest as the others until the schema rises.
         if table.since() > Schema::FIRST && store.scan(table, &[], None, 1)?.is_empty() {
             continue;

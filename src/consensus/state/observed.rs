@@ -64,7 +64,7 @@ impl State {
     /// When the storage fails.
     pub fn rows(&self) -> Result<MemoryStore, Fault> {
         let (view, mut copy) = (self.0.view(), MemoryStore::new());
-        for table in Table::ALL {
+        for table in Table::KNOWN {
             for (key, value) in view.scan(table, &[], None, usize::MAX)? {
                 if !is_local(table, &key) {
                     copy.put(table, &key, &value)?;

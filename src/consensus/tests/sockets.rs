@@ -81,7 +81,7 @@ async fn leader<'a>(nodes: impl Iterator<Item = &'a Handle> + Clone) -> NodeId {
 
 fn signup(name: &str) -> Proposal {
     let command = Command::Signup(command::Signup { username: name.into(), password_hash: "$argon2id$".into() });
-    Proposal { operation: None, key: None, session: None, command }
+    Proposal { operation: None, key: None, session: None, permit: None, command }
 }
 
 fn mkdir(user: UserId, path: &str) -> Proposal {
@@ -99,6 +99,7 @@ fn mkdir(user: UserId, path: &str) -> Proposal {
         }),
         key: None,
         session: None,
+        permit: None,
         command: Command::Mkdir(command::Mkdir {
             user,
             at: PathRef { owner: None, path: FilePath::parse(path).unwrap() },
@@ -122,7 +123,7 @@ async fn user(node: &Handle, name: &str) -> UserId {
 async fn content(node: &Handle) -> (u64, Vec<(Table, Vec<u8>, Vec<u8>)>) {
     let read = node.read_whole(|store, index| {
         let mut all = Vec::new();
-        for table in Table::ALL {
+        for table in Table::KNOWN {
             for (key, value) in store.scan(table, b"", None, usize::MAX)? {
                 if !key.starts_with(b"raft.") {
                     all.push((table, key, value));

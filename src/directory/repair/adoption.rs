@@ -59,7 +59,13 @@ pub(crate) async fn settle(node: &App, stray: CopyAt, at: ExtentAt) -> anyhow::R
     let spare = MAX_NAMED.saturating_sub(slots.len());
     slots.extend(damaged.iter().take(spare).map(|replica| Slot::Kept(replica.server_id)));
     let changes = vec![NewHome { at, blob_id: stray.blob_id, placement_rev: extent.placement_rev, slots }];
-    let proposal = Proposal { operation: None, key: None, session: None, command: command::Rehome { changes }.into() };
+    let proposal = Proposal {
+        operation: None,
+        key: None,
+        session: None,
+        permit: None,
+        command: command::Rehome { changes }.into(),
+    };
     if matches!(node.propose(proposal).await.map_err(failed)?, Outcome::Rehomed { refused } if refused.is_empty()) {
         RarePath::StrayAdopted.reached();
         node.counters.adopted.inc();

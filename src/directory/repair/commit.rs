@@ -47,6 +47,7 @@ async fn run(node: App, mut receiver: mpsc::Receiver<Item>) {
             operation: None,
             key: None,
             session: None,
+            permit: None,
             command: Command::Rehome(command::Rehome { changes }),
         };
         let refused = match node.handle().propose(proposal).await {

@@ -139,7 +139,7 @@ impl Node {
     }
 
     async fn propose_rows(&self, command: Command) -> ApiResult<u32> {
-        match self.propose(Proposal { operation: None, key: None, session: None, command }).await? {
+        match self.propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await? {
             Outcome::Progress { rows, .. } => Ok(rows),
             _ => Ok(0),
         }

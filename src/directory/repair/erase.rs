@@ -56,7 +56,7 @@ pub(super) async fn erase(node: App, server_id: ServerId, copies: Vec<CopyAt>) -
     let erased = gone.len() as u64;
     let command = Command::Deleted(command::Deleted { copies: gone });
     if let Err(rejection) =
-        node.handle().propose(Proposal { operation: None, key: None, session: None, command }).await?
+        node.handle().propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await?
     {
         anyhow::bail!("cannot record the deletions: {}", rejection.detail);
     }

@@ -87,8 +87,10 @@ async fn note_full_servers(node: &App) -> anyhow::Result<()> {
                 refusal,
                 "a file server became full, or is no longer full"
             );
-            if let Err(rejection) =
-                node.handle().propose(Proposal { operation: None, key: None, session: None, command }).await?
+            if let Err(rejection) = node
+                .handle()
+                .propose(Proposal { operation: None, key: None, session: None, permit: None, command })
+                .await?
             {
                 tracing::debug!(
                     server_id = %server.server_id,

@@ -23,6 +23,7 @@ pub(crate) mod deletion;
 mod erase;
 pub(crate) mod expiry;
 pub(crate) mod leader;
+pub(crate) mod lifecycle;
 mod limits;
 pub(crate) mod progress;
 mod queue;

@@ -397,7 +397,7 @@ impl RepairScheduler {
 
 async fn propose_batches(node: &App, command: Command, most: usize) -> anyhow::Result<()> {
     for _ in 0..most {
-        let proposal = Proposal { operation: None, key: None, session: None, command: command.clone() };
+        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command: command.clone() };
         match node.handle().propose(proposal).await? {
             Ok(Outcome::Progress { more: true, rows }) if rows > 0 => {}
             Ok(_) => return Ok(()),

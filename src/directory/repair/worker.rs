@@ -371,7 +371,12 @@ impl Worker {
     }
 
     async fn propose(&self, command: Command) -> anyhow::Result<()> {
-        match self.node.handle().propose(Proposal { operation: None, key: None, session: None, command }).await? {
+        match self
+            .node
+            .handle()
+            .propose(Proposal { operation: None, key: None, session: None, permit: None, command })
+            .await?
+        {
             Ok(_) => Ok(()),
             Err(rejection) => anyhow::bail!("refused: {}", rejection.detail),
         }

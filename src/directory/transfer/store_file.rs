@@ -191,8 +191,8 @@ impl StoreFile<'_> {
             idle_ms: if restores { RESTORE_IDLE_MS } else { tuned("idle time of a write", IDLE_MS, 30_000..=45_000) },
             purpose: self.purpose.clone(),
         };
-        let begun = extents::begin_upload(self.node, self.actor, begin).await?;
-        let mut sending = Sending::of(self.node, self.actor, &begun);
+        let begun = extents::begin_upload(self.node, &self.actor, begin).await?;
+        let mut sending = Sending::of(self.node, self.actor.clone(), &begun);
         if !restores {
             sending.give_up_when_dropped();
         }

@@ -1,19 +1,23 @@
 //! The steps that commands share. Each step keeps related rows consistent.
 
 mod accounts;
+mod buckets;
 mod contents;
 mod copies;
 mod delete;
 mod entries;
 mod groups;
+mod history;
 mod locks;
 mod machines;
+mod markers;
 mod parts;
 mod properties;
 mod removals;
 mod remove;
 mod repairs;
 mod restored;
+mod restored_buckets;
 mod servers;
 mod sessions;
 mod sweeps;

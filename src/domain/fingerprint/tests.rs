@@ -102,12 +102,27 @@ fn all() -> Vec<(&'static str, Asked)> {
         expires_at,
         password: None,
         downloads: None,
+        manage: false,
+        imported_id: None,
+        imported_secret: None,
     };
     all.push(("key", key(None, None)));
     all.push(("key.bound", key(Some(by_id()), Some(WallTime(5)))));
     let (name, password) = ("link".to_owned(), Some(password.clone()));
     let (bound_to, permission, downloads) = (Some(by_id()), Permission::Read, Some(3));
-    all.push(("key.link", Asked::Key { name, bound_to, permission, expires_at: None, password, downloads }));
+    let (expires_at, manage, imported_id, imported_secret) = (None, false, None, None);
+    let link = Asked::Key {
+        name,
+        bound_to,
+        permission,
+        expires_at,
+        password,
+        downloads,
+        manage,
+        imported_id,
+        imported_secret,
+    };
+    all.push(("key.link", link));
     let (name, folder, expires_at, password) = ("link".to_owned(), Some(by_id()), Some(WallTime(5)), code("secret"));
     all.push(("key.upload_link", Asked::UploadLink { name, folder, expires_at, password, max_files: 2, max_bytes: 3 }));
     all.push(("signup.invited", signup(None, code("abcde"))));

@@ -45,7 +45,7 @@ impl Stage {
     }
 
     fn run(&mut self, command: impl Into<Command>) -> Outcome {
-        self.apply(Proposal { operation: None, key: None, session: None, command: command.into() })
+        self.apply(Proposal { operation: None, key: None, session: None, permit: None, command: command.into() })
             .expect("the command is allowed")
     }
 
@@ -63,7 +63,7 @@ impl Stage {
             shown: Vec::new(),
             keeps_parents: false,
         };
-        let proposal = Proposal { operation: Some(operation), key: None, session: None, command };
+        let proposal = Proposal { operation: Some(operation), key: None, session: None, permit: None, command };
         let answer = self.apply(proposal.clone());
         self.told.push((proposal, answer.clone()));
         let done = tables::operation(&self.store, ADA, &id).expect("no fault in memory").expect("it is remembered");

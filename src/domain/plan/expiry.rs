@@ -86,7 +86,7 @@ mod tests {
         let stamped = Stamped {
             at: now,
             wall: WallTime(0),
-            proposal: Proposal { operation: None, key: None, session: None, command },
+            proposal: Proposal { operation: None, key: None, session: None, permit: None, command },
         };
         let mut overlay = Overlay::new(store);
         let outcome = apply(&mut overlay, 1, &stamped).expect("no fault in memory").expect("it is never refused");

@@ -5,6 +5,7 @@ mod accounts;
 mod all;
 mod audit;
 mod backup;
+mod buckets;
 mod budget;
 mod cluster;
 mod cursor;
@@ -15,11 +16,15 @@ mod folders;
 mod groups;
 mod inventory;
 mod keys;
+mod lifecycle;
 mod listing;
 mod locks;
 mod maintenance;
+mod object_versions;
 mod objects;
 mod parts;
+mod permits;
+mod principals;
 mod properties;
 mod retention;
 mod search;
@@ -40,6 +45,10 @@ pub use accounts::{
 pub use all::all;
 pub use audit::{AuditPage, AuditStat, audit, audit_head};
 pub use backup::{full_path, holders, is_named, is_restoring, is_unused, missing_contents, restore, schema};
+pub use buckets::{
+    BucketName, BucketPage, BucketSettings, ResolvedBucket, bucket, bucket_cors, bucket_names, bucket_settings,
+    buckets, cluster_public_access_block, resolve_bucket,
+};
 pub use cluster::{
     ServerSignal, Signal, cluster_info, cluster_time, due, member_key, policy, ring, server, servers, signal,
     trash_pending,
@@ -55,13 +64,23 @@ pub use folders::folder;
 pub use groups::{GroupPage, GroupStat, MemberStat, group_members, groups, groups_of};
 pub use inventory::{BlobRange, Held, HeldCopy, Missing, Reporter, Surplus, agrees, missing, surplus};
 pub use keys::{KeyStat, StandingKey, access_key, access_keys};
+pub use lifecycle::{
+    Due, LifecycleAction, LifecycleBucket, LifecyclePreview, LifecycleTime, LifecycleWork, bucket_lifecycle,
+    lifecycle_preview, lifecycle_step, lifecycle_work,
+};
 pub use listing::list;
 pub use locks::{Standing, StandingLock, held_tokens, locks, standing};
 pub use maintenance::{AtRisk, Maintenance, ToDelete, Viewer, at_risk, upkeep};
-pub use objects::{EMPTY_SEGMENT, Object, ObjectPage, Wanted, key_segment, objects, stored_key};
-pub use parts::{
-    Judged, PartPage, PieceStat, completed, judge_parts, parts, parts_after, pieces, precheck_part, upload_in_parts,
+pub use object_versions::{ObjectVersion, object_version};
+pub use objects::{
+    EMPTY_SEGMENT, Object, ObjectPage, ObjectVersionPage, Wanted, key_segment, object_versions, objects, stored_key,
 };
+pub use parts::{
+    Judged, PartPage, PieceStat, completed, judge_parts, parts, parts_after, pieces, pieces_of_version, precheck_part,
+    upload_in_parts,
+};
+pub use permits::{authorize, is_bucket_name_taken, permitted_scope};
+pub use principals::{Principal, PrincipalRef, principal};
 pub use properties::{PropertyList, properties};
 pub use retention::{RetentionStat, retention, retentions};
 pub use search::search;

@@ -1,6 +1,7 @@
 //! Inventories and upkeep, over small clusters in memory.
 
 mod cost;
+mod object_versions;
 
 use super::*;
 use crate::rows::SweepKind;
@@ -41,7 +42,11 @@ impl Stage {
 
     fn run(&mut self, command: Command) -> Outcome {
         let (at, wall) = (ClusterTime(self.now), WallTime(self.now));
-        let stamped = Stamped { at, wall, proposal: Proposal { operation: None, key: None, session: None, command } };
+        let stamped = Stamped {
+            at,
+            wall,
+            proposal: Proposal { operation: None, key: None, session: None, permit: None, command },
+        };
         apply(&mut self.store, 1, &stamped).expect("no fault in memory").expect("the command is allowed")
     }
 

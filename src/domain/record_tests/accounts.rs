@@ -98,8 +98,14 @@ pub(super) fn rows(golden: &mut Golden) {
         wall_expires_at: Some(WallTime(6)),
         wall_seen_at: Some(WallTime(7)),
         terms: None,
+        manage: false,
+        imported_id: None,
+        bound_deletions: 0,
     };
     golden.add("row.access_key", &key);
+    golden.add("row.access_key.revived", &ProgramKey { bound_deletions: 1, ..key.clone() });
+    let imported = ProgramKey { manage: true, imported_id: Some("minio".to_owned()), ..key.clone() };
+    golden.add("row.access_key.imported", &imported);
     let terms =
         LinkTerms { password_hash: Some("$argon2id$".to_owned()), downloads: Some(3), downloaded: 1, uploads: None };
     golden.add("row.access_key.link", &ProgramKey { terms: Some(terms), ..key.clone() });
@@ -176,8 +182,12 @@ pub(super) fn commands(golden: &mut Golden) {
         sealed: vec![1, 2, 3],
         ttl_ms: Some(60_000),
         terms: None,
+        manage: false,
+        imported_id: None,
     };
     golden.command("make_key", make.clone().into());
+    let imported = command::MakeKey { manage: true, imported_id: Some("minio".to_owned()), ..make.clone() };
+    golden.command("make_key.imported", imported.into());
     let terms = Some(LinkTerms { downloads: Some(3), ..LinkTerms::default() });
     golden.command("make_key.link", command::MakeKey { terms, ..make.clone() }.into());
     golden.command("count_download", command::CountDownload { access_key }.into());
@@ -188,9 +198,20 @@ pub(super) fn commands(golden: &mut Golden) {
         operation: None,
         key: Some(access_key),
         session: None,
+        permit: None,
         command: command::Mkdir { user, at: at(), keeps_nothing: false }.into(),
     };
     golden.add("command.by_key", &by_key);
+    let permit = crate::Permit {
+        bucket: crate::FileId(7),
+        owner: user,
+        key: Some("a/b".to_owned()),
+        version: Some(crate::rows::VersionId::Null),
+        actions: vec![crate::iam::Action::PutObject],
+        context: Some(crate::iam::Context::without_connection()),
+        is_delegated: true,
+    };
+    golden.add("command.by_permit", &Proposal { key: None, permit: Some(Box::new(permit)), ..by_key });
     golden.answer("key", Ok(Outcome::Key { access_key, expires_at: Some(WallTime(5)) }));
     golden.command("reset_admin", command::ResetAdmin { username, password_hash }.into());
 }

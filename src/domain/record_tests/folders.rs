@@ -6,7 +6,7 @@ use crate::rows::FolderMetadata;
 
 pub(super) fn records(golden: &mut Golden) {
     let tags = vec![NamedText { name: "a".to_owned(), value: "b".to_owned() }];
-    let attributes = Attributes { tags: tags.clone(), ..Attributes::default() }.kept();
+    let attributes = Attributes { tags, ..Attributes::default() }.kept();
     let metadata = FolderMetadata { content_type: "application/x-directory".to_owned(), attributes };
     let directory = entry(EntryKind::Directory(Span::default()));
     golden.add("row.directory.folder", &Entry { folder: metadata.clone().stored(), ..directory });
@@ -14,6 +14,6 @@ pub(super) fn records(golden: &mut Golden) {
     golden.command("put_folder", command::PutFolder { user, at: at(), metadata, exists: Some(false) }.into());
     let bare = command::PutFolder { user, at: at(), metadata: FolderMetadata::default(), exists: None };
     golden.command("put_folder.bare", bare.into());
-    golden.command("tag_folder", command::TagFolder { user, directory: directory.clone(), tags }.into());
+
     golden.command("delete_folder", command::DeleteFolder { user, directory, modified_at: Some(WallTime(3)) }.into());
 }

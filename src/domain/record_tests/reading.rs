@@ -16,6 +16,7 @@ fn what_is_not_known_is_a_fault() {
         operation: None,
         key: None,
         session: None,
+        permit: None,
         command: Command::Reap(command::Reap { limit: 1, ..Default::default() }),
     }
     .encode();
@@ -31,7 +32,7 @@ fn what_is_not_known_is_a_fault() {
 
 #[test]
 fn what_is_not_spelled_as_it_is_written_is_a_fault() {
-    let children = Children { all: 12, filled: 3 }.to_bytes();
+    let children = Children { all: 12, filled: 3, deleted: 0 }.to_bytes();
     assert_eq!(hex::encode(&children), "01080c1003");
     let wrong = [
         ("a field that nobody knows", "01080c10031801"),
@@ -106,6 +107,7 @@ fn an_entry_of_a_newer_schema_is_known_by_its_frame() {
         operation: None,
         key: None,
         session: None,
+        permit: None,
         command: Command::Reap(command::Reap { limit: 1, ..Default::default() }),
     };
     let whole = LogEntry { at: ClusterTime(1), wall: WallTime(2), proposals: vec![proposal.clone(), proposal.clone()] };
@@ -130,6 +132,7 @@ fn the_rise_of_a_schema_is_framed_by_where_it_goes() {
         operation: None,
         key: None,
         session: None,
+        permit: None,
         command: command::RaiseSchema { to: command::Raised(to) }.into(),
     };
     let rise = rise.encode();

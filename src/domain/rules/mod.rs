@@ -3,12 +3,19 @@
 
 mod accounts;
 mod attributes;
+mod authorize;
+mod buckets;
+mod denial;
 mod describe;
 mod destination;
+mod folders;
 mod groups;
+mod history;
 mod hold;
 mod identity_claims;
+mod lifecycle;
 pub(crate) mod limits;
+mod object_lock;
 mod parts;
 mod properties;
 mod quota;
@@ -26,11 +33,24 @@ pub(crate) use accounts::{
     admin, admit, admit_identified, check_handed_over, identified, is_in_use, named, standing_invite,
 };
 pub(crate) use attributes::{check_attributes, check_described, check_folder, check_part_attributes};
+pub(crate) use authorize::{confine, needs_delegation, permitted_scope};
+pub use buckets::is_bucket_name;
+pub(crate) use buckets::{
+    MAX_ATTACHED, MAX_BUCKET_NAMES, bound_bucket, check_bucket_document, check_bucket_row, check_manage,
+    check_object_lock_settings, check_stored_bucket, is_stored_name, is_top_level, own_bucket, public_access_block,
+    published_bucket, resolve_bucket,
+};
+pub(crate) use denial::hides_names;
 pub(crate) use describe::Describer;
 pub(crate) use destination::place;
+pub(crate) use folders::has_settings;
 pub(crate) use groups::{
     MAX_GROUP_GRANTS, MAX_GROUPS, MAX_GROUPS_OF_USER, MAX_MEMBERS, check_group_name, check_name_is_free, group_of,
     managed_group, manages,
+};
+pub(crate) use history::{
+    History, ancestors, check_directory_move, check_may_purge, check_may_reclassify, deleted_file, find_file,
+    find_version, history, locate, requested_version,
 };
 pub(crate) use hold::{
     InTheWay, Tokens, check_held, check_lock, check_lock_ttl, check_may_lock, check_new_lock, check_precondition,
@@ -38,22 +58,29 @@ pub(crate) use hold::{
     tree_locks,
 };
 pub(crate) use identity_claims::{HeardGroups, admin_by_issuer, groups_by_issuer};
+pub(crate) use lifecycle::{Enforcement, check_lifecycle, key_part, lifecycle_bucket, written_at};
 pub(crate) use limits::{
     MAX_GRANTS, MAX_KEYS, MAX_LOCKED_DIRECTORIES, MAX_LOCKS, MAX_SESSIONS, MAX_WAITING, check_code_ttl, check_content,
     check_content_type, check_copies, check_extent, check_hash_state, check_identity, check_key, check_key_ttl,
     check_link_terms, check_origin, check_password_hash, check_policy, check_size, check_username,
 };
+pub(crate) use object_lock::{
+    Clocks, changed_retain_until, check_destroy, check_lock_enabled, check_requested_lock, initial_retain_until,
+};
 pub(crate) use parts::{check_list, check_listed, check_open_for, check_part_number, gone, known_parts, other_list};
 pub(crate) use properties::{check_properties, check_property_name, check_property_sum};
 pub(crate) use quota::{check_room, room};
+pub(crate) use reach::check_not_denied;
 pub(crate) use reach::{
     Reached, access_below, account, caller, find, not_found, reach, reach_id, reach_or_pass, top, trace,
 };
 pub(crate) use receiver::{Receiver, waits_for_answer};
 pub(crate) use retention::{Retained, check_more_retention, check_retention, retained, retaining};
+pub(crate) use scope::author;
 pub(crate) use scope::{check_by_key, scope_of, standing_key, standing_session};
 pub(crate) use servers::check_removable;
 pub(crate) use share::{Grantee, shareable, user_called};
+pub(crate) use spot::check_move;
 pub(crate) use spot::{Found, Spot, check_absent, check_depth, directory_there, look, place_at, spot, spot_in};
 pub(crate) use upload_link::upload_link_room;
 pub(crate) use uploads::{is_in_reach, known_stream, known_upload};

@@ -1,10 +1,12 @@
 //! Typed access to single rows of the tables. This module knows no rules; `change` keeps related rows consistent.
 
 mod accounts;
+mod buckets;
 mod children;
 mod contents;
 mod groups;
 pub(crate) mod keys;
+mod lifecycle;
 mod maintenance;
 mod member_keys;
 mod meta;
@@ -19,10 +21,12 @@ mod uploads;
 mod versions;
 
 pub(crate) use accounts::*;
+pub(crate) use buckets::*;
 pub(crate) use children::{is_filled, number_of_children};
 pub(crate) use contents::*;
 pub(crate) use groups::*;
 pub(crate) use keys::{Class, Ending};
+pub(crate) use lifecycle::*;
 pub(crate) use maintenance::*;
 pub(crate) use member_keys::*;
 pub(crate) use meta::*;

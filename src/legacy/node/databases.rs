@@ -30,7 +30,7 @@ pub(super) fn convert(dir: &Path, staging: &Path) -> anyhow::Result<()> {
         );
     }
 
-    let mut state = Database::create(&shared, &staging.join("state/1"), &Table::ALL.map(Table::name))?;
+    let mut state = Database::create(&shared, &staging.join("state/1"), &Table::KNOWN.map(Table::name))?;
     convert_rows(&old_state, &mut state)?;
     let applied = copy_raft_rows(&old_state, &mut state)?;
     verify(&old_state, &state)?;

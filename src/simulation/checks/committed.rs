@@ -209,7 +209,7 @@ impl Committed {
 /// A hash of the replicated rows of any state.
 pub(super) fn digest(store: &dyn ReadStore) -> Result<u64, Fault> {
     let mut digest = 0;
-    for table in Table::ALL {
+    for table in Table::KNOWN {
         for (key, value) in store.scan(table, &[], None, usize::MAX)? {
             if is_replicated(table, &key) {
                 digest ^= row_digest(table, &key, &value);

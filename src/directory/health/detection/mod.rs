@@ -234,7 +234,8 @@ async fn consult(
         );
         return None;
     }
-    let proposal = Proposal { operation: None, key: None, session: None, command: Command::ServerDown(down) };
+    let proposal =
+        Proposal { operation: None, key: None, session: None, permit: None, command: Command::ServerDown(down) };
     match node.handle().propose(proposal).await {
         Ok(Ok(_)) => {
             let after = heard.elapsed();

@@ -15,7 +15,8 @@ mod signup;
 mod upload_links;
 mod users;
 
-pub use keys::{MadeKey, NewKey};
+pub use super::logins::check_password;
+pub use keys::{ImportedKey, MadeKey, NewKey};
 pub use links::{Link, OwnLink, no_link};
 pub use login::{Opened, log_in};
 pub use oidc::{Back, Shown, begin_sign_in, end_sign_in, entrance, log_in_by_issuer};

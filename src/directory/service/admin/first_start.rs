@@ -40,6 +40,16 @@ impl Node {
         self.open_signups_paused.store(paused, Ordering::SeqCst);
     }
 
+    /// While this is set, the S3 health paths report the node as not ready, so that applications wait for their key.
+    pub fn set_being_set_up(&self, is_being_set_up: bool) {
+        self.being_set_up.store(is_being_set_up, Ordering::SeqCst);
+    }
+
+    /// See [`Self::set_being_set_up`].
+    pub fn is_being_set_up(&self) -> bool {
+        self.being_set_up.load(Ordering::SeqCst)
+    }
+
     /// Requires invitations for signups, unless an admin has chosen a mode.
     ///
     /// It replaces the whole policy, because a change of one value needs an admin's account. Call it only at startup, when

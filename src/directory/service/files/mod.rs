@@ -18,16 +18,20 @@
 //! - A body that is refused may still be coming: read on or close, as the protocol has it. `admit` refuses before a byte is
 //!   asked for.
 
+mod buckets;
 mod described;
 mod folders;
 #[cfg(feature = "next-schema")]
 mod labels;
+mod lifecycle;
 mod locks;
 mod look;
 mod mounts;
 mod names;
+mod objects;
 mod open;
 mod parts;
+mod policies;
 mod properties;
 mod retention;
 mod search;
@@ -44,6 +48,7 @@ pub use described::Described;
 pub use locks::{Held, LockToken, Locking};
 pub use look::Paging;
 pub use names::{known_length, path_ref};
+pub use objects::{ChangedVersion, ObjectDeletion};
 pub use parts::NewPart;
 pub use retention::Retention;
 pub use store::{Length, Storing};

@@ -149,7 +149,7 @@ impl Caller {
                     _ => return Ok(Admitted { caller: self, storing, actor, name, seen }),
                 },
                 Err(rejection) if named && rejection.kind.is_final() => {
-                    if let Some(rejection) = self.refuse_for_good(&storing.target, actor, &name).await? {
+                    if let Some(rejection) = self.refuse_for_good(&storing.target, &actor, &name).await? {
                         return Err(rejection.into());
                     }
                 }
@@ -164,7 +164,7 @@ impl Caller {
     async fn refuse_for_good(
         &self,
         target: &Target,
-        actor: Actor,
+        actor: &Actor,
         name: &OperationName,
     ) -> ApiResult<Option<Rejection>> {
         let (node, user) = (self.node(), actor.user);
@@ -281,7 +281,8 @@ impl Admitted<'_> {
             operation.until = operation.until.filter(|_| size <= QUICKLY_COPIED);
             Last { operation: Some(operation), attributes: described.attributes() }
         };
-        let stored = StoreFile { node, actor, purpose: target.purpose(caller.shown_locks()), content_id: None };
+        let purpose = target.purpose(caller.shown_locks());
+        let stored = StoreFile { node, actor: actor.clone(), purpose, content_id: None };
         match stored.run(incoming, body, named).await {
             // Another attempt of the same change was refused while the bytes came.
             Err(error) if error.code == Code::IdempotencyKeyReused => {
@@ -298,7 +299,7 @@ impl Admitted<'_> {
                     && !has_operation.load(Ordering::Relaxed)
                     && is_about_target(&error) =>
             {
-                Err(caller.refuse_for_good(&target, actor, &name).await?.map_or_else(kept_changing, ApiError::from))
+                Err(caller.refuse_for_good(&target, &actor, &name).await?.map_or_else(kept_changing, ApiError::from))
             }
             Err(error) if error.code == Code::TooLarge && room < max_bytes => Err(over_quota(room)),
             stored => entry(stored?),

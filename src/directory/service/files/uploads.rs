@@ -226,7 +226,7 @@ impl Caller {
             return Ok(Received { offset: found.size, finished: Some(self.finish_whole(found).await?) });
         }
         let last = || self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
-        let received = receive(node, actor, found, length, body, last).await?;
+        let received = receive(node, actor.clone(), found, length, body, last).await?;
         Ok(Received { offset: received.offset, finished: received.finished.map(entry).transpose()? })
     }
 

@@ -9,6 +9,6 @@ mod strength;
 mod touches;
 mod turns;
 
-pub(crate) use strength::check_password;
+pub use strength::check_password;
 pub(crate) use touches::{InUse, Touches};
 pub(crate) use turns::Standing;

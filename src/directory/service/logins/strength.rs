@@ -14,7 +14,7 @@ const COMMON: &str = include_str!("common_passwords.txt");
 
 /// # Errors
 /// When somebody would guess it soon, or it is too short or too long.
-pub(crate) fn check_password(password: &str, username: &str) -> ApiResult<()> {
+pub fn check_password(password: &str, username: &str) -> ApiResult<()> {
     if password.chars().count() < FEWEST_LETTERS || password.len() > MOST_BYTES {
         return Err(ApiError::invalid(
             "the password must have at least 8 characters and at most 1,024 bytes: choose another",

@@ -62,7 +62,7 @@ impl Begin {
 
 /// Begins the upload of a single request, or finds the one of that id. It needs no operation: it has no visible effect, and
 /// its `FinishUpload` carries the request's.
-pub(super) async fn begin_upload(node: &App, actor: Actor, begin: Begin) -> ApiResult<UploadStat> {
+pub(super) async fn begin_upload(node: &App, actor: &Actor, begin: Begin) -> ApiResult<UploadStat> {
     let (user, upload_id) = (actor.user, begin.upload_id);
     node.propose(actor.proposal(None, begin.command(user))).await?;
     Ok(node.handle().read(move |store| query::upload(store, user, upload_id)).await??)
@@ -133,7 +133,7 @@ impl Sending {
         let hash = brought.whole.clone().unwrap_or_else(|| self.hash.clone());
         let size = brought.blob.size;
         let writer = BlobWriter { node: &self.node };
-        let (actor, upload_id, at, had, length) = (self.actor, self.upload_id, self.size, self.tail, self.length);
+        let (actor, upload_id, at, had, length) = (&self.actor, self.upload_id, self.size, self.tail, self.length);
         let left = tail.len() as u64;
         writer
             .commit(brought, |blob, receipts| {
@@ -175,14 +175,14 @@ impl Sending {
     /// Where an extent has no copy that counts, or is on fewer machines than `min_copies`: the upload is kept, and can be finished when a file server is back.
     pub(crate) async fn finish(&self, purpose: Option<Purpose>, last: Last) -> ApiResult<Outcome> {
         let of = (self.size, Some(self.digest()?));
-        finish_content(&self.node, self.actor, self.upload_id, of, purpose, last).await
+        finish_content(&self.node, &self.actor, self.upload_id, of, purpose, last).await
     }
 }
 
 /// Names the whole of an upload, which makes a file of it: so many bytes, and their digest where they came in order.
 pub(super) async fn finish_content(
     node: &App,
-    actor: Actor,
+    actor: &Actor,
     upload_id: ContentId,
     (size, sha256): (u64, Option<Sha256>),
     purpose: Option<Purpose>,

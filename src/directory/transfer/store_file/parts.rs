@@ -160,7 +160,7 @@ impl Completion<'_> {
         let Some(()) = self.put_together(&judged).await? else { return Ok(None) };
         match finish_content(
             self.node,
-            self.actor,
+            &self.actor,
             self.upload_id,
             (judged.size, None),
             self.purpose.clone(),

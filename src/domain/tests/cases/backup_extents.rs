@@ -94,7 +94,7 @@ fn a_backup_has_what_is_named_and_nothing_else() {
         expected.extend(blobs.into_iter().map(|blob| (id, blob)));
     }
     let (mut backed_up, mut found) = (BackedUp::default(), Vec::new());
-    for table in Table::ALL {
+    for table in Table::KNOWN {
         for (key, value) in old.store.scan(table, &[], None, usize::MAX).expect("no fault") {
             let extent = backed_up.extent(&old.store, table, &key, &value).expect("it can be read");
             found.extend(extent.map(|(id, extent)| (id, extent.blob_id)));

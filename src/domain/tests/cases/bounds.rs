@@ -114,6 +114,7 @@ fn what_has_run_out_ends_in_batches() {
             operation: Some(operation),
             key: None,
             session: None,
+            permit: None,
             command: Command::CloseSession(command::CloseSession { token_hash: Sha256([0; 32]) }),
         };
         let stamped = Stamped { at: ClusterTime(0), wall: WallTime(0), proposal };
@@ -161,7 +162,7 @@ fn nothing_goes_before_bootstrap_and_nothing_changes_by_a_second_one() {
     let stamped = |command| Stamped {
         at: ClusterTime(0),
         wall: WallTime(0),
-        proposal: Proposal { operation: None, key: None, session: None, command },
+        proposal: Proposal { operation: None, key: None, session: None, permit: None, command },
     };
     let refused = apply(&mut store, 1, &stamped(signup)).expect("no fault").expect_err("there is no cluster");
     assert!(!refused.kind.is_final());

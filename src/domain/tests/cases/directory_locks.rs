@@ -47,7 +47,13 @@ fn show(cluster: &mut Cluster, user: UserId, shown: &[LockProof], command: impl 
         shown: shown.to_vec(),
         keeps_parents: false,
     };
-    cluster.propose(Proposal { operation: Some(operation), key: None, session: None, command: command.into() })
+    cluster.propose(Proposal {
+        operation: Some(operation),
+        key: None,
+        session: None,
+        permit: None,
+        command: command.into(),
+    })
 }
 
 /// Everything that changes which names `/d` has, or what is below it.

@@ -17,7 +17,8 @@ const OTHER: AccessKey = AccessKey(2);
 
 fn make(user: UserId, access_key: AccessKey, bound_to: Option<FileRef>, permission: Permission) -> command::MakeKey {
     let (name, sealed) = ("test".to_owned(), vec![1; 68]);
-    command::MakeKey { user, access_key, name, bound_to, permission, sealed, ttl_ms: None, terms: None }
+    let (ttl_ms, terms, manage, imported_id) = (None, None, false, None);
+    command::MakeKey { user, access_key, name, bound_to, permission, sealed, ttl_ms, terms, manage, imported_id }
 }
 
 impl Cluster {
@@ -27,7 +28,7 @@ impl Cluster {
     }
 
     pub(crate) fn by(&mut self, key: AccessKey, command: impl Into<Command>) -> CommandResult {
-        self.propose(Proposal { operation: None, key: Some(key), session: None, command: command.into() })
+        self.propose(Proposal { operation: None, key: Some(key), session: None, permit: None, command: command.into() })
     }
 
     pub(crate) fn refused_by(&mut self, key: AccessKey, command: impl Into<Command>) -> RejectionKind {
@@ -235,7 +236,13 @@ fn a_key_ends_by_itself_by_being_revoked_and_with_its_account() {
         from: String::new(),
         shown: Vec::new(),
     };
-    let late = Proposal { operation: Some(operation), key: Some(KEY), session: None, command: mkdir("/b").into() };
+    let late = Proposal {
+        operation: Some(operation),
+        key: Some(KEY),
+        session: None,
+        permit: None,
+        command: mkdir("/b").into(),
+    };
     assert_eq!(cluster.propose(late).expect_err("it has ended").kind, RejectionKind::Unauthenticated);
     assert_eq!(cluster.store.scan(Table::Operations, &[], None, 1).expect("no fault"), []);
     assert_eq!(query::access_key(&cluster.store, KEY, cluster.time()).expect("no fault"), None);
@@ -323,7 +330,7 @@ fn what_a_program_has_done_is_not_taken_for_its_users_own() {
             from: String::new(),
             shown: Vec::new(),
         };
-        Proposal { operation: Some(operation), key, session: None, command: mkdir("/a").into() }
+        Proposal { operation: Some(operation), key, session: None, permit: None, command: mkdir("/a").into() }
     };
     let first = cluster.propose(propose(Some(KEY))).expect("it is free");
     assert_eq!(cluster.propose(propose(Some(KEY))), Ok(first), "the same again");

@@ -23,7 +23,8 @@ fn enroll(cluster: &mut Cluster, name: &str) -> UserId {
         until: None,
         keeps_parents: false,
     };
-    let proposal = Proposal { operation: Some(operation), key: None, session: None, command: command.into() };
+    let proposal =
+        Proposal { operation: Some(operation), key: None, session: None, permit: None, command: command.into() };
     match cluster.propose(proposal) {
         Ok(Outcome::User { user_id, .. }) => user_id,
         other => panic!("a signup was answered {other:?}"),
@@ -56,7 +57,7 @@ fn tidy(cluster: &mut Cluster) {
 
 /// Rows by table, without the audit, which is bounded by itself, and the marks of how far things were worked off.
 fn rows(cluster: &Cluster) -> Vec<(Table, usize)> {
-    let tables = Table::ALL.into_iter().filter(|table| !matches!(table, Table::Audit | Table::Meta));
+    let tables = Table::KNOWN.into_iter().filter(|table| !matches!(table, Table::Audit | Table::Meta));
     let count = |table| cluster.store.scan(table, &[], None, usize::MAX).expect("no fault").len();
     tables.map(|table| (table, count(table))).collect()
 }

@@ -20,6 +20,8 @@ fn link(user: UserId, path: &str, max_files: u32, max_bytes: u64) -> command::Ma
         bound_to: Some(file(path)),
         permission: Permission::Write,
         sealed: vec![1; 68],
+        manage: false,
+        imported_id: None,
         ttl_ms: None,
         terms: Some(LinkTerms { uploads, ..LinkTerms::default() }),
     }
@@ -116,7 +118,7 @@ fn an_upload_link_changes_nothing_that_exists() {
 #[test]
 fn an_upload_link_needs_the_second_schema_a_writable_directory_and_limits() {
     let good = link(ADA, "/inbox", 1, 1);
-    let proposal = Proposal { operation: None, key: None, session: None, command: good.clone().into() };
+    let proposal = Proposal { operation: None, key: None, session: None, permit: None, command: good.clone().into() };
     assert!(proposal.encode_for(Schema::FIRST).is_err() && proposal.encode_for(Schema::SECOND).is_ok());
 
     let mut cluster = Cluster::new();

@@ -1,5 +1,8 @@
 //! Every command, with anything in its fields.
 
+mod buckets;
+mod history;
+mod lifecycle;
 mod places;
 
 use ringmaster_domain::rows::{FolderMetadata, LinkTerms, Rotation, SweepKind, UploadTerms, WrappedKey};
@@ -10,6 +13,7 @@ use ringmaster_domain::{
     WallTime, command,
 };
 
+pub(crate) use self::lifecycle::bucket_with_rules;
 pub(crate) use self::places::{COMMANDS, place};
 use crate::faults::source::Source;
 
@@ -129,6 +133,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
             precondition: s.precondition(),
             replace: s.replace(),
             replace_directory: s.flag(),
+            version: s.version_id(),
             ..command::CopyFile::new(s.user(), s.file_ref(), s.at())
         }
         .into(),
@@ -290,6 +295,8 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
             permission: s.permission(),
             sealed: bytes(s),
             ttl_ms: s.maybe(Source::ttl),
+            manage: s.one_in(4),
+            imported_id: s.one_in(16).then(|| s.text()),
             terms: s.one_in(4).then(|| match s.small() {
                 most if most % 2 == 1 => LinkTerms { downloads: Some(most), ..LinkTerms::default() },
                 max_files => {
@@ -339,7 +346,15 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
             let metadata = FolderMetadata { content_type: s.text(), attributes: s.attributes() };
             command::PutFolder { user: s.user(), at: s.at(), metadata, exists: s.maybe(Source::flag) }.into()
         }
-        100 => command::TagFolder { user: s.user(), directory: s.file_ref(), tags: s.many(Source::named_text) }.into(),
+        107 => lifecycle::apply_lifecycle(s),
+        108 => command::NoteClock {}.into(),
+        102 => buckets::set_bucket(s),
+        103 => buckets::create_bucket(s),
+        104 => command::AttachBucket { user: s.user(), name: s.text(), attach: s.flag() }.into(),
+        105 => command::FreeBucketName { user: s.user(), name: s.text() }.into(),
+        106 => command::SetPublicAccessBlock { user: s.user(), block: buckets::block(s) }.into(),
+        100 => history::set_version(s),
+        109 => history::delete_object(s),
         101 => {
             let modified_at = s.maybe(|s| WallTime(s.number()));
             command::DeleteFolder { user: s.user(), directory: s.file_ref(), modified_at }.into()
@@ -407,5 +422,5 @@ fn bytes(s: &mut Source<'_>) -> Vec<u8> {
 }
 
 fn junk(s: &mut Source<'_>) -> RestoredRow {
-    RestoredRow { table: Table::ALL[s.pick(Table::ALL.len() as u64) as usize], key: bytes(s), value: bytes(s) }
+    RestoredRow { table: Table::KNOWN[s.pick(Table::KNOWN.len() as u64) as usize], key: bytes(s), value: bytes(s) }
 }

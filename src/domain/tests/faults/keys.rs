@@ -61,6 +61,8 @@ fn with_keys() -> Stage {
                 sealed: vec![1],
                 ttl_ms: None,
                 terms: None,
+                manage: false,
+                imported_id: None,
             };
             stage.run(make.into()).expect("there is room");
         }
@@ -70,7 +72,11 @@ fn with_keys() -> Stage {
 
 fn run_by(stage: &mut Stage, key: AccessKey, command: Command) -> CommandResult {
     let (at, wall) = (ClusterTime(stage.now), WallTime(stage.now));
-    stage.apply(&Stamped { at, wall, proposal: Proposal { operation: None, key: Some(key), session: None, command } })
+    stage.apply(&Stamped {
+        at,
+        wall,
+        proposal: Proposal { operation: None, key: Some(key), session: None, permit: None, command },
+    })
 }
 
 /// Every command, with anything in it, is sent by the keys of all users and then by its user. The keys that do not allow it

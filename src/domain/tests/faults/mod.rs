@@ -45,6 +45,7 @@ fn busy() -> Stage {
     }
     stage.servers(5);
     stage.large();
+    stage.run(commands::bucket_with_rules()).expect("the name is free");
     stage
 }
 

@@ -264,6 +264,11 @@ impl<'a> Source<'a> {
             headers: self.many(Self::named_text),
             checksums: self.maybe(checksum).into_iter().collect(),
             tags: self.many(Self::named_text),
+            acl: self.one_in(16).then(|| self.object_acl()),
+            retain_until: self.one_in(16).then(|| self.retain_until()),
+            legal_hold: self.one_in(16).then(|| self.flag()),
+            versioned: self.one_in(16),
+            acl_bucket: self.one_in(16).then(|| self.file()),
         }
         .kept()
     }

@@ -109,7 +109,7 @@ impl Stage {
         self.apply(&Stamped {
             at: ClusterTime(self.now),
             wall: WallTime(self.now),
-            proposal: Proposal { operation: None, key: None, session: None, command },
+            proposal: Proposal { operation: None, key: None, session: None, permit: None, command },
         })
     }
 
@@ -149,7 +149,7 @@ impl Stage {
         self.apply(&Stamped {
             at: ClusterTime(at),
             wall: WallTime(wall),
-            proposal: Proposal { operation, key, session: None, command },
+            proposal: Proposal { operation, key, session: None, permit: None, command },
         })
         .ok();
     }
@@ -175,7 +175,7 @@ impl Stage {
             contents: restore.contents,
             versions: restore.versions,
             trash: restore.trash,
-            retentions: restore.retentions,
+            retentions: restore.settings(),
             properties: restore.properties,
             keys: restore.keys,
             groups: restore.groups,
@@ -269,7 +269,7 @@ impl Stage {
         check(&self.counting).expect("no fault");
         self.ask_as(s, &self.counting, viewer);
         let (key, bound_to, permission) = (s.access_key(), s.maybe(Source::file), s.permission());
-        let scope = Scope { key, user: viewer, bound_to, permission, upload_only: false };
+        let scope = Scope { key, user: viewer, bound_to, permission, author: viewer, ..Scope::ANONYMOUS };
         self.ask_as(s, &Scoped::new(&self.counting, scope), viewer);
         query::access_key(&self.counting, key, ClusterTime(self.now)).expect("no fault");
         query::access_keys(&self.counting, viewer, ClusterTime(self.now)).expect("no fault");

@@ -2,11 +2,11 @@
 
 use proptest::prelude::*;
 
-use ringmaster_domain::attributes::NamedText;
+use ringmaster_domain::attributes::{NamedText, Tags};
 use ringmaster_domain::query::Wanted;
 use ringmaster_domain::response::Access;
 use ringmaster_domain::rows::FolderMetadata;
-use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::terms::{FileRef, VersionChange};
 use ringmaster_domain::{Command, RejectionKind, Schema, command, query};
 
 use crate::model::acts::{self, FolderAct, Step, USERS};
@@ -104,9 +104,12 @@ impl Stage {
                 (command.into(), verdict.map(|()| (Some(place), None)))
             }
             FolderAct::Tag { target, tag } => {
-                let (directory, place) = self.target(target);
-                let verdict = self.model.tag_folder(actor, place.as_ref(), *tag);
-                (command::TagFolder { user, directory, tags: tags(*tag) }.into(), verdict.map(|()| (None, None)))
+                // The command takes only paths. An id that leads nowhere becomes a path that no story creates.
+                let place = self.target(target).1.unwrap_or_else(|| (actor, vec!["absent".to_owned()]));
+                let verdict = self.model.tag_folder(actor, Some(&place), *tag);
+                let (at, change) = (path_ref(place.0, &place.1), VersionChange::Tags(Tags(tags(*tag))));
+                let command = command::SetVersion { user, at, folder: true, version: None, change };
+                (command.into(), verdict.map(|()| (None, None)))
             }
             FolderAct::Delete { target } => {
                 let (directory, place) = self.target(target);

@@ -306,6 +306,7 @@ impl Sim {
             operation: None,
             key: None,
             session: None,
+            permit: None,
             command: Command::Rehome(command::Rehome { changes: vec![change.clone()] }),
         };
         let stamped = Stamped { at: ClusterTime(self.now), wall: WallTime(0), proposal };

@@ -71,7 +71,7 @@ impl World {
                     from: String::new(),
                     shown: Vec::new(),
                 });
-                vec![tell(&self.apply(Proposal { operation, key: None, session: None, command }))]
+                vec![tell(&self.apply(Proposal { operation, key: None, session: None, permit: None, command }))]
             }
         }
     }
@@ -298,7 +298,7 @@ impl World {
                 std::iter::once(format!("order: {}", order.join(", ")).trim_end().to_owned()).chain(servers).collect()
             }
             "count" => {
-                let table = Table::ALL.into_iter().find(|table| table.name() == line.word(0)).expect("a table");
+                let table = Table::KNOWN.into_iter().find(|table| table.name() == line.word(0)).expect("a table");
                 vec![store.scan(table, &[], None, 10_000).expect("no fault in memory").len().to_string()]
             }
             verb => panic!("{verb} is no question"),
@@ -341,7 +341,7 @@ fn refusal(no: &Rejection) -> String {
 
 fn tell(answer: &CommandResult) -> String {
     match answer {
-        Ok(Outcome::Done) => "done".to_owned(),
+        Ok(Outcome::Done | Outcome::Version { .. }) => "done".to_owned(),
         Ok(Outcome::User { user_id, username, admin }) => {
             format!("user {user_id} {username}{}", if *admin { ", admin" } else { "" })
         }

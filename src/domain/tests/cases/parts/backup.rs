@@ -37,7 +37,7 @@ fn a_backup_has_the_whole_and_no_part_by_itself() {
     }
     assert_eq!((count, contents), (1, vec![(ID, expected.clone())]));
     let (mut backed_up, mut found) = (BackedUp::default(), Vec::new());
-    for table in Table::ALL {
+    for table in Table::KNOWN {
         for (key, value) in cluster.store.scan(table, &[], None, usize::MAX).expect("no fault") {
             let extent = backed_up.extent(&cluster.store, table, &key, &value).expect("it can be read");
             found.extend(extent.map(|(id, extent)| (id, extent.blob_id)));

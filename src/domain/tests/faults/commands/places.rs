@@ -3,7 +3,7 @@
 use ringmaster_domain::Command;
 
 /// How many commands there are. `place` knows each by its name.
-pub(crate) const COMMANDS: usize = 102;
+pub(crate) const COMMANDS: usize = 110;
 
 /// Does not compile until a new command is listed here. Generate it in `command` too.
 pub(crate) fn place(command: &Command) -> usize {
@@ -108,7 +108,15 @@ pub(crate) fn place(command: &Command) -> usize {
         Command::RegisterOnMachine(_) => 94,
         Command::SetMachine(_) => 95,
         Command::PutFolder(_) => 99,
-        Command::TagFolder(_) => 100,
+        Command::SetVersion(_) => 100,
+        Command::DeleteObject(_) => 109,
         Command::DeleteFolder(_) => 101,
+        Command::ApplyLifecycle(_) => 107,
+        Command::NoteClock(_) => 108,
+        Command::SetBucket(_) => 102,
+        Command::CreateBucket(_) => 103,
+        Command::AttachBucket(_) => 104,
+        Command::FreeBucketName(_) => 105,
+        Command::SetPublicAccessBlock(_) => 106,
     }
 }
