@@ -53,6 +53,14 @@ enum Occupant {
 /// See [`Store::delete`].
 const NO_COPY: CopyId = CopyId(0);
 
+/// Where the copy that a deletion names is stored.
+struct Meant {
+    in_pack: bool,
+    in_file: bool,
+    /// The blob has a packed copy, which reads and listings prefer to the file.
+    is_file_hidden: bool,
+}
+
 impl Store {
     /// Renames a synced file into place, which is the commit point.
     pub(super) fn place(
@@ -200,11 +208,21 @@ impl Store {
     pub(crate) fn delete(&self, blob_id: BlobId, copy_id: CopyId) -> Result<bool, StoreError> {
         let mut shard = self.shard(position(blob_id).0);
         self.packs.rest(blob_id);
-        if !self.is_meant(blob_id, copy_id)? {
-            return Ok(false);
+        let Meant { in_pack, in_file, is_file_hidden } = self.meant(blob_id, copy_id)?;
+        match (in_pack, in_file) {
+            (false, false) => return Ok(false),
+            (false, true) if is_file_hidden => {
+                observe(|| Erased { blob_id, copy_id: Some(copy_id), replaced_by: None })
+            }
+            _ => self.observe_erasure(blob_id, None),
         }
-        self.observe_erasure(blob_id, None);
-        self.writing(|| self.packs.freeing(|| self.take_away(&mut shard, blob_id))).map(|()| true)
+        let mut take_away = || {
+            if in_pack && let Some(outcome) = self.packs.delete(blob_id)? {
+                self.packs.settle(&outcome)?;
+            }
+            if in_file { self.remove_file(&mut shard, blob_id) } else { Ok(()) }
+        };
+        self.writing(|| self.packs.freeing(&mut take_away)).map(|()| true)
     }
 
     /// Deletes those of the copies that are packed. They share their syncs, and each has an outcome of its own, as
@@ -218,7 +236,7 @@ impl Store {
             }
             match self.packs.head(blob_id)? {
                 None => Ok(None),
-                Some(_) if self.is_meant(blob_id, copy_id)? => {
+                Some(_) if self.meant(blob_id, copy_id)?.in_pack => {
                     self.observe_erasure(blob_id, None);
                     self.packs.delete(blob_id).map(Some)
                 }
@@ -252,18 +270,31 @@ impl Store {
         }
     }
 
-    /// Whether the copy that is here is the one to be deleted.
-    fn is_meant(&self, blob_id: BlobId, copy_id: CopyId) -> Result<bool, StoreError> {
-        match self.head(blob_id) {
-            Err(StoreError::Missing) => Ok(false),
-            Ok(_) if copy_id == NO_COPY => Ok(false),
-            Ok(there) => Ok(there.copy_id == copy_id || is_injected(InjectedBug::DeleteWithoutCopyId)),
-            // The read error may be temporary, and the deletion a late one for an earlier copy.
+    /// Finds the copy to delete. The pack and the file are each judged by their own copy id: they hold the same copy during a
+    /// migration, and different ones after an interrupted replacement or the return of a segment.
+    fn meant(&self, blob_id: BlobId, copy_id: CopyId) -> Result<Meant, StoreError> {
+        let is_named = |there: CopyRecord| {
+            copy_id != NO_COPY && (there.copy_id == copy_id || is_injected(InjectedBug::DeleteWithoutCopyId))
+        };
+        let (in_pack, is_file_hidden, index_error) = match self.packs.head_if_present(blob_id) {
+            Ok(packed) => (packed.is_some_and(is_named), packed.is_some(), None),
             Err(StoreError::Damaged { .. }) => {
-                Ok(copy_id == NO_COPY || self.indexed_copy(blob_id)?.is_none_or(|known| known == copy_id))
+                (copy_id == NO_COPY || self.packs.head(blob_id)?.is_some_and(is_named), true, None)
             }
-            Err(error) => Err(error),
-        }
+            Err(error) => (false, false, Some(error)),
+        };
+        let is_absent = is_file_hidden && !fs::exists(self.layout.data(blob_id));
+        let in_file = match if is_absent { Err(StoreError::Missing) } else { self.open_file(blob_id) } {
+            Ok(file) => is_named(file.trailer.record),
+            Err(StoreError::Missing) => false,
+            // The read error may be temporary, and the deletion meant for the packed copy or for an earlier one.
+            Err(StoreError::Damaged { .. }) if is_file_hidden => self.indexed_file(blob_id)? == Some(copy_id),
+            Err(StoreError::Damaged { .. }) => {
+                copy_id == NO_COPY || self.indexed_file(blob_id)?.is_none_or(|known| known == copy_id)
+            }
+            Err(error) => return Err(error),
+        };
+        index_error.filter(|_| !in_file).map_or(Ok(Meant { in_pack, in_file, is_file_hidden }), Err)
     }
 
     /// Reports to the simulator that the copy of a blob is about to go.
@@ -276,31 +307,13 @@ impl Store {
 
     /// Which copy of a blob is here, according to the index alone.
     fn indexed_copy(&self, blob_id: BlobId) -> Result<Option<CopyId>, StoreError> {
-        if let Some(packed) = self.packs.head(blob_id)? {
-            return Ok(Some(packed.copy_id));
-        }
+        self.packs.head(blob_id)?.map_or_else(|| self.indexed_file(blob_id), |packed| Ok(Some(packed.copy_id)))
+    }
+
+    fn indexed_file(&self, blob_id: BlobId) -> Result<Option<CopyId>, StoreError> {
         let inode = fs::metadata(self.layout.data(blob_id)).ok().map(|file| file.ino());
         let row = self.packs.files(&(blob_id.0..=blob_id.0))?.pop().map(|(_, row)| row);
         Ok(row.filter(|row| inode.is_none_or(|inode| inode == row.inode)).map(|row| row.copy_id))
-    }
-
-    /// A copy may be in a pack and in a file, see `migration`. But a restored segment can also hide a file with another copy,
-    /// which stays because it may be the recorded one.
-    fn take_away(&self, shard: &mut Shard, blob_id: BlobId) -> Result<(), StoreError> {
-        let has_files = fs::exists(self.layout.data(blob_id));
-        let is_in_file = |packed: CopyRecord| {
-            self.open_file(blob_id).is_ok_and(|file| file.trailer.record.copy_id == packed.copy_id)
-        };
-        let is_here_twice = has_files && self.packs.head(blob_id).is_ok_and(|packed| packed.is_some_and(is_in_file));
-        match self.packs.delete(blob_id) {
-            Ok(Some(outcome)) if is_here_twice => self.packs.settle(&outcome)?,
-            Ok(Some(outcome)) => return self.packs.settle(&outcome),
-            Ok(None) => {}
-            // Whatever is the matter with the packs, unless it is known to be there too.
-            Err(_) if has_files && !matches!(self.packs.head(blob_id), Ok(Some(_))) => {}
-            Err(error) => return Err(error),
-        }
-        self.remove_file(shard, blob_id)
     }
 
     pub(super) fn remove_file(&self, shard: &mut Shard, blob_id: BlobId) -> Result<(), StoreError> {

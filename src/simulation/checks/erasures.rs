@@ -22,8 +22,8 @@ pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
     let copy = erased.copy_id.or(promised.map(|copy| copy.copy)).unwrap_or(CopyId(0));
     let copy = CopyOn { blob, host, copy };
     detail!(server.name, "erases {copy}");
-    let hidden = promised.filter(|other| *other != copy && is_in_file(server, *other));
-    let hidden = hidden.and_then(|other| Some((other, truth.ledger.condition(other)?)));
+    let beside = promised.filter(|other| is_beside(server, *other, copy));
+    let beside = beside.and_then(|other| Some((other, truth.ledger.condition(other)?)));
     if !truth.was_released_before_rewind(copy) {
         let was_named = truth.ledger.get(copy).is_some_and(|fate| fate.was_named);
         world::count(
@@ -35,8 +35,8 @@ pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
         }
     }
     truth.ledger.set(copy, Condition::Erased);
-    // The file that a packed copy has hidden must stay.
-    hidden.into_iter().for_each(|(other, condition)| truth.ledger.set(other, condition));
+    // The erasure must leave the other one alone.
+    beside.into_iter().for_each(|(other, condition)| truth.ledger.set(other, condition));
     truth.erasers.extend(server.process().map(|process| (copy, Arc::downgrade(&process))));
 }
 
@@ -63,13 +63,16 @@ fn violation(truth: &Truth, server: &Machine, copy: CopyOn, was_named: bool) -> 
     }
 }
 
-fn is_in_file(server: &Machine, copy: CopyOn) -> bool {
-    let found = disks::current(server, Some(copy.blob)).copies;
-    found.iter().any(|found| !found.is_packed && found.is_intact && found.copy_id == Some(copy.copy))
+/// Whether the server holds `other` intact next to `erased`, one of them in a pack and one in a file.
+fn is_beside(server: &Machine, other: CopyOn, erased: CopyOn) -> bool {
+    let found = disks::current(server, Some(other.blob)).copies;
+    let has_erased_file = found.iter().any(|found| !found.is_packed && found.copy_id == Some(erased.copy));
+    let mut others = found.iter().filter(|found| found.is_intact && found.copy_id == Some(other.copy));
+    other != erased && others.any(|found| !found.is_packed || has_erased_file)
 }
 
 fn is_last_good_copy(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {
-    let is_apart = |other: CopyOn| other.host != copy.host || (other != copy && is_in_file(server, other));
+    let is_apart = |other: CopyOn| other.host != copy.host || is_beside(server, other, copy);
     let is_good_elsewhere = |other: CopyOn| truth.is_good(other) && is_apart(other);
     if truth.ledger.of_blob(copy.blob).any(|(other, _)| is_good_elsewhere(other))
         || truth.committed.record(copy.blob).is_none()

@@ -209,6 +209,18 @@ mod tests {
     }
 
     #[test]
+    fn a_hidden_file_can_be_deleted_without_the_copy_that_hides_it() {
+        let dir = in_files();
+        let store = counted(dir.path());
+        let (hidden, before) = (store.head(id(9)).unwrap(), store.totals());
+        let other = crate::store::CopyRecord { copy_id: CopyId(999), ..hidden };
+        store.packs.settle(&store.packs.put(&other, &content(9)).unwrap()).unwrap();
+        assert!(store.delete(id(9), hidden.copy_id).unwrap());
+        assert_eq!((store.head(id(9)).unwrap(), store.totals()), (other, before));
+        assert!(matches!(store.read_file(id(9)), Err(StoreError::Missing)));
+    }
+
+    #[test]
     fn an_interrupted_move_is_finished_after_packing_was_disabled() {
         let dir = in_files();
         let store = counted(dir.path());
