@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Planner, ScanPosition, Task, page_rows};
 use crate::tables::{self, keys};
-use crate::{ClusterTime, Command, CopyAt, Fault, ReadStore, ServerId, command, safe_mode};
+use crate::{ClusterTime, Command, Fault, ReadStore, ServerId, command, safe_mode};
 
 /// Rows that one call looks at, of all servers together.
 const ROWS: usize = 4_000;
@@ -97,7 +97,7 @@ impl Planner<'_> {
             let from = pass.at.after().flatten().map(|key| keys::after(key)).unwrap_or_default();
             let rows = tables::garbage_at(self.store, *id, &from, limit)?;
             let is_full = self.scene.servers.get(id).is_some_and(|server| server.full);
-            let mut due: Vec<CopyAt> = Vec::new();
+            let (mut due, mut obsolete) = (Vec::new(), Vec::new());
             for (_, copy, row) in rows.iter().filter(|(.., row)| row.deleted_at.is_none()) {
                 let is_orphan = row.orphan_bytes.is_some();
                 let due_at = if is_orphan {
@@ -110,7 +110,7 @@ impl Planner<'_> {
                 if due_at <= now || (row.since < self.observed.unread_before && needs_space) {
                     // It may turn out not to be deleted.
                     pass.next_due = Some(now);
-                    due.push(*copy);
+                    if tables::is_garbage_obsolete(self.store, *copy)? { &mut obsolete } else { &mut due }.push(*copy);
                 } else {
                     // Garbage that is listed later may be due long before an orphan.
                     let due_at = due_at.min(now.plus_ms(linger_ms));
@@ -120,6 +120,9 @@ impl Planner<'_> {
             pass.at = ScanPosition::passed(rows.len(), limit, rows.into_iter().next_back().map(|(key, ..)| key));
             if pass.at == ScanPosition::End {
                 position.resting.insert(*id, pass.again(linger_ms));
+            }
+            if !obsolete.is_empty() {
+                self.plan.tasks.push(Task::Propose(Command::Deleted(command::Deleted { copies: obsolete })));
             }
             if due.is_empty() {
                 continue;

@@ -17,7 +17,7 @@ pub enum CopyState {
     Garbage,
     /// A record names it.
     Named,
-    /// The state has no row about it.
+    /// The state has no row about it, or only an obsolete one.
     Unknown,
 }
 
@@ -31,7 +31,7 @@ pub fn copy_state(store: &dyn ReadStore, copy: CopyAt) -> Result<CopyState, Faul
         return Ok(CopyState::Named);
     }
     let listed = tables::garbage(store, server_id, blob_id, copy_id)?.is_some();
-    Ok(if listed { CopyState::Garbage } else { CopyState::Unknown })
+    Ok(if listed && !tables::is_garbage_obsolete(store, copy)? { CopyState::Garbage } else { CopyState::Unknown })
 }
 
 /// The rejection that the removal of a file server would get now.

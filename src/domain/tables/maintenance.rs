@@ -78,6 +78,12 @@ pub(crate) fn put_garbage(
     write(store, Table::Garbage, &keys::garbage(server, blob, copy), row)
 }
 
+/// Whether a garbage row without a copy id was overtaken by a record of the blob on that server. Such a row erases any copy
+/// that is unreadable at the time, which could now be the recorded one.
+pub(crate) fn is_garbage_obsolete(store: &dyn ReadStore, copy: CopyAt) -> Result<bool, Fault> {
+    Ok(copy.copy_id == CopyId(0) && super::servers::placement(store, copy.server_id, copy.blob_id)?.is_some())
+}
+
 pub(crate) fn delete_garbage(store: &mut dyn Store, server: ServerId, blob: BlobId, copy: CopyId) -> Result<(), Fault> {
     store.delete(Table::Garbage, &keys::garbage(server, blob, copy))
 }

@@ -4,7 +4,7 @@ use ringmaster_domain::plan::{Observed, Task, plan};
 use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::{BlobId, Command, CopyAt, CopyId, Epoch, Outcome, RejectionKind, ServerId, command, query};
 
-use crate::cases::cluster::{ADA, BOB, Cluster};
+use crate::cases::cluster::{ADA, BOB, Cluster, at};
 
 const SERVER: ServerId = ServerId(1);
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
@@ -85,6 +85,21 @@ fn too_many_orphans_within_a_day_turn_safe_mode_on_until_they_are_accepted() {
     cluster.must(quarantine(800..801, 1 << 30));
     assert_eq!(reasons(&cluster), [SafeModeReason::TooManyOrphans]);
     cluster.sound();
+}
+
+#[test]
+fn an_unidentified_orphan_is_not_erased_once_its_blob_is_recorded_there() {
+    let mut cluster = Cluster::new();
+    let content = cluster.content();
+    let copy = CopyAt { server_id: SERVER, blob_id: content.blob_id, copy_id: CopyId(0) };
+    cluster.must(command::Condemn { copies: vec![copy] }.into());
+    let mut unrecorded = cluster.clone();
+    cluster.must(command::Write::new(ADA, at("/a"), content).into());
+    (cluster.now, unrecorded.now) = (DAY_MS, DAY_MS);
+    assert_eq!([erased(&unrecorded, false), erased(&cluster, false)], [1, 0]);
+    assert_eq!(query::copy_state(&cluster.store, copy).unwrap(), query::CopyState::Unknown);
+    let planned = plan(&cluster.store, &Observed { now: cluster.time(), ..Observed::default() }).unwrap();
+    assert!(planned.tasks.contains(&Task::Propose(command::Deleted { copies: vec![copy] }.into())));
 }
 
 #[test]
