@@ -98,7 +98,8 @@ fn fill(change: &Change<'_>, extent: &Extent, slots: &[Slot]) -> Result<Option<V
 /// - If no copy is healthy, it drops none, because any of them may be the last.
 /// - It leaves no more copies on servers that stay than the policy asks for. `copies` may have been lowered, and the sweep
 ///   for that may have passed.
-/// - From schema 2, it puts a copy on a draining server only to gain one. That server may already be reported as empty.
+/// - From schema 2, it puts a copy on a draining server only to gain one, and then drops none. That server may have been
+///   reported as empty and switched off.
 fn is_safe(change: &Change<'_>, old: &[Replica], new: &[Replica]) -> Result<bool, Fault> {
     let before = change.counted(old)?;
     let drops = old.iter().any(|old| new.iter().all(|new| !same_copy(old, new)));
@@ -111,7 +112,7 @@ fn is_safe(change: &Change<'_>, old: &[Replica], new: &[Replica]) -> Result<bool
         staying += usize::from(state == Some(ServerState::Up));
         refills |= state == Some(ServerState::Draining) && old.iter().all(|old| old.server_id != replica.server_id);
     }
-    if refills && after <= before && tables::schema(change.store)? >= Some(Schema::SECOND) {
+    if refills && (after <= before || drops) && tables::schema(change.store)? >= Some(Schema::SECOND) {
         return Ok(false);
     }
     let wanted = change.wanted_copies();
