@@ -202,6 +202,13 @@ impl Change<'_> {
         require(is_bucket || !row.has_settings(), RejectionKind::InvalidRequest, detail)?;
         let detail = "a bucket with a policy, an ACL or CORS rules cannot be renamed: remove them first";
         require(!row.needs_name(), RejectionKind::InvalidRequest, detail)?;
+        // Otherwise any key could move a bucket aside and create one without its settings. Every key may choose ownership
+        // controls, and may rename a directory that is merely shared.
+        let name = row.published.as_deref().map(|name| tables::published(self.store, name)).transpose()?.flatten();
+        let managed = Bucket { ownership: None, ..row.clone() };
+        if managed.has_settings() || name.is_some_and(|name| name.was_public) {
+            rules::check_manage(self.store)?;
+        }
         self.unpublish(&mut row)?;
         Ok(tables::put_bucket(self.store, entry.file_id, &row)?)
     }

@@ -318,6 +318,23 @@ fn a_moved_bucket_gives_up_its_name_and_keeps_its_settings_or_stays() {
 }
 
 #[test]
+fn renaming_a_bucket_with_settings_needs_manage() {
+    let mut cluster = cluster();
+    cluster.must(create(ADA, "vault", vec![ENABLE]));
+    cluster.must(create(ADA, "site", vec![public(ADA), BucketChange::Acl { to: None }]));
+    cluster.must(create(ADA, "team", vec![BucketChange::Ownership { to: Some(Ownership::BucketOwnerEnforced) }]));
+    cluster.share("/team", "bob");
+    let (plain, manager) = (make_key(&mut cluster, ADA, 1, None, false), make_key(&mut cluster, ADA, 2, None, true));
+    let rename = |name: &str| command::Move::new(ADA, file(name), at(&format!("{name}2")));
+    for name in ["vault", "site"] {
+        assert_eq!(cluster.refused_by(plain, rename(name)), RejectionKind::Forbidden, "{name}");
+        cluster.by(manager, rename(name)).expect("the key may manage");
+    }
+    cluster.by(plain, rename("team")).expect("it is only shared");
+    cluster.sound();
+}
+
+#[test]
 fn lists_own_and_shared_buckets_in_order_for_every_page_size() {
     let mut cluster = cluster();
     for name in ["a1", "c1", "e", "private"] {
