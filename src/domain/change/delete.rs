@@ -80,6 +80,8 @@ impl Change<'_> {
             }
             // Also for an empty bucket: deleting it and creating it again would turn versioning off.
             rules::check_may_purge(self.store, reached.is_own)?;
+        } else if filled && rules::check_manage(self.store).is_err() && self.contains_history(entry)? {
+            rules::check_may_purge(self.store, reached.is_own)?;
         }
         let trash_ms = self.retained(&reached)?.trash_ms;
         if !how.permanently && trash_ms > 0 && has_data {
@@ -91,6 +93,20 @@ impl Change<'_> {
         }
         self.prune(&reached.above)?;
         Ok(true)
+    }
+
+    /// Whether a versioned directory lies below this one, as the buckets of a removed account do in the heir's tree.
+    fn contains_history(&self, directory: &Entry) -> Result<bool, Fault> {
+        for (id, row) in tables::buckets(self.store)? {
+            if row.owner == directory.owner
+                && row.versioning.is_some()
+                && let Some(bucket) = tables::entry(self.store, id)?
+                && rules::ancestors(self.store, &bucket)?.contains(&directory.file_id)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Permanently removes a file or an empty directory: at once if it has few rows, and otherwise through the reaper.

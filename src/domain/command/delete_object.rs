@@ -19,6 +19,9 @@ record! {
         /// Applies to the named version, or else to the current one.
         pub precondition: Option<Precondition> = 4,
         pub bypass_governance: bool = 5,
+        /// Refuse instead of adding a delete marker. Markers grow the index, so a cluster whose disks are nearly full takes this
+        /// command only with this flag or with a version.
+        pub without_marker: bool = 6,
     }
 }
 
@@ -26,7 +29,8 @@ impl Act for DeleteObject {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
-    const WHILE_FULL: bool = true;
+    // `admit` makes an exception for `never_adds_marker`.
+    const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
@@ -38,11 +42,13 @@ impl Act for DeleteObject {
         match (rules::history(change.store, reached.directories())?, self.version) {
             (Some(_), Some(id)) => self.destroy(change, reached, id),
             (Some(history), None) if reached.entry.deleted => {
+                self.check_marker_allowed()?;
                 rules::check_precondition(&reached.entry, self.precondition.as_ref())?;
                 change.mark_again(self.user, reached.entry, &history)?;
                 self.new_marker(change)
             }
             (Some(_), None) => {
+                self.check_marker_allowed()?;
                 let detail = "this file is shared with more than 100 users or groups: remove some of the shares first";
                 require(self.delete(change, reached)?, RejectionKind::InvalidRequest, detail)?;
                 self.new_marker(change)
@@ -56,6 +62,16 @@ impl Act for DeleteObject {
 const NO_VERSION: Outcome = Outcome::Version { id: None, marker: false };
 
 impl DeleteObject {
+    pub(crate) const fn never_adds_marker(&self) -> bool {
+        self.version.is_some() || self.without_marker
+    }
+
+    fn check_marker_allowed(&self) -> Result<(), Stop> {
+        let detail =
+            "the directory's disks are nearly full, and a delete marker needs space: delete versions by their id";
+        require(!self.without_marker, RejectionKind::StorageFull, detail)
+    }
+
     fn delete(&self, change: &mut Change<'_>, reached: Reached) -> Result<bool, Stop> {
         let precondition = self.precondition.as_ref();
         let how = Deletion { recursive: false, permanently: false, precondition, lock: None, break_locks: false };
@@ -68,6 +84,7 @@ impl DeleteObject {
         let history = rules::history(change.store, spot.above.iter().rev().copied())?;
         match (history, self.version) {
             (Some(history), None) => {
+                self.check_marker_allowed()?;
                 change.mark_absent(self.user, spot, &history)?;
                 self.new_marker(change)
             }

@@ -27,7 +27,14 @@ pub(super) fn records(golden: &mut Golden) {
     golden.add("row.children.deleted", &Children { all: 0, filled: 0, deleted: 3 });
 
     for (name, version) in [("current", None), ("null", Some(VersionId::Null)), ("version", id)] {
-        let delete = command::DeleteObject { user, at: at(), version, precondition: None, bypass_governance: true };
+        let delete = command::DeleteObject {
+            user,
+            at: at(),
+            version,
+            precondition: None,
+            bypass_governance: true,
+            without_marker: version.is_none(),
+        };
         golden.command(&format!("delete_object.{name}"), delete.into());
     }
     let copy = command::CopyFile::new(user, FileRef::Id(FileId(12)), at());

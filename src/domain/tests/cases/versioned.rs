@@ -30,7 +30,14 @@ pub(crate) fn of(owner: &str, path: &str) -> PathRef {
 }
 
 pub(crate) fn delete_object(path: &str, version: Option<VersionId>) -> command::DeleteObject {
-    command::DeleteObject { user: ADA, at: at(path), version, precondition: None, bypass_governance: false }
+    command::DeleteObject {
+        user: ADA,
+        at: at(path),
+        version,
+        precondition: None,
+        bypass_governance: false,
+        without_marker: false,
+    }
 }
 
 /// A recursive delete.

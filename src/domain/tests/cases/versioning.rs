@@ -4,7 +4,7 @@ use ringmaster_domain::attributes::{Attributes, NamedText, Tags};
 use ringmaster_domain::rows::{Acl, BucketChange, Lifecycle, LifecycleRule, VersionId};
 use ringmaster_domain::terms::VersionChange;
 use ringmaster_domain::terms::{FileRef, LockProof, NewLock, Precondition};
-use ringmaster_domain::{Outcome, Permission, RejectionKind, Sha256, Table, command, query};
+use ringmaster_domain::{Outcome, Permission, Proposal, RejectionKind, Schema, Sha256, Table, admit, command, query};
 
 use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
 use crate::cases::versioned::{DAY, ENABLED, SUSPENDED, delete, delete_object, of, with_bucket};
@@ -117,6 +117,26 @@ fn exposing_old_versions_to_a_lifecycle_rule_needs_manage() {
     let rename = command::Move::new(ADA, file("/b/d"), at("/b/tmp/d"));
     assert_eq!(cluster.refused_by(plain, rename.clone()), RejectionKind::Forbidden);
     cluster.by(manage, rename).expect("the key has the right");
+}
+
+#[test]
+fn full_disks_admit_only_deletes_that_add_no_marker() {
+    let mut cluster = versioned();
+    let id = cluster.put_object("/b/live", 1);
+    cluster.put_marker("/b/deleted");
+    cluster.write("/plain/k");
+    let is_admitted = |delete: command::DeleteObject| {
+        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command: delete.into() };
+        admit(&proposal.encode(), Schema::SECOND).expect("it is a proposal").frees_room
+    };
+    let unmarked = |path| command::DeleteObject { without_marker: true, ..delete_object(path, None) };
+    assert!(!is_admitted(delete_object("/b/live", None)));
+    assert!(is_admitted(delete_object("/b/live", Some(id))) && is_admitted(unmarked("/b/live")));
+    for path in ["/b/live", "/b/deleted", "/b/absent"] {
+        assert_eq!(cluster.refusal_of(unmarked(path)), RejectionKind::StorageFull, "{path}");
+    }
+    cluster.step(unmarked("/plain/k"));
+    assert!(!cluster.is_live("/plain/k"));
 }
 
 #[test]
@@ -270,6 +290,11 @@ fn an_heir_receives_deleted_names_and_their_history() {
     let early = cluster.object("/bob/b/a/x", 2, Attributes::default());
     assert_eq!(cluster.refusal_of(early), RejectionKind::Locked, "the walk would miss a revived name");
     cluster.repeat_until_done(command::HandOver { limit: 10 });
+    let (plain, manage) = (cluster.bucket_key(1, None, false), cluster.bucket_key(2, None, true));
+    assert_eq!(cluster.refused_by(plain, delete("/bob", false)), RejectionKind::Forbidden, "it contains a history");
+    cluster.clone().by(manage, delete("/bob", false)).expect("the key has the right");
+    cluster.write("/plain/k");
+    cluster.by(plain, delete("/plain", false)).expect("other directories need no special right");
     cluster.relocate("/bob/b", "/b").expect("it becomes a bucket again");
     cluster.put_object("/b/a/x", 2);
     assert_eq!(cluster.sizes_of("a/x"), [Some(2), None, Some(1)]);

@@ -10,7 +10,8 @@ use crate::faults::source::Source;
 
 pub(super) fn delete_object(s: &mut Source<'_>) -> Command {
     let (user, at, version, precondition) = (s.user(), s.at(), s.version_id(), s.precondition());
-    command::DeleteObject { user, at, version, precondition, bypass_governance: s.flag() }.into()
+    command::DeleteObject { user, at, version, precondition, bypass_governance: s.flag(), without_marker: s.one_in(8) }
+        .into()
 }
 
 pub(super) fn set_version(s: &mut Source<'_>) -> Command {
