@@ -20,7 +20,15 @@ fn write(cluster: &mut Cluster, path: &str, attributes: Attributes) -> VersionId
 }
 
 fn delete_object(path: &str, version: Option<VersionId>) -> Command {
-    command::DeleteObject { user: ADA, at: at(path), version, precondition: None, bypass_governance: true }.into()
+    command::DeleteObject {
+        user: ADA,
+        at: at(path),
+        version,
+        precondition: None,
+        bypass_governance: true,
+        without_marker: false,
+    }
+    .into()
 }
 
 fn retained(date: u64) -> Attributes {
