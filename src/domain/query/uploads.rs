@@ -102,8 +102,9 @@ fn upload_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit:
         page.next = rows.last().map(|(id, _)| Cursor::new(Paged::Uploads, 0, vec![id.to_string()]).write());
     }
     // A bucket policy or ACL that allows the listing shows all of the owner's uploads to that bucket.
-    let bucket = store.scope().filter(|scope| scope.is_delegated()).and_then(|scope| scope.bound_to);
-    let bucket = bucket.map(|id| tables::known_entry(store, id)).transpose()?;
+    // A key that is bound to a directory inside it sees only its own.
+    let scope = store.scope().filter(|scope| scope.is_delegated() && scope.bound_to == scope.authorized_in);
+    let bucket = scope.and_then(|scope| scope.bound_to).map(|id| tables::known_entry(store, id)).transpose()?;
     let is_listed = |upload: &Upload| match (&bucket, &upload.purpose) {
         (Some(bucket), Purpose::Write { at, .. }) if at.owner.is_none() => {
             at.path.components().first() == Some(&bucket.name)

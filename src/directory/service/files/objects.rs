@@ -10,7 +10,7 @@ use ringmaster_domain::attributes::Tags;
 use ringmaster_domain::query::{self, ObjectVersion, ObjectVersionPage, Wanted};
 use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{FileRef, PathRef, Precondition, VersionChange};
-use ringmaster_domain::{Outcome, command};
+use ringmaster_domain::{Command, Outcome, command};
 use ringmaster_protocol::problem::Code;
 
 /// The deletion of an object, or of one version of it.
@@ -72,8 +72,22 @@ impl Caller {
     pub async fn delete_object(&self, deletion: ObjectDeletion) -> ApiResult<ChangedVersion> {
         let ObjectDeletion { at, version, precondition, bypass_governance } = deletion;
         if self.has_second_schema().await? {
-            let delete = |user| command::DeleteObject { user, at, version, precondition, bypass_governance }.into();
-            return changed(self.change(delete).await?);
+            let delete = |user, without_marker| {
+                let (at, precondition) = (at.clone(), precondition.clone());
+                Command::from(command::DeleteObject {
+                    user,
+                    at,
+                    version,
+                    precondition,
+                    bypass_governance,
+                    without_marker,
+                })
+            };
+            return changed(match self.change(|user| delete(user, false)).await {
+                // Full disks take no delete markers, but a delete in a bucket without versioning must still work.
+                Err(error) if error.code == Code::DirectoryFull => self.change(|user| delete(user, true)).await?,
+                outcome => outcome?,
+            });
         }
         let delete = async {
             self.object_version(at.clone(), version).await?;

@@ -33,9 +33,17 @@ impl Stage {
     /// Returns the id of the new delete marker, or of the deleted version.
     fn delete(&mut self, key: &str, version: Option<VersionId>) -> VersionId {
         let at = Self::path(&format!("/b/{}", stored_key(key)));
-        match self
-            .run(command::DeleteObject { user: ADA, at, version, precondition: None, bypass_governance: false }.into())
-        {
+        match self.run(
+            command::DeleteObject {
+                user: ADA,
+                at,
+                version,
+                precondition: None,
+                bypass_governance: false,
+                without_marker: false,
+            }
+            .into(),
+        ) {
             Outcome::Version { id: Some(id), .. } => id,
             other => panic!("a deletion was answered {other:?}"),
         }
