@@ -17,7 +17,7 @@ use super::time::stamp;
 use super::writing::{Cause, Condition, NewObject, protection, store, target};
 use super::{lifecycle, uploads, version_ids, versions};
 use ringmaster_directory::service::files::{Copy, Over, Target};
-use ringmaster_domain::attributes::{Algorithm, Attributes, Description, Tags};
+use ringmaster_domain::attributes::{Algorithm, Attributes, Description, NamedText, Tags};
 use ringmaster_domain::response::{ContentStat, Stat};
 use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{Etag, Precondition};
@@ -207,18 +207,23 @@ impl CopyRequest {
                 Target::Replacing(_, replace) => Over::File(replace),
                 _ => Over::Nothing,
             };
+            let inherited = self.inherited_tags(&content);
+            let writer = door.inheriting(&self.source.door, &inherited).await?;
+            // Tags can change without a new version, so under a policy the commit stores those that were authorised.
+            let has_policy = door.bucket()?.settings.has_policy || self.source.door.bucket()?.settings.has_policy;
             // If nothing was decided by looking at the source, the commit copies whichever version is current.
-            let is_pinned = self.source.is_conditional() || self.algorithm.is_some() || source_version.is_some();
+            let is_pinned =
+                has_policy || self.source.is_conditional() || self.algorithm.is_some() || source_version.is_some();
             let one_of = vec![Etag { file_id: found.file_id, version: content.version }];
             let copy = Copy {
                 from: self.source.door.file_at(&self.source.object.path),
                 to: door.at(&self.object.path),
                 described: self.described.clone(),
-                tags: self.tags.clone(),
+                tags: self.tags.clone().or_else(|| has_policy.then_some(Tags(inherited))),
                 precondition: is_pinned.then_some(Precondition { exists: false, one_of }),
                 over,
             };
-            match door.caller.copy_version(copy, self.source.version, self.protection.clone()).await {
+            match writer.caller.copy_version(copy, self.source.version, self.protection.clone()).await {
                 Err(error) if error.code == Code::VersionConflict => {}
                 Err(error) if error.code == Code::AlreadyExists && condition == Condition::Compared => {}
                 Err(error) => return Err(condition.explain(Cause::Ours(error))),
@@ -229,6 +234,12 @@ impl CopyRequest {
             ConditionalRequestConflict,
             "the source or the destination kept changing: send the request again"
         ))
+    }
+
+    /// The source's tags, unless the request replaces them.
+    fn inherited_tags(&self, content: &ContentStat) -> Vec<NamedText> {
+        let attributes = content.attributes.as_ref().filter(|_| self.tags.is_none());
+        attributes.map(|attributes| attributes.tags.clone()).unwrap_or_default()
     }
 
     /// Whether the request asks for a checksum of the whole object that the source does not have.
@@ -242,6 +253,7 @@ impl CopyRequest {
         let (found, length, body) = self.source.open(None).await?;
         let source_version = self.source.version_id(&found);
         let content = found.content.ok_or_else(names::no_key)?;
+        let writer = door.inheriting(&self.source.door, &self.inherited_tags(&content)).await?;
         let Attributes { mtime, headers, tags, checksums, .. } = *content.attributes.unwrap_or_default();
         let Description { content_type, mtime, headers } =
             self.described.unwrap_or(Description { content_type: content.content_type, mtime, headers });
@@ -255,7 +267,7 @@ impl CopyRequest {
             body,
             trailers: None,
         };
-        Ok(Copied { stat: store(door, &self.bucket, &self.object, new).await?, source_version })
+        Ok(Copied { stat: store(&writer, &self.bucket, &self.object, new).await?, source_version })
     }
 }
 

@@ -15,7 +15,7 @@ use super::error::{About, of};
 use super::prepared::Withheld;
 use super::session::{Facts, S3Session, deletion_actions};
 use super::signed::Signing;
-use super::{allowed, host, policy_context, time, version_ids};
+use super::{allowed, host, policy_context, version_ids};
 use ringmaster_directory::service::shedding::Class;
 use ringmaster_domain::WallTime;
 use ringmaster_domain::iam::{Action, Context};
@@ -140,8 +140,7 @@ impl S3Access for Gate {
                 context.add("s3:object-lock-mode", mode.as_str());
             }
             if let Some(until) = &retention.retain_until_date {
-                let seconds = u64::try_from(time::seconds(until)).unwrap_or_default();
-                policy_context::add_retain_until(context, WallTime(seconds.saturating_mul(1000)), now);
+                policy_context::add_retain_until(context, until, now);
             }
         })
         .await
@@ -189,7 +188,9 @@ impl Gate {
         facts.check_owner(EXPECTED_OWNER, owner)?;
         let query = url::form_urlencoded::parse(facts.uri.query().unwrap_or_default().as_bytes());
         let version = query.into_iter().find(|(name, _)| name == "versionId").map(|(_, id)| id.into_owned());
-        let version = version_ids::parse(version.as_deref())?;
+        // Reads accept any parameter, but an upload has no versions.
+        let has_versions = !matches!(need, Need::Object(Action::ListMultipartUploadParts, _));
+        let version = version_ids::parse(version.as_deref().filter(|_| has_versions))?;
         let pick = |plain, versioned| if version.is_some() { versioned } else { plain };
         let actions = match need {
             Need::Bucket(action) => return session.authorize(None, None, vec![action], |_, _| {}).await,
@@ -223,7 +224,7 @@ impl Gate {
         let actions = [
             (true, Action::PutObject),
             (Stated::in_headers(headers)?.is_some_and(|acl| acl.reaches_beyond(&insiders)), Action::PutNewObjectAcl),
-            (has("x-amz-tagging"), Action::PutNewObjectTagging),
+            (!policy_context::sent_tags(headers).is_empty(), Action::PutNewObjectTagging),
             (has("x-amz-object-lock-mode") || has("x-amz-object-lock-retain-until-date"), Action::PutObjectRetention),
             (has("x-amz-object-lock-legal-hold"), Action::PutObjectLegalHold),
         ];

@@ -4,32 +4,58 @@ use std::net::IpAddr;
 
 use http::{HeaderMap, Uri};
 use percent_encoding::percent_decode_str;
+use s3s::dto::{Timestamp, TimestampFormat};
 
-use super::metadata;
+use super::{metadata, time};
 use ringmaster_domain::WallTime;
-use ringmaster_domain::iam::Context;
-use ringmaster_protocol::api::parse_time;
+use ringmaster_domain::iam::{Action, Context};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// The keys of the connection, the headers and the query. The caller adds those that come from the signature or the body.
-pub(super) fn context(headers: &HeaderMap, uri: &Uri, source: Option<IpAddr>, secure: bool, now: WallTime) -> Context {
+/// The keys of the connection, the headers and the query. The caller adds the version id, and the keys that come from the
+/// signature or the body.
+///
+/// A header or parameter that has no effect on `action` is left out, because a client could add it just to meet a condition.
+/// Reads accept any header; for writes, `allowed` refuses those that the operation does not have.
+pub(super) fn context(
+    action: Action,
+    headers: &HeaderMap,
+    uri: &Uri,
+    source: Option<IpAddr>,
+    secure: bool,
+    now: WallTime,
+) -> Context {
     let mut context = Context::default();
     // An empty value is no address, so a condition on an unknown source counts against the request.
     context.add("aws:SourceIp", &source.map(|address| address.to_canonical().to_string()).unwrap_or_default());
     context.add("aws:SecureTransport", if secure { "true" } else { "false" });
     for (name, value) in headers {
-        add_header(&mut context, name.as_str(), &String::from_utf8_lossy(value.as_bytes()), now);
+        if !action.is_read() || matches!(name.as_str(), "referer" | "user-agent" | "x-amz-content-sha256") {
+            add_header(&mut context, name.as_str(), &String::from_utf8_lossy(value.as_bytes()), now);
+        }
     }
-    // Read as the handlers read it, so that the policy sees the tags that are stored.
-    let tags = metadata::text(headers, "x-amz-tagging").unwrap_or_default();
-    url::form_urlencoded::parse(tags.as_bytes()).for_each(|(key, value)| context.add_tag(&key, &value));
+    if action == Action::PutObject {
+        let tags = sent_tags(headers);
+        url::form_urlencoded::parse(tags.as_bytes()).for_each(|(key, value)| context.add_tag(&key, &value));
+    }
+    let parameters: &[&str] = match action {
+        Action::ListBucket | Action::ListBucketVersions => &["prefix", "delimiter", "max-keys"],
+        Action::ListBucketMultipartUploads => &["prefix", "delimiter"],
+        _ => &[],
+    };
     for (name, value) in url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()) {
-        if matches!(&*name, "prefix" | "delimiter" | "max-keys" | "versionId") {
+        if parameters.contains(&&*name) {
             context.add(&format!("s3:{name}"), &value);
         }
     }
     context
+}
+
+/// The tags in the head of a write that will be stored, URL-encoded. A copy ignores them unless it replaces its source's.
+pub(super) fn sent_tags(headers: &HeaderMap) -> String {
+    let replaces = headers.get("x-amz-tagging-directive").is_some_and(|directive| directive == "REPLACE");
+    let are_stored = replaces || !headers.contains_key("x-amz-copy-source");
+    metadata::text(headers, "x-amz-tagging").filter(|_| are_stored).unwrap_or_default()
 }
 
 fn add_header(context: &mut Context, name: &str, value: &str, now: WallTime) {
@@ -39,8 +65,9 @@ fn add_header(context: &mut Context, name: &str, value: &str, now: WallTime) {
         "x-amz-object-lock-mode" => context.add("s3:object-lock-mode", value),
         "x-amz-object-lock-legal-hold" => context.add("s3:object-lock-legal-hold", value),
         "x-amz-object-lock-retain-until-date" => {
-            if let Some(until) = parse_time(value) {
-                add_retain_until(context, until, now);
+            // The handler's parser, so that no spelling of a date is stored but hidden from the policy.
+            if let Ok(until) = Timestamp::parse(TimestampFormat::DateTime, value) {
+                add_retain_until(context, &until, now);
             }
         }
         // One source has many spellings, and a `Deny` must match them all.
@@ -55,7 +82,8 @@ fn add_header(context: &mut Context, name: &str, value: &str, now: WallTime) {
 }
 
 /// Adds the keys of a retain-until date that the request sets.
-pub(super) fn add_retain_until(context: &mut Context, until: WallTime, now: WallTime) {
+pub(super) fn add_retain_until(context: &mut Context, until: &Timestamp, now: WallTime) {
+    let until = WallTime(u64::try_from(time::seconds(until)).unwrap_or_default().saturating_mul(1000));
     let days = until.0.saturating_sub(now.0).div_ceil(DAY_MS);
     context.add("s3:object-lock-retain-until-date", &(until.0 / 1000).to_string());
     context.add("s3:object-lock-remaining-retention-days", &days.to_string());

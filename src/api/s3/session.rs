@@ -12,6 +12,7 @@ use super::{policy_context, version_ids};
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::metrics::requests::ANSWERED_WITHIN;
 use ringmaster_directory::service::caller::Caller;
+use ringmaster_domain::attributes::NamedText;
 use ringmaster_domain::iam::{Action, Context};
 use ringmaster_domain::query::ResolvedBucket;
 use ringmaster_domain::rows::VersionId;
@@ -86,12 +87,17 @@ impl S3Session {
     ) -> S3Result<()> {
         let Entered { bucket, requester, facts } = self.entered()?;
         let is_owner = *requester == Some(bucket.owner_id);
+        let &action = actions.first().ok_or_else(|| s3_error!(AccessDenied, "the request has no action"))?;
         let context = (!is_owner || bucket.settings.has_policy).then(|| {
             let now = WallTime(self.caller.node().clock.agreed_ms());
             let address = self.caller.address();
-            let mut context = policy_context::context(&facts.headers, &facts.uri, address, facts.is_secure, now);
+            let mut context =
+                policy_context::context(action, &facts.headers, &facts.uri, address, facts.is_secure, now);
             facts.signing.version().into_iter().for_each(|version| context.add("s3:signatureversion", version));
             facts.signing.auth_type().into_iter().for_each(|place| context.add("s3:authType", place));
+            if let Some(version) = version {
+                context.add("s3:VersionId", &version_ids::text(version));
+            }
             complete(&mut context, now);
             context
         });
@@ -112,7 +118,7 @@ impl S3Session {
         let owner = source.enter(bucket, facts.clone(), false).await?.owner_id;
         facts.check_owner("x-amz-source-expected-bucket-owner", owner)?;
         let action = if version.is_some() { Action::GetObjectVersion } else { Action::GetObject };
-        source.authorize(Some(key), version, vec![action], |context, _| add_version(context, version)).await?;
+        source.authorize(Some(key), version, vec![action], |_, _| {}).await?;
         Ok(source)
     }
 
@@ -127,17 +133,47 @@ impl S3Session {
     /// The session in which `DeleteObjects` deletes one of its keys.
     pub(super) async fn for_deletion(&self, key: &str, version: Option<VersionId>) -> S3Result<Self> {
         let actions = deletion_actions(&self.entered()?.facts, version.is_some());
-        let one = Self { caller: self.caller.without_permit(), permit: Arc::default(), ..self.clone() };
-        one.authorize(Some(key), version, actions, |context, _| add_version(context, version)).await?;
+        let one = self.without_permit();
+        one.authorize(Some(key), version, actions, |_, _| {}).await?;
         Ok(one)
+    }
+
+    /// The session in which a copy writes an object that inherits `tags` from `source`. The requester must be allowed to read
+    /// them there, and to write the object as if the request had sent them.
+    pub(super) async fn inheriting(&self, source: &Self, tags: &[NamedText]) -> S3Result<Self> {
+        if tags.is_empty() {
+            return Ok(self.clone());
+        }
+        let has_version = source.permit()?.version.is_some();
+        source.require(if has_version { Action::GetObjectVersionTagging } else { Action::GetObjectTagging }).await?;
+        let (permit, tagged) = (self.permit()?, self.without_permit());
+        let actions = [&permit.actions[..], &[Action::PutNewObjectTagging]].concat();
+        let add_tags = |context: &mut Context, _| tags.iter().for_each(|tag| context.add_tag(&tag.name, &tag.value));
+        tagged.authorize(permit.key.as_deref(), None, actions, add_tags).await?;
+        Ok(tagged)
+    }
+
+    fn without_permit(&self) -> Self {
+        Self { caller: self.caller.without_permit(), permit: Arc::default(), ..self.clone() }
+    }
+
+    fn permit(&self) -> S3Result<&Permit> {
+        self.permit.get().map(Arc::as_ref).ok_or_else(|| s3_error!(AccessDenied, "the request has not been authorised"))
     }
 
     /// Whether the requester is also allowed another action on the object of the request.
     pub(super) async fn may(&self, action: Action) -> bool {
-        let Some(permit) = self.permit.get() else { return false };
+        self.require(action).await.is_ok()
+    }
+
+    async fn require(&self, action: Action) -> S3Result<()> {
+        let permit = self.permit()?;
         // Only the owner of a bucket without a policy has no context.
-        permit.context.is_none()
-            || self.caller.authorize(Permit { actions: vec![action], ..Permit::clone(permit) }).await.is_ok()
+        if permit.context.is_none() {
+            return Ok(());
+        }
+        let checked = self.caller.authorize(Permit { actions: vec![action], ..permit.clone() }).await;
+        checked.map(drop).map_err(|error| of(error, About::Object))
     }
 
     /// The bucket as this node knew it when the request arrived.
@@ -192,11 +228,5 @@ pub(super) fn deletion_actions(facts: &Facts, has_version: bool) -> Vec<Action> 
         false => vec![Action::DeleteObject],
         true if facts.bypasses_governance() => vec![Action::DeleteObjectVersion, Action::BypassGovernanceRetention],
         true => vec![Action::DeleteObjectVersion],
-    }
-}
-
-fn add_version(context: &mut Context, version: Option<VersionId>) {
-    if let Some(version) = version {
-        context.add("s3:VersionId", &version_ids::text(version));
     }
 }

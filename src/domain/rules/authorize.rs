@@ -87,7 +87,13 @@ pub(crate) fn needs_delegation(
     };
     let is_shared = |action| share >= Some(needed_share(action, object.is_current));
     for &action in &permit.actions {
-        match iam::evaluate(&Request { action, ..request }, &target) {
+        let decide = |action| iam::evaluate(&Request { action, ..request }, &target);
+        let mut decision = decide(action);
+        // A share does not tell versions from objects, so naming a version must not evade a `Deny` of the plain action.
+        if decision == Decision::Unstated && without_version(action).map(decide) == Some(Decision::Denied) {
+            decision = Decision::Denied;
+        }
+        match decision {
             Decision::Allowed => {}
             Decision::Unstated if is_shared(action) => {}
             // Amazon reveals that a key is missing only to those who could find that out by listing.
@@ -158,6 +164,16 @@ const fn needed_share(action: Action, is_current: bool) -> Access {
         | Action::GetObjectVersionAttributes
         | Action::GetObjectVersionTagging => Access::Write,
         _ => Access::Owner,
+    }
+}
+
+/// The action that reads the same as a versioned one, without naming a version.
+const fn without_version(action: Action) -> Option<Action> {
+    match action {
+        Action::GetObjectVersion => Some(Action::GetObject),
+        Action::GetObjectVersionAttributes => Some(Action::GetObjectAttributes),
+        Action::GetObjectVersionTagging => Some(Action::GetObjectTagging),
+        _ => None,
     }
 }
 

@@ -227,4 +227,57 @@ def test_old_versions_need_a_write_share_and_obey_a_deny():
     equal(OTHER.api("POST", "/versions/restore", {"owner": OWNER.name, "path": f"/{bucket}/a", "version": 1})[0], 403)
 
 
+def test_a_version_id_does_not_evade_a_deny():
+    bucket = bucket_with("a")
+    share(bucket, OTHER.name)
+    at = {"Bucket": bucket, "Key": "a", "VersionId": "null"}
+    calls = (OTHER.s3.get_object, OTHER.s3.get_object_tagging)
+    equal([error_code(call, **at) for call in calls], [None, None])
+    set_policy(bucket, statement("Deny", ["GetObject", "GetObjectTagging"], bucket))
+    equal([error_code(call, **at) for call in calls], ["AccessDenied"] * 2)
+    refused("AccessDenied", OTHER.s3.copy_object, Bucket=bucket, Key="b", CopySource=at)
+
+
+def test_parts_of_a_request_without_effect_meet_no_condition():
+    bucket = bucket_with("a")
+    for condition, query, headers in (
+        ({"s3:prefix": "open/"}, "?prefix=open/", {}),
+        ({"s3:x-amz-acl": "private"}, "", {"x-amz-acl": "private"}),
+        ({"s3:RequestObjectTag/kind": "photo"}, "", {"x-amz-tagging": "kind=photo"}),
+    ):
+        set_policy(bucket, statement("Allow", ["*"], bucket, Condition={"StringEquals": condition}))
+        equal(OTHER.signed("GET", f"/{bucket}/a{query}", None, headers)[0], 403)
+    own = OTHER.bucket()
+    OTHER.s3.put_object(Bucket=own, Key="a")
+    copy = {"Bucket": bucket, "Key": "b", "CopySource": f"{own}/a", "Tagging": "kind=photo"}
+    refused("AccessDenied", OTHER.s3.copy_object, **copy)
+    OTHER.s3.copy_object(**copy, TaggingDirective="REPLACE")
+
+
+def test_a_copy_inherits_only_tags_that_it_may_read_and_write():
+    for is_shared in (False, True):
+        source, destination = bucket_with(), bucket_with()
+        OWNER.s3.put_object(Bucket=source, Key="a", Tagging="kind=film")
+        copy = {"Bucket": destination, "Key": "a", "CopySource": f"{source}/a"}
+        get, put = statement("Allow", ["Get*"], source), statement("Allow", ["Put*"], destination)
+        film = {"StringEquals": {"s3:RequestObjectTag/kind": "film"}}
+        # With shares and no policy on the source, one command copies the object; otherwise its bytes are rewritten.
+        if is_shared:
+            share(source, OTHER.name, "read")
+            share(destination, OTHER.name)
+        else:
+            set_policy(destination, put)
+            set_policy(source, statement("Allow", ["GetObject"], source))
+            refused("AccessDenied", OTHER.s3.copy_object, **copy)
+            set_policy(source, get)
+        for deny in (statement("Deny", ["PutObjectTagging"], destination),
+                     statement("Deny", ["PutObject"], destination, Condition=film)):
+            set_policy(destination, put, deny)
+            refused("AccessDenied", OTHER.s3.copy_object, **copy)
+            OTHER.s3.copy_object(**copy, TaggingDirective="REPLACE")
+        set_policy(destination, put)
+        OTHER.s3.copy_object(**copy)
+        equal(OWNER.s3.get_object_tagging(Bucket=destination, Key="a")["TagSet"], [{"Key": "kind", "Value": "film"}])
+
+
 run(globals())
