@@ -35,7 +35,8 @@ impl Act for ApplyLifecycle {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
-    const WHILE_FULL: bool = true;
+    // Delete markers and the trash add rows, and the job could use up the disks' reserve within minutes.
+    const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
