@@ -131,7 +131,9 @@ pub fn admit(proposal: &[u8], schema: Schema) -> Result<Admitted, Fault> {
         taken_by(schema, needs)?;
     }
     let rows = if works_off(&command) { MAX_ROWS } else { ROWS + proposal.len() / BYTES_OF_ROW };
-    Ok(Admitted { schema: schema.max(needs), rows, frees_room: command.is_taken_while_full() })
+    let frees_room = command.is_taken_while_full()
+        || matches!(&command, Command::DeleteObject(delete) if delete.never_adds_marker());
+    Ok(Admitted { schema: schema.max(needs), rows, frees_room })
 }
 
 /// Whether a command changes rows that it does not name, as many as one entry may.
