@@ -35,7 +35,7 @@ fn what_is_not_spelled_as_it_is_written_is_a_fault() {
     let children = Children { all: 12, filled: 3, deleted: 0 }.to_bytes();
     assert_eq!(hex::encode(&children), "01080c1003");
     let wrong = [
-        ("a field that nobody knows", "01080c10031801"),
+        ("a field that nobody knows", "01080c10037801"),
         ("a field before all others", "01000108"),
         ("a field twice", "01080c080c1003"),
         ("fields in another order", "011003080c"),

@@ -19,7 +19,7 @@ fn writes_refuse_unknown_parameters() {
     assert_eq!(verdict("PutObject", "x-id=PutObject&x-trace=1", &[]), "ok");
     assert_eq!(verdict("PutObjectAcl", "acl&tagging", &[]), "NotImplemented");
     assert_eq!(verdict("PutObjectAcl", "acl&versionId=7", &[]), "InvalidArgument");
-    assert_eq!(verdict("PutBucketPolicy", "policy", &[]), "NotImplemented");
+    assert_eq!(verdict("PutBucketWebsite", "website", &[]), "NotImplemented");
 }
 
 #[test]
