@@ -50,12 +50,26 @@ async fn guess(client: &reqwest::Client, at: &str, lies: &[&str]) {
     .await;
 }
 
+/// Keeps guessing until the wait has doubled to 8 seconds. The first wait of one second may end before the test relies on it.
+async fn prolong(client: &reqwest::Client, at: &str) {
+    until("the wait is long", async || {
+        let body = json!({"username": "nobody", "password": "a wrong password"});
+        let response = client.post(format!("{at}/login")).json(&body).send().await.expect("a response");
+        let seconds = response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
+        response.status() == 429 && seconds >= Some(7)
+    })
+    .await;
+}
+
 async fn behind(language: &str, command: impl Fn(&Path, &str) -> Command) {
     let cluster = cluster("127.0.0.1").await;
     let proxy: Proxy = start(&cluster, documented(language), command).await;
     guess(&client([127, 0, 0, 5]), &proxy.url, &["X-Forwarded-For"]).await;
     guess(&client([127, 0, 0, 6]), &proxy.url, &[]).await;
     for (last, expected) in [(5, 429), (6, 429), (7, 200)] {
+        if expected == 429 {
+            prolong(&client([127, 0, 0, last]), &proxy.url).await;
+        }
         let status = login(&client([127, 0, 0, last]), &proxy.url, "admin", PASSWORD, &[]).await;
         assert_eq!(status, expected, "127.0.0.{last}");
     }
@@ -87,6 +101,7 @@ async fn a_guesser_behind_haproxy_uses_up_its_own_budget() {
 async fn a_proxy_that_is_not_named_is_one_address() {
     let cluster = cluster("192.0.2.1").await;
     guess(&client([127, 0, 0, 1]), cluster.url(0), &["X-Forwarded-For", "Forwarded"]).await;
+    prolong(&client([127, 0, 0, 1]), cluster.url(0)).await;
     let other = [("X-Forwarded-For", "203.0.113.7")];
     assert_eq!(login(&client([127, 0, 0, 1]), cluster.url(0), "someone-else", PASSWORD, &other).await, 429);
 }

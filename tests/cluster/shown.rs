@@ -63,10 +63,14 @@ impl Desk {
         fs::write(&program, format!("#!/bin/sh\nexec '{}/scripts/cluster' \"$@\"\n", root.display())).expect("written");
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("set");
 
-        let mut script = format!("set -euxo pipefail\n{commands}");
-        for port in PORTS {
-            script = script.replace(&format!("127.0.0.1:{}", BASE + port), &format!("127.0.0.1:{}", self.base + port));
-        }
+        // Only whole port numbers are moved: a free port may start with the digits of a documented one.
+        let moved = |piece: &str| {
+            let (number, rest) = piece.split_at(piece.find(|c: char| !c.is_ascii_digit()).unwrap_or(piece.len()));
+            let port = PORTS.into_iter().find(|port| number.parse() == Ok(BASE + port));
+            port.map_or_else(|| piece.to_owned(), |port| format!("{}{rest}", self.base + port))
+        };
+        let script: String =
+            format!("set -euxo pipefail\n{commands}").split_inclusive("127.0.0.1:").map(moved).collect();
         let program = ringmaster_harness::this_release();
         let built = program.parent().expect("a folder");
         let path = std::env::var("PATH").unwrap_or_default();

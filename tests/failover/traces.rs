@@ -48,8 +48,11 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
         leader.is_some_and(|id| id != second as u64 + 1)
     })
     .await;
-    line(&cluster, other, &["lost the leader", &format!("former={}", second + 1)]).await;
-    assert!(cluster.metric(other, "ringmaster_raft_leader_losses_total").await >= 1);
+    // The winner has noticed the loss. Its voter may have gone straight from one leader to the next.
+    let leader = cluster.get(other, "/cluster").await.1["leader_id"].as_u64();
+    let winner = if leader == Some(other as u64 + 1) { other } else { first };
+    line(&cluster, winner, &["lost the leader", &format!("former={}", second + 1)]).await;
+    assert!(cluster.metric(winner, "ringmaster_raft_leader_losses_total").await >= 1);
     thaw(&cluster.nodes[second]);
     cluster.wait_ready().await;
     until("it is counted", async || {
