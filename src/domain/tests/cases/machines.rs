@@ -98,15 +98,15 @@ fn a_late_move_does_not_refill_a_drained_server() {
 #[test]
 fn a_late_repair_does_not_trade_the_other_copies_for_one_on_a_drained_server() {
     let mut cluster = on(&["a", "b", "c"]);
-    let at = write(&mut cluster, &[1]).expect("it is stored");
-    let extent = query::extent(&cluster.store, at).expect("no fault").expect("it exists");
-    let copy_id = extent.replicas[0].copy_id;
-    let copies = vec![ringmaster_domain::CopyAt { server_id: ServerId(1), blob_id: extent.blob_id, copy_id }];
-    cluster.must(command::Report { copies }.into());
+    let at = write(&mut cluster, &[1, 2]).expect("it is stored");
+    let blob_id = query::extent(&cluster.store, at).expect("no fault").expect("it exists").blob_id;
+    let copies = [1, 2].map(|id| ringmaster_domain::CopyAt { server_id: ServerId(id), blob_id, copy_id: CopyId(1) });
+    cluster.must(command::Report { copies: copies.to_vec() }.into());
     let extent = query::extent(&cluster.store, at).expect("no fault").expect("it exists");
     let made = Slot::Made(receipt(&cluster, ServerId(3)));
     cluster.must(command::Drain { server_id: ServerId(3) }.into());
-    for (slots, expected) in [(vec![made], vec![1]), (vec![made, Slot::Kept(ServerId(1))], vec![1, 3])] {
+    let keeping = vec![made, Slot::Kept(ServerId(1)), Slot::Kept(ServerId(2))];
+    for (slots, expected) in [(vec![made], vec![1, 2]), (keeping, vec![1, 2, 3])] {
         let late = NewHome { at, blob_id: extent.blob_id, placement_rev: extent.placement_rev, slots };
         cluster.must(command::Rehome { changes: vec![late] }.into());
         let mut found = holders(&cluster, at);
