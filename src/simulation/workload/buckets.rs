@@ -86,7 +86,9 @@ impl Buckets {
                 let folder =
                     if bucket == LOCKED && actor.random.bool() { bucket.into() } else { format!("{bucket}/folder") };
                 let target = if actor.random.bool() { path } else { folder };
-                let body = json!({"path": target, "recursive": true, "permanently": true});
+                // A permanent delete purges the history, unless object lock refuses it.
+                let permanently = bucket == LOCKED && actor.random.bool();
+                let body = json!({"path": target, "recursive": true, "permanently": permanently});
                 let request = Request::post("/delete", &body).keyed(&mut actor.ledger());
                 actor.insist(&request, u32::MAX).await;
                 continue;

@@ -90,7 +90,7 @@ fn the_limits_hold_after_a_deletion_and_a_restore() {
         }
         let restore = || backup::restore(id, rows.clone(), &cluster);
         let refused = new.run(restore()).expect_err("older nodes may remain");
-        assert!(refused.detail.contains("upload link"), "{refused:?}");
+        assert!(refused.detail.contains("upgrade all directory nodes"), "{refused:?}");
         new.raise_to_second_schema();
         new.must(restore());
         assert_eq!(used(&new), (2, 20));

@@ -132,6 +132,6 @@ fn a_write_reads_as_much_in_a_large_cluster_as_in_a_small_one() {
     let most = depth + FIXED + A_COPY * COPIES;
     assert_eq!((write, update), (most + NEW_NAME, most));
     // The owner's name and account, in which groups the user is, and what is granted on the way.
-    let most = most + depth + 3;
-    assert_eq!((other_write, other_update), (most + NEW_NAME, most));
+    // An update looks for grants from the file upwards, and stops at the first one that lets it write.
+    assert_eq!((other_write, other_update), (most + depth + 3 + NEW_NAME, most + 3));
 }

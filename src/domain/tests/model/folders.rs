@@ -7,7 +7,7 @@ use ringmaster_domain::query::Wanted;
 use ringmaster_domain::response::Access;
 use ringmaster_domain::rows::FolderMetadata;
 use ringmaster_domain::terms::{FileRef, VersionChange};
-use ringmaster_domain::{Command, RejectionKind, Schema, command, query};
+use ringmaster_domain::{Command, ReadStore as _, RejectionKind, Schema, Table, command, query};
 
 use crate::model::acts::{self, FolderAct, Step, USERS};
 use crate::model::reference::{Model, Place};
@@ -113,7 +113,19 @@ impl Stage {
             }
             FolderAct::Delete { target } => {
                 let (directory, place) = self.target(target);
-                let verdict = self.model.delete_folder(actor, place.as_ref());
+                let reached = self.model.reach(actor, place.as_ref()).ok();
+                // The model has no bucket names, and a share publishes a top-level directory only if its name is free.
+                let found = reached.and_then(|(place, _)| {
+                    let at = FileRef::Path(path_ref(place.0, &place.1));
+                    query::stat(&self.store, user_id(place.0), &at).expect("no fault").ok()
+                });
+                let key = found.map(|stat| stat.file_id.0.to_be_bytes());
+                let is_bucket =
+                    key.is_some_and(|key| self.store.get(Table::Buckets, &key).expect("no fault").is_some());
+                let verdict = match is_bucket {
+                    true => Err(RejectionKind::InvalidRequest),
+                    false => self.model.delete_folder(actor, place.as_ref()),
+                };
                 (command::DeleteFolder { user, directory, modified_at: None }.into(), verdict.map(|()| (None, None)))
             }
         }
