@@ -1,18 +1,40 @@
 """Who reaches a bucket: owners, shares, policies, ACLs and anonymous clients, through S3, the HTTP API and WebDAV."""
+
 import base64
 import io
 import itertools
 import json
 import zipfile
 
-from common import ADMIN_TOKEN, API_URL, User, api, client, equal, error_code, http, keys, must, read, refused, run, unique
+from common import (
+    ADMIN_TOKEN,
+    API_URL,
+    User,
+    api,
+    client,
+    equal,
+    error_code,
+    http,
+    keys,
+    must,
+    read,
+    refused,
+    run,
+    unique,
+)
 
 OWNER, OTHER, ANONYMOUS = User("owner"), User("other", admin=False), client()
 
 
 def statement(effect, actions, bucket, principal="*", keys="*", **more):
     resources = [f"arn:aws:s3:::{bucket}", f"arn:aws:s3:::{bucket}/{keys}"]
-    return {"Effect": effect, "Principal": principal, "Action": [f"s3:{it}" for it in actions], "Resource": resources, **more}
+    return {
+        "Effect": effect,
+        "Principal": principal,
+        "Action": [f"s3:{it}" for it in actions],
+        "Resource": resources,
+        **more,
+    }
 
 
 def set_policy(bucket, *statements):
@@ -31,7 +53,7 @@ def share(path, name, permission="write"):
 
 
 def test_matrix_agrees_with_a_model_of_amazons_rules():
-    """The model: a Deny wins; otherwise the owner, a share, an Allow or an ACL suffices, within the limits of the key."""
+    """The model: a Deny wins; otherwise the owner, a share, an Allow or an ACL suffices, within the key's limits."""
     reader, member, group = User("reader", admin=False), User("member", admin=False), unique("team")
     must(api(ADMIN_TOKEN, "POST", "/admin/groups", {"name": group}))
     must(api(ADMIN_TOKEN, "POST", "/groups/members", {"group": group, "username": member.name}))
@@ -66,15 +88,27 @@ def test_matrix_agrees_with_a_model_of_amazons_rules():
         share(bucket, reader.name, "read")
         share(bucket, group)
         if policy:
-            set_policy(bucket, *[statement(effect, sorted(actions), bucket, {"AWS": user.id} if user else "*")
-                                 for effect, user, actions in policy])
+            set_policy(
+                bucket,
+                *[
+                    statement(effect, sorted(actions), bucket, {"AWS": user.id} if user else "*")
+                    for effect, user, actions in policy
+                ],
+            )
         if is_blocked:
             block = {"IgnorePublicAcls": True, "RestrictPublicBuckets": True}
             OWNER.s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration=block)
         is_restricted = is_blocked and any(effect == "Allow" and user is None for effect, user, _ in policy)
         for name, (s3, user, own, limit) in callers.items():
-            def stated(wanted):
-                return {it for effect, whom, actions in policy if effect == wanted and whom in (None, user) for it in actions}
+
+            def stated(wanted, policy=policy, user=user):
+                return {
+                    it
+                    for effect, whom, actions in policy
+                    if effect == wanted and whom in (None, user)
+                    for it in actions
+                }
+
             by_acl = granted if not is_blocked and (user or to_all) else set()
             expected = ((own | by_acl | (set() if is_restricted else stated("Allow"))) - stated("Deny")) & limit
             codes = {
@@ -84,8 +118,11 @@ def test_matrix_agrees_with_a_model_of_amazons_rules():
                 "PutObject": error_code(s3.put_object, Bucket=bucket, Key="new", Body=b""),
                 "DeleteObject": error_code(s3.delete_object, Bucket=bucket, Key="new"),
             }
-            wrong += [(name, action, code, policy, acl, is_blocked) for action, code in codes.items()
-                      if code != (None if action in expected else "AccessDenied")]
+            wrong += [
+                (name, action, code, policy, acl, is_blocked)
+                for action, code in codes.items()
+                if code != (None if action in expected else "AccessDenied")
+            ]
     equal(wrong[:5], [])
 
 
@@ -115,8 +152,15 @@ def test_a_copy_needs_its_source_and_its_destination():
         refused("AccessDenied", s3.copy_object, Bucket=bucket, Key="open/c", CopySource=f"{bucket}/closed/a")
         refused("AccessDenied", s3.copy_object, Bucket=bucket, Key="closed/c", CopySource=f"{bucket}/open/a")
     upload = OTHER.s3.create_multipart_upload(Bucket=own, Key="b")["UploadId"]
-    refused("AccessDenied", OTHER.s3.upload_part_copy, Bucket=own, Key="b", UploadId=upload, PartNumber=1,
-            CopySource=f"{bucket}/closed/a")
+    refused(
+        "AccessDenied",
+        OTHER.s3.upload_part_copy,
+        Bucket=own,
+        Key="b",
+        UploadId=upload,
+        PartNumber=1,
+        CopySource=f"{bucket}/closed/a",
+    )
 
 
 def test_each_deleted_key_is_authorised():
@@ -133,7 +177,9 @@ def test_a_guest_uploads_in_parts_but_only_to_allowed_keys():
     at = {"Bucket": bucket, "Key": "open/a"}
     upload = OTHER.s3.create_multipart_upload(**at)["UploadId"]
     part = OTHER.s3.upload_part(**at, UploadId=upload, PartNumber=1, Body=b"part")["ETag"]
-    OTHER.s3.complete_multipart_upload(**at, UploadId=upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": part}]})
+    OTHER.s3.complete_multipart_upload(
+        **at, UploadId=upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": part}]}
+    )
     equal(read(OWNER.s3, bucket, "open/a"), b"part")
     closed = client(OWNER.make_key(path=f"/{bucket}")).create_multipart_upload(Bucket=bucket, Key="closed")["UploadId"]
     refused("NoSuchUpload", OTHER.s3.upload_part, **at, UploadId=closed, PartNumber=1, Body=b"x")
@@ -142,8 +188,11 @@ def test_a_guest_uploads_in_parts_but_only_to_allowed_keys():
 def test_headers_and_bodies_need_their_own_actions():
     bucket = bucket_with("a", ObjectLockEnabledForBucket=True)
     tagged = {"StringEquals": {"s3:RequestObjectTag/kind": "photo"}}
-    set_policy(bucket, statement("Allow", ["PutObject", "GetObject", "DeleteObject"], bucket),
-               statement("Allow", ["PutObjectTagging"], bucket, Condition=tagged))
+    set_policy(
+        bucket,
+        statement("Allow", ["PutObject", "GetObject", "DeleteObject"], bucket),
+        statement("Allow", ["PutObjectTagging"], bucket, Condition=tagged),
+    )
     at = {"Bucket": bucket, "Key": "a"}
     version = OWNER.s3.head_object(**at)["VersionId"]
     OTHER.s3.put_object(**at, Tagging="kind=photo")
@@ -180,9 +229,12 @@ def test_a_share_of_a_folder_covers_only_its_keys():
 def test_a_deny_binds_other_users_in_every_api():
     bucket = bucket_with("open/a", "secret/a", "fixed/a")
     share(bucket, OTHER.name)
-    set_policy(bucket, statement("Deny", ["GetObject"], bucket, keys="secret/*"),
-               statement("Deny", ["PutObject", "DeleteObject"], bucket, keys="fixed/*"),
-               statement("Deny", ["ListBucket"], bucket, Condition={"StringLike": {"s3:prefix": "secret/*"}}))
+    set_policy(
+        bucket,
+        statement("Deny", ["GetObject"], bucket, keys="secret/*"),
+        statement("Deny", ["PutObject", "DeleteObject"], bucket, keys="fixed/*"),
+        statement("Deny", ["ListBucket"], bucket, Condition={"StringLike": {"s3:prefix": "secret/*"}}),
+    )
 
     def status(method, route, key, body=None):
         return OTHER.api(method, f"/{route}?owner={OWNER.name}&path=/{bucket}/{key}", body)[0]
@@ -270,8 +322,10 @@ def test_a_copy_inherits_only_tags_that_it_may_read_and_write():
             set_policy(source, statement("Allow", ["GetObject"], source))
             refused("AccessDenied", OTHER.s3.copy_object, **copy)
             set_policy(source, get)
-        for deny in (statement("Deny", ["PutObjectTagging"], destination),
-                     statement("Deny", ["PutObject"], destination, Condition=film)):
+        for deny in (
+            statement("Deny", ["PutObjectTagging"], destination),
+            statement("Deny", ["PutObject"], destination, Condition=film),
+        ):
             set_policy(destination, put, deny)
             refused("AccessDenied", OTHER.s3.copy_object, **copy)
             OTHER.s3.copy_object(**copy, TaggingDirective="REPLACE")

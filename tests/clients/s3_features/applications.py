@@ -1,4 +1,5 @@
 """Real applications with their default settings: django-storages, Chromium, rclone and MinIO's mc."""
+
 import json
 import os
 import shutil

@@ -1,4 +1,5 @@
 """Bucket settings, the list of buckets, and names that lead to another user's bucket."""
+
 import re
 
 from common import User, client, equal, error_code, must, outcome, read, refused, run, unique
@@ -43,7 +44,9 @@ def test_unset_settings_answer_as_at_amazon():
         refused(code, call, Bucket=bucket)
         refused("NoSuchBucket", call, Bucket=unique("missing"))
     assert "Status" not in s3.get_bucket_versioning(Bucket=bucket)
-    refused("NotImplemented", s3.put_bucket_website, Bucket=bucket, WebsiteConfiguration={"IndexDocument": {"Suffix": "a"}})
+    refused(
+        "NotImplemented", s3.put_bucket_website, Bucket=bucket, WebsiteConfiguration={"IndexDocument": {"Suffix": "a"}}
+    )
 
 
 def test_versioning():
@@ -78,7 +81,9 @@ def test_object_lock_configuration():
         ("InvalidRetentionPeriod", lock(Mode="GOVERNANCE", Years=101)),
     ]:
         refused(code, put, Bucket=bucket, ObjectLockConfiguration=configuration)
-    refused("InvalidBucketState", s3.put_bucket_versioning, Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
+    refused(
+        "InvalidBucketState", s3.put_bucket_versioning, Bucket=bucket, VersioningConfiguration={"Status": "Suspended"}
+    )
     equal(s3.get_object_lock_configuration(Bucket=bucket)["ObjectLockConfiguration"], wanted)
 
 
@@ -95,7 +100,9 @@ def test_tags():
 
 def test_ownership_controls():
     bucket, put = ada.bucket(ACL="public-read", ObjectOwnership="ObjectWriter"), s3.put_bucket_ownership_controls
-    refused("InvalidBucketAclWithObjectOwnership", put, Bucket=bucket, OwnershipControls=ownership("BucketOwnerEnforced"))
+    refused(
+        "InvalidBucketAclWithObjectOwnership", put, Bucket=bucket, OwnershipControls=ownership("BucketOwnerEnforced")
+    )
     refused("MalformedXML", put, Bucket=bucket, OwnershipControls=ownership("Nobody"))
     refused("MalformedXML", put, Bucket=bucket, OwnershipControls=ownership("ObjectWriter", "ObjectWriter"))
     equal(s3.get_bucket_ownership_controls(Bucket=bucket)["OwnershipControls"], ownership("ObjectWriter"))
@@ -120,7 +127,9 @@ def test_changes_need_the_owner_and_the_manage_right():
     bucket, plain = ada.bucket(), client(ada.make_key())
     share(ada, bucket, bob)
     for other in [plain, bob.s3, client()]:
-        refused("AccessDenied", other.put_bucket_versioning, Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+        refused(
+            "AccessDenied", other.put_bucket_versioning, Bucket=bucket, VersioningConfiguration={"Status": "Enabled"}
+        )
         refused("AccessDenied", other.delete_public_access_block, Bucket=bucket)
     refused("AccessDenied", bob.s3.get_bucket_tagging, Bucket=bucket)
     refused("AccessDenied", plain.create_bucket, Bucket=unique("vault"), ObjectLockEnabledForBucket=True)

@@ -1,19 +1,15 @@
 """Users, keys, clients and assertions for the scripts in this folder.
 
-The environment names the cluster: ENDPOINT (S3), API_URL (HTTP API), ADMIN_TOKEN and LIFECYCLE_DAY_SECONDS. Every script
-creates its own users and buckets, so several can share a cluster.
+The environment names the cluster: ENDPOINT (S3), API_URL (HTTP API), ADMIN_TOKEN and LIFECYCLE_DAY_SECONDS. Every
+script creates its own users and buckets, so several can share a cluster.
 """
+
 import json
 import os
 import sys
 import traceback
 import urllib.error
 import urllib.request
-
-# No client may look for keys, regions or proxies of the machine.
-for variable in [name for name in os.environ if name.startswith("AWS_") or name.lower().endswith("_proxy")]:
-    del os.environ[variable]
-os.environ.update(AWS_EC2_METADATA_DISABLED="true", AWS_CONFIG_FILE=os.devnull, AWS_SHARED_CREDENTIALS_FILE=os.devnull)
 
 import boto3
 from botocore import UNSIGNED
@@ -22,6 +18,11 @@ from botocore.awsrequest import AWSRequest
 from botocore.config import Config
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
+
+# No client may look for keys, regions or proxies of the machine.
+for variable in [name for name in os.environ if name.startswith("AWS_") or name.lower().endswith("_proxy")]:
+    del os.environ[variable]
+os.environ.update(AWS_EC2_METADATA_DISABLED="true", AWS_CONFIG_FILE=os.devnull, AWS_SHARED_CREDENTIALS_FILE=os.devnull)
 
 ENDPOINT, API_URL, ADMIN_TOKEN = (os.environ[name] for name in ("ENDPOINT", "API_URL", "ADMIN_TOKEN"))
 
@@ -58,7 +59,9 @@ def api(token, method, path, document=None):
     is_json = document is not None and not isinstance(document, bytes)
     headers = {"Content-Type": "application/json" if is_json else "application/octet-stream"}
     headers.update({"Authorization": f"Bearer {token}"} if token else {})
-    status, received, body = http(method, API_URL + path, json.dumps(document).encode() if is_json else document, headers)
+    status, received, body = http(
+        method, API_URL + path, json.dumps(document).encode() if is_json else document, headers
+    )
     return status, json.loads(body) if body and "json" in received.get("Content-Type", "") else body
 
 
@@ -73,8 +76,14 @@ def client(key=None, **settings):
     settings = {"signature_version": "s3v4" if key else UNSIGNED, "retries": {"total_max_attempts": 1}, **settings}
     access_key, secret_key = key or ("unused", "unused")
     config = Config(s3={"addressing_style": "path"}, **settings)
-    return boto3.client("s3", "us-east-1", endpoint_url=ENDPOINT, aws_access_key_id=access_key,
-                        aws_secret_access_key=secret_key, config=config)
+    return boto3.client(
+        "s3",
+        "us-east-1",
+        endpoint_url=ENDPOINT,
+        aws_access_key_id=access_key,
+        aws_secret_access_key=secret_key,
+        config=config,
+    )
 
 
 class User:
@@ -85,7 +94,9 @@ class User:
         code = must(api(ADMIN_TOKEN, "POST", "/admin/users", {"username": self.name}))["code"]
         if admin:
             must(api(ADMIN_TOKEN, "POST", "/admin/users/set", {"username": self.name, "admin": True}))
-        login = must(api(None, "POST", "/login", {"username": self.name, "password": code, "new_password": os.urandom(12).hex()}))
+        login = must(
+            api(None, "POST", "/login", {"username": self.name, "password": code, "new_password": os.urandom(12).hex()})
+        )
         self.token, self.id = login["token"], str(login["user_id"])
         self.key = self.make_key(manage=True)
         self.s3 = client(self.key)
@@ -134,7 +145,11 @@ def read(s3, bucket, key, **options):
 
 
 def keys(s3, bucket):
-    return [item["Key"] for page in s3.get_paginator("list_objects_v2").paginate(Bucket=bucket) for item in page.get("Contents", [])]
+    return [
+        item["Key"]
+        for page in s3.get_paginator("list_objects_v2").paginate(Bucket=bucket)
+        for item in page.get("Contents", [])
+    ]
 
 
 def run(namespace):

@@ -1,11 +1,18 @@
 """Per-bucket CORS rules."""
+
 from common import ENDPOINT, User, client, equal, error_code, http, outcome, refused, run
 
 ann = User("ann")
 ORIGIN = "https://app.example.org"
 RULES = [
-    {"ID": "uploads", "AllowedOrigins": ["https://*.example.org"], "AllowedMethods": ["PUT", "POST"],
-     "AllowedHeaders": ["content-*"], "ExposeHeaders": ["ETag"], "MaxAgeSeconds": 60},
+    {
+        "ID": "uploads",
+        "AllowedOrigins": ["https://*.example.org"],
+        "AllowedMethods": ["PUT", "POST"],
+        "AllowedHeaders": ["content-*"],
+        "ExposeHeaders": ["ETag"],
+        "MaxAgeSeconds": 60,
+    },
     {"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]},
 ]
 
@@ -43,7 +50,10 @@ def test_a_preflight_needs_a_matching_rule():
     url = f"{ENDPOINT}/{with_rules()}/k"
     status, headers, _ = preflight(url)
     names = ["Allow-Origin", "Allow-Methods", "Allow-Headers", "Max-Age"]
-    equal([status, *(headers["Access-Control-" + name] for name in names)], [200, ORIGIN, "PUT, POST", "content-type", "60"])
+    equal(
+        [status, *(headers["Access-Control-" + name] for name in names)],
+        [200, ORIGIN, "PUT, POST", "content-type", "60"],
+    )
     for wrong in ({"method": "DELETE"}, {"origin": "https://example.com"}, {"headers": "content-type, range"}):
         equal(outcome(preflight(url, **wrong)), "403 AccessForbidden")
     equal(outcome(http("OPTIONS", url, headers={"Origin": ORIGIN})), "400 BadRequest")
@@ -52,9 +62,14 @@ def test_a_preflight_needs_a_matching_rule():
 def test_rules_expose_responses_and_grant_nothing():
     bucket = with_rules()
     status, headers, _ = ann.signed("PUT", f"/{bucket}/k", b"data", {"Origin": ORIGIN})
-    equal((status, headers["Access-Control-Allow-Origin"], headers["Access-Control-Expose-Headers"]), (200, ORIGIN, "ETag"))
+    equal(
+        (status, headers["Access-Control-Allow-Origin"], headers["Access-Control-Expose-Headers"]),
+        (200, ORIGIN, "ETag"),
+    )
     status, headers, _ = http("GET", f"{ENDPOINT}/{bucket}/k", headers={"Origin": ORIGIN})
-    equal((status, headers["Access-Control-Allow-Origin"], headers["Access-Control-Allow-Credentials"]), (403, "*", None))
+    equal(
+        (status, headers["Access-Control-Allow-Origin"], headers["Access-Control-Allow-Credentials"]), (403, "*", None)
+    )
 
 
 def test_a_presigned_url_selects_the_bucket_of_its_key():
@@ -64,7 +79,9 @@ def test_a_presigned_url_selects_the_bucket_of_its_key():
     ann.s3.put_bucket_cors(Bucket=name, CORSConfiguration={"CORSRules": RULES})
     for version in ("s3", "s3v4"):
         for user, status in ((ann, 200), (bob, 403)):
-            url = client(user.key, signature_version=version).generate_presigned_url("put_object", {"Bucket": name, "Key": "k"})
+            url = client(user.key, signature_version=version).generate_presigned_url(
+                "put_object", {"Bucket": name, "Key": "k"}
+            )
             equal(preflight(url)[0], status)
 
 

@@ -1,4 +1,5 @@
 """Uploads from HTML forms."""
+
 import base64
 import hashlib
 import hmac
@@ -11,9 +12,15 @@ ann = User("ann")
 
 
 def encode(fields):
-    parts = [b'--edge\r\nContent-Disposition: form-data; name="%s"%s\r\n\r\n%s\r\n'
-             % (name.encode(), b'; filename="me.png"' if name == "file" else b"", value if name == "file" else value.encode())
-             for name, value in fields]
+    parts = [
+        b'--edge\r\nContent-Disposition: form-data; name="%s"%s\r\n\r\n%s\r\n'
+        % (
+            name.encode(),
+            b'; filename="me.png"' if name == "file" else b"",
+            value if name == "file" else value.encode(),
+        )
+        for name, value in fields
+    ]
     return b"".join(parts) + b"--edge--\r\n"
 
 
@@ -35,12 +42,20 @@ def test_both_signature_versions_store_the_file_with_its_fields():
     tags = "<Tagging><TagSet><Tag><Key>a b</Key><Value>1+1</Value></Tag></TagSet></Tagging>"
     fields = {"Content-Type": "image/png", "Cache-Control": "no-cache", "x-amz-meta-colour": "red", "tagging": tags}
     for version in ("s3", "s3v4"):
-        signed = form(bucket, version + "/ü +%/${filename}", dict(fields), s3=client(ann.key, signature_version=version))
+        signed = form(
+            bucket, version + "/ü +%/${filename}", dict(fields), s3=client(ann.key, signature_version=version)
+        )
         equal(outcome(post(bucket, encode([*signed.items(), ("file", content), ("submit", "Go")]))), "204")
         stored = ann.s3.get_object(Bucket=bucket, Key=version + "/ü +%/me.png")
         assert stored["Body"].read() == content
-        equal((stored["ContentType"], stored["CacheControl"], stored["Metadata"]), ("image/png", "no-cache", {"colour": "red"}))
-        equal(ann.s3.get_object_tagging(Bucket=bucket, Key=version + "/ü +%/me.png")["TagSet"], [{"Key": "a b", "Value": "1+1"}])
+        equal(
+            (stored["ContentType"], stored["CacheControl"], stored["Metadata"]),
+            ("image/png", "no-cache", {"colour": "red"}),
+        )
+        equal(
+            ann.s3.get_object_tagging(Bucket=bucket, Key=version + "/ü +%/me.png")["TagSet"],
+            [{"Key": "a b", "Value": "1+1"}],
+        )
 
 
 def test_the_form_chooses_its_response():
@@ -80,7 +95,10 @@ def test_bad_forms_store_nothing():
         (send(bucket, form(bucket, s3=client(("unknown", "secret")))), "403 InvalidAccessKeyId"),
         (send(bucket, form(bucket, s3=client(ann.make_key(permission="read")))), "403 AccessDenied"),
         (send(bucket, {**good, "x-ignore-a": "x" * 21000}), "400 MaxPostPreDataLengthExceededError"),
-        (send(bucket, good, extra=[(f"x-ignore-{n}", "") for n in range(100)]), "400 MaxPostPreDataLengthExceededError"),
+        (
+            send(bucket, good, extra=[(f"x-ignore-{n}", "") for n in range(100)]),
+            "400 MaxPostPreDataLengthExceededError",
+        ),
         (send(bucket, good, extra=[("file", b"first")]), "400 InvalidArgument"),
         (send(bucket, form(bucket, fields={"x-amz-copy-source": f"/{other}/k"})), "400 InvalidArgument"),
         (send(bucket, form(bucket, fields={"x-amz-meta-a": "1\r\nb: 2"})), "400 InvalidArgument"),
@@ -97,7 +115,13 @@ def test_bad_forms_store_nothing():
 
 def test_malformed_policies_are_refused():
     bucket, later = ann.bucket(), "2100-01-01T00:00:00Z"
-    conditions = [{}, ["eq", "key", "k"], ["like", "$key", "k"], ["content-length-range", -1, 5], ["content-length-range", 1]]
+    conditions = [
+        {},
+        ["eq", "key", "k"],
+        ["like", "$key", "k"],
+        ["content-length-range", -1, 5],
+        ["content-length-range", 1],
+    ]
     documents = [{"conditions": []}, {"expiration": later}, {"expiration": "tomorrow", "conditions": []}]
     documents += [{"expiration": later, "conditions": [condition]} for condition in conditions]
     for text in [*map(json.dumps, documents), "{", '{"conditions":' + "[" * 10000]:

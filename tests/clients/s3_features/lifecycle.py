@@ -1,4 +1,5 @@
 """Lifecycle rules, on a cluster whose lifecycle day lasts LIFECYCLE_DAY_SECONDS."""
+
 import base64
 import datetime
 import email.utils
@@ -9,7 +10,7 @@ import time
 from common import User, client, equal, keys, outcome, refused, run
 
 DAY = float(os.environ["LIFECYCLE_DAY_SECONDS"])
-MIDNIGHT = datetime.datetime(2020, 1, 1, tzinfo=datetime.timezone.utc)
+MIDNIGHT = datetime.datetime(2020, 1, 1, tzinfo=datetime.UTC)
 TAG = {"Key": "class", "Value": "temporary"}
 user = User()
 s3 = user.s3
@@ -77,7 +78,12 @@ def test_bad_rules_change_nothing():
         digest = {"Content-MD5": base64.b64encode(hashlib.md5(body).digest()).decode()}
         equal(outcome(user.signed("PUT", f"/{bucket}?lifecycle", body, digest)), "400 MalformedXML")
     plain = client(user.make_key())
-    refused("AccessDenied", plain.put_bucket_lifecycle_configuration, Bucket=bucket, LifecycleConfiguration={"Rules": [good]})
+    refused(
+        "AccessDenied",
+        plain.put_bucket_lifecycle_configuration,
+        Bucket=bucket,
+        LifecycleConfiguration={"Rules": [good]},
+    )
     refused("AccessDenied", plain.delete_bucket_lifecycle, Bucket=bucket)
     equal(s3.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"], [good])
 
@@ -87,12 +93,17 @@ def test_responses_announce_the_expiry():
     set_rules(bucket, rule("old logs", Filter={"Prefix": "logs/"}, Expiration={"Days": 1000}))
     assert "Expiration" not in s3.put_object(Bucket=bucket, Key="other", Body=b"x")
     at = {"Bucket": bucket, "Key": "logs/a"}
-    responses = [s3.put_object(**at, Body=b"x"), s3.copy_object(**at, CopySource=f"{bucket}/other"), s3.head_object(**at), s3.get_object(**at)]
+    responses = [
+        s3.put_object(**at, Body=b"x"),
+        s3.copy_object(**at, CopySource=f"{bucket}/other"),
+        s3.head_object(**at),
+        s3.get_object(**at),
+    ]
     for response in responses:
         _, date, _, name, _ = response["Expiration"].split('"')
         date = email.utils.parsedate_to_datetime(date)
         equal((name, date.time()), ("old%20logs", datetime.time()))
-        assert (date - datetime.datetime.now(datetime.timezone.utc)).days in (999, 1000), date
+        assert (date - datetime.datetime.now(datetime.UTC)).days in (999, 1000), date
 
 
 def test_objects_and_uploads_expire():
@@ -104,7 +115,12 @@ def test_objects_and_uploads_expire():
         s3.create_multipart_upload(Bucket=bucket, Key=key)
     set_rules(
         bucket,
-        rule("tmp", Filter={"Prefix": "tmp/"}, Expiration={"Days": 1}, AbortIncompleteMultipartUpload={"DaysAfterInitiation": 1}),
+        rule(
+            "tmp",
+            Filter={"Prefix": "tmp/"},
+            Expiration={"Days": 1},
+            AbortIncompleteMultipartUpload={"DaysAfterInitiation": 1},
+        ),
         rule("tag", Filter={"Tag": TAG}, Expiration={"Days": 1}),
         rule("date", Filter={"Prefix": "dated"}, Expiration={"Date": MIDNIGHT}),
         rule("late", Filter={"Prefix": "late"}, Expiration={"Days": 1000}),

@@ -2,6 +2,7 @@
 
 SEED and BUCKETS in the environment select other or more combinations.
 """
+
 import fnmatch
 import json
 import os
@@ -25,14 +26,23 @@ CLIENTS = {
 }
 OWNERS = {"owner", "read-only key", "key for another bucket"}
 # The callers that each principal includes.
-INCLUDES = {"everybody": set(CLIENTS), "signed": set(CLIENTS) - {"anonymous"}, "grantee": {"grantee"}, "group": {"member"} | OWNERS}
+INCLUDES = {
+    "everybody": set(CLIENTS),
+    "signed": set(CLIENTS) - {"anonymous"},
+    "grantee": {"grantee"},
+    "group": {"member"} | OWNERS,
+}
 NAMES = {"grantee": users["grantee"].name, "group": group}
 GRANTEES = {
     "everybody": 'uri="http://acs.amazonaws.com/groups/global/AllUsers"',
     "signed": 'uri="http://acs.amazonaws.com/groups/global/AuthenticatedUsers"',
     **{principal: f'id="{name}"' for principal, name in NAMES.items()},
 }
-PRINCIPALS = {"everybody": "*", "grantee": {"AWS": f"arn:aws:iam:::user/{NAMES['grantee']}"}, "group": {"AWS": f"arn:aws:iam:::group/{group}"}}
+PRINCIPALS = {
+    "everybody": "*",
+    "grantee": {"AWS": f"arn:aws:iam:::user/{NAMES['grantee']}"},
+    "group": {"AWS": f"arn:aws:iam:::group/{group}"},
+}
 TAGS = {"Tagging": {"TagSet": [{"Key": "a", "Value": "b"}]}}
 # The action, the boto3 call and its arguments, the ACL and the permission in it that allow it, and the shares that do.
 OPERATIONS = [
@@ -54,7 +64,12 @@ def generate(rng):
 
     def statement():
         actions = ["*", "Get*", "GetObject", "PutObject", "ListBucket", "*Object"]
-        return rng.choice(["Allow", "Allow", "Deny"]), rng.choice(list(PRINCIPALS)), rng.choice(actions), rng.choice(["*", "a/*", "b/*"])
+        return (
+            rng.choice(["Allow", "Allow", "Deny"]),
+            rng.choice(list(PRINCIPALS)),
+            rng.choice(actions),
+            rng.choice(["*", "a/*", "b/*"]),
+        )
 
     enforced = rng.random() < 0.2
     return {
@@ -79,20 +94,37 @@ def create(settings):
         principal, permission = settings["share"]
         must(owner.api("POST", "/share", {"path": "/" + name, "username": NAMES[principal], "permission": permission}))
     if settings["enforced"]:
-        s3.put_bucket_ownership_controls(Bucket=name, OwnershipControls={"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]})
-    block = {"IgnorePublicAcls": settings["ignore_public_acls"], "RestrictPublicBuckets": settings["restrict_public_buckets"]}
+        s3.put_bucket_ownership_controls(
+            Bucket=name, OwnershipControls={"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
+        )
+    block = {
+        "IgnorePublicAcls": settings["ignore_public_acls"],
+        "RestrictPublicBuckets": settings["restrict_public_buckets"],
+    }
     s3.put_public_access_block(Bucket=name, PublicAccessBlockConfiguration=block)
     arn = f"arn:aws:s3:::{name}"
-    statements = [{"Effect": effect, "Principal": PRINCIPALS[principal], "Action": "s3:" + action, "Resource": [arn, f"{arn}/{keys}"]}
-                  for effect, principal, action, keys in settings["policy"]]
+    statements = [
+        {
+            "Effect": effect,
+            "Principal": PRINCIPALS[principal],
+            "Action": "s3:" + action,
+            "Resource": [arn, f"{arn}/{keys}"],
+        }
+        for effect, principal, action, keys in settings["policy"]
+    ]
     if statements:
         s3.put_bucket_policy(Bucket=name, Policy=json.dumps({"Version": "2012-10-17", "Statement": statements}))
     return name
 
 
 def model(settings, caller, action, key, acl, shares):
-    effects = {effect for effect, principal, actions, keys in settings["policy"]
-               if caller in INCLUDES[principal] and fnmatch.fnmatch(action, actions) and (key is None or fnmatch.fnmatch(key, keys))}
+    effects = {
+        effect
+        for effect, principal, actions, keys in settings["policy"]
+        if caller in INCLUDES[principal]
+        and fnmatch.fnmatch(action, actions)
+        and (key is None or fnmatch.fnmatch(key, keys))
+    }
     if "Deny" in effects or caller == "key for another bucket":
         return False
     if caller in OWNERS:

@@ -1,22 +1,24 @@
 """A locked version survives every way to destroy it through S3, the HTTP API and WebDAV. Its owner is an admin."""
+
 import base64
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from common import ADMIN_TOKEN, API_URL, User, api, equal, http, keys, must, read, refused, run
 
 KEY = "folder/record"
-UNTIL = datetime.now(timezone.utc) + timedelta(days=30)
+UNTIL = datetime.now(UTC) + timedelta(days=30)
 
 
 class Vault:
-    """A bucket with one version that is locked in compliance mode. Leaving the block verifies that it is still there."""
+    """A bucket with one version that is locked in compliance mode. Leaving the block verifies that it remains."""
 
     def __enter__(self):
         self.user = User()
         self.s3, self.bucket = self.user.s3, self.user.bucket(ObjectLockEnabledForBucket=True)
         self.path = f"/{self.bucket}/{KEY}"
-        put = self.s3.put_object(Bucket=self.bucket, Key=KEY, Body=b"locked", ObjectLockMode="COMPLIANCE",
-                                 ObjectLockRetainUntilDate=UNTIL)
+        put = self.s3.put_object(
+            Bucket=self.bucket, Key=KEY, Body=b"locked", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=UNTIL
+        )
         self.version = {"Bucket": self.bucket, "Key": KEY, "VersionId": put["VersionId"]}
         return self
 
@@ -38,11 +40,24 @@ def test_s3():
     with Vault() as vault:
         s3, bucket = vault.s3, vault.bucket
         batch = {"Objects": [{"Key": KEY, "VersionId": vault.version["VersionId"]}]}
-        equal(s3.delete_objects(Bucket=bucket, Delete=batch, BypassGovernanceRetention=True)["Errors"][0]["Code"], "AccessDenied")
+        equal(
+            s3.delete_objects(Bucket=bucket, Delete=batch, BypassGovernanceRetention=True)["Errors"][0]["Code"],
+            "AccessDenied",
+        )
         for mode, date in [("COMPLIANCE", UNTIL - timedelta(days=1)), ("GOVERNANCE", UNTIL)]:
-            refused("AccessDenied", s3.put_object_retention, Retention={"Mode": mode, "RetainUntilDate": date},
-                    BypassGovernanceRetention=True, **vault.version)
-        refused("InvalidBucketState", s3.put_bucket_versioning, Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
+            refused(
+                "AccessDenied",
+                s3.put_object_retention,
+                Retention={"Mode": mode, "RetainUntilDate": date},
+                BypassGovernanceRetention=True,
+                **vault.version,
+            )
+        refused(
+            "InvalidBucketState",
+            s3.put_bucket_versioning,
+            Bucket=bucket,
+            VersioningConfiguration={"Status": "Suspended"},
+        )
         for _ in range(8):
             s3.put_object(Bucket=bucket, Key=KEY, Body=b"overwritten")
         s3.delete_object(Bucket=bucket, Key=KEY)
@@ -64,7 +79,11 @@ def test_deletes_and_the_trash_by_http():
 def test_moves_overwrites_and_retention_by_http():
     with Vault() as vault:
         top, call = f"/{vault.bucket}", vault.user.api
-        for source, destination in [(top, "/renamed"), (f"{top}/folder", "/outside"), (f"{top}/folder", f"{top}/other")]:
+        for source, destination in [
+            (top, "/renamed"),
+            (f"{top}/folder", "/outside"),
+            (f"{top}/folder", f"{top}/other"),
+        ]:
             equal(vault.post("/move", **{"from": source, "to": destination}), 403)
         must(call("POST", "/retention", {"path": top, "versions_keep": 0, "versions_ms": 0, "trash_ms": 0}))
         must(call("PUT", f"/write?path={vault.path}&replace=true", b"overwritten"))

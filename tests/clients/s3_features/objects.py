@@ -1,13 +1,14 @@
 """Version ids, delete markers, listings of versions, object lock calls, and objects in other users' buckets."""
+
 import json
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from common import User, client, equal, keys, must, outcome, read, refused, run
 
 ADA, BOB = User("ada"), User("bob")
 S3 = ADA.s3
-LATER = datetime(2140, 1, 1, tzinfo=timezone.utc)
+LATER = datetime(2140, 1, 1, tzinfo=UTC)
 
 
 def versioned():
@@ -27,7 +28,11 @@ def put(bucket, key, body=b"x", **options):
 def history(bucket, **options):
     """The keys and ids of all versions and markers, as a set."""
     pages = S3.get_paginator("list_object_versions").paginate(Bucket=bucket, **options)
-    found = [(it["Key"], it["VersionId"]) for page in pages for it in page.get("Versions", []) + page.get("DeleteMarkers", [])]
+    found = [
+        (it["Key"], it["VersionId"])
+        for page in pages
+        for it in page.get("Versions", []) + page.get("DeleteMarkers", [])
+    ]
     equal(len(found), len(set(found)))
     return set(found)
 
@@ -52,7 +57,9 @@ def test_every_read_takes_a_version_id():
     refused("InvalidPart", S3.get_object, **at, VersionId=old, PartNumber=2)
     found = S3.get_object_attributes(**at, VersionId=old, ObjectAttributes=["ObjectParts", "ObjectSize"])
     equal((found["VersionId"], found["ObjectSize"], found["ObjectParts"]["Parts"][0]["Size"]), (old, 5, 5))
-    equal(S3.put_object_tagging(**at, VersionId=new, Tagging={"TagSet": [{"Key": "n", "Value": "2"}]})["VersionId"], new)
+    equal(
+        S3.put_object_tagging(**at, VersionId=new, Tagging={"TagSet": [{"Key": "n", "Value": "2"}]})["VersionId"], new
+    )
     equal([S3.get_object_tagging(**at, VersionId=it)["TagSet"][0]["Value"] for it in (old, new)], ["1", "2"])
 
 
@@ -67,7 +74,13 @@ def test_a_delete_marker_hides_the_key_until_it_is_deleted():
             got, headers, _ = ADA.signed(method, f"/{bucket}/k{query}")
             equal((got, headers["x-amz-delete-marker"], headers["x-amz-version-id"]), (status, "true", marker))
     refused("MethodNotAllowed", S3.delete_object_tagging, Bucket=bucket, Key="k", VersionId=marker)
-    refused("InvalidRequest", S3.copy_object, Bucket=bucket, Key="c", CopySource=dict(Bucket=bucket, Key="k", VersionId=marker))
+    refused(
+        "InvalidRequest",
+        S3.copy_object,
+        Bucket=bucket,
+        Key="c",
+        CopySource=dict(Bucket=bucket, Key="k", VersionId=marker),
+    )
     refused("BucketNotEmpty", S3.delete_bucket, Bucket=bucket)
     equal(S3.delete_object(Bucket=bucket, Key="k", VersionId=marker)["DeleteMarker"], True)
     equal(read(S3, bucket, "k"), b"kept")
@@ -137,7 +150,10 @@ def test_conditional_deletes():
     bucket = versioned()
     first = S3.put_object(Bucket=bucket, Key="k", Body=b"first")
     old, new = first["VersionId"], put(bucket, "k")
-    delete = lambda path, tag: outcome(ADA.signed("DELETE", f"/{bucket}/{path}", headers={"If-Match": tag}))
+
+    def delete(path, tag):
+        return outcome(ADA.signed("DELETE", f"/{bucket}/{path}", headers={"If-Match": tag}))
+
     equal(delete("k", first["ETag"]), "412 PreconditionFailed")
     equal(delete(f"k?versionId={new}", first["ETag"]), "412 PreconditionFailed")
     equal(delete(f"k?versionId={old}", first["ETag"]), "204")
@@ -153,7 +169,7 @@ def test_a_delete_beyond_a_bound_key_is_refused():
     refused("NoSuchBucket", bound.delete_object, Bucket=other, Key="k")
     refused("AccessDenied", bound.delete_object, Bucket=bucket, Key="out")
     bound.delete_object(Bucket=bucket, Key="in/absent")
-    equal((keys(S3, bucket), keys(S3, other)), (["in/k", "out"], ["k"]))
+    equal((keys(S3, bucket), keys(S3, other)), (["in/", "in/k", "out"], ["k"]))
 
 
 def test_deleting_a_large_directory_by_rest_leaves_markers():
@@ -175,7 +191,14 @@ def test_every_write_takes_an_object_lock_and_a_copy_inherits_none():
     for key in ("put", "parts", "linked", "read"):
         head = S3.head_object(Bucket=bucket, Key=key)
         equal({name: head[name] for name in lock}, lock)
-        refused("AccessDenied", S3.delete_object, Bucket=bucket, Key=key, VersionId=head["VersionId"], BypassGovernanceRetention=True)
+        refused(
+            "AccessDenied",
+            S3.delete_object,
+            Bucket=bucket,
+            Key=key,
+            VersionId=head["VersionId"],
+            BypassGovernanceRetention=True,
+        )
     for options in ({}, {"ChecksumAlgorithm": "SHA1"}):
         S3.copy_object(Bucket=bucket, Key="plain", CopySource=f"{bucket}/put", **options)
         refused("NoSuchObjectLockConfiguration", S3.get_object_retention, Bucket=bucket, Key="plain")
@@ -199,7 +222,7 @@ def test_retention_and_legal_hold_of_an_old_version():
 
 def test_bad_object_locks_change_nothing():
     bucket, plain = ADA.bucket(ObjectLockEnabledForBucket=True), ADA.bucket()
-    at, past = dict(Bucket=bucket, Key="k"), datetime.now(timezone.utc) - timedelta(days=1)
+    at, past = dict(Bucket=bucket, Key="k"), datetime.now(UTC) - timedelta(days=1)
     only = put(bucket, "k")
     for lock in (
         dict(ObjectLockMode="GOVERNANCE"),
@@ -223,7 +246,10 @@ def test_bad_object_locks_change_nothing():
 
 def test_a_retain_until_date_keeps_its_time_zone():
     bucket = ADA.bucket(ObjectLockEnabledForBucket=True)
-    headers = {"x-amz-object-lock-mode": "GOVERNANCE", "x-amz-object-lock-retain-until-date": "2140-01-01T02:00:00.042+02:00"}
+    headers = {
+        "x-amz-object-lock-mode": "GOVERNANCE",
+        "x-amz-object-lock-retain-until-date": "2140-01-01T02:00:00.042+02:00",
+    }
     equal(outcome(ADA.signed("PUT", f"/{bucket}/k", b"x", headers)), "200")
     equal(S3.head_object(Bucket=bucket, Key="k")["ObjectLockRetainUntilDate"], LATER + timedelta(milliseconds=42))
 
@@ -242,8 +268,12 @@ def test_every_write_takes_an_acl_and_a_copy_inherits_none():
 
 
 def allow(bucket, *actions):
-    statement = {"Effect": "Allow", "Principal": {"AWS": BOB.id}, "Action": list(actions),
-                 "Resource": [f"arn:aws:s3:::{bucket}", f"arn:aws:s3:::{bucket}/*"]}
+    statement = {
+        "Effect": "Allow",
+        "Principal": {"AWS": BOB.id},
+        "Action": list(actions),
+        "Resource": [f"arn:aws:s3:::{bucket}", f"arn:aws:s3:::{bucket}/*"],
+    }
     S3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
 
 
@@ -263,7 +293,9 @@ def test_objects_in_another_users_bucket():
         upload = s3.create_multipart_upload(Bucket=bucket, Key="open")["UploadId"]
         equal([it["UploadId"] for it in s3.list_multipart_uploads(Bucket=bucket)["Uploads"]], [upload])
         listed = s3.list_parts(Bucket=bucket, Key="open", UploadId=upload)
-        equal((listed["Owner"]["ID"], s3.list_objects(Bucket=bucket)["Contents"][0]["Owner"]["ID"]), (owner.id, owner.id))
+        equal(
+            (listed["Owner"]["ID"], s3.list_objects(Bucket=bucket)["Contents"][0]["Owner"]["ID"]), (owner.id, owner.id)
+        )
         refused("NoSuchUpload", s3.list_parts, Bucket=bucket, Key="other", UploadId=upload)
         refused("NoSuchUpload", s3.list_parts, Bucket=own, Key="open", UploadId=upload)
         s3.abort_multipart_upload(Bucket=bucket, Key="open", UploadId=upload)

@@ -1,4 +1,5 @@
 """Bucket policies and ACLs."""
+
 import json
 import time
 
@@ -10,8 +11,13 @@ s3 = owner.s3
 
 
 def statement(bucket, actions, paths, **elements):
-    return {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": [f"s3:{action}" for action in actions],
-            "Resource": [f"arn:aws:s3:::{bucket}{path}" for path in paths], **elements}
+    return {
+        "Effect": "Allow",
+        "Principal": {"AWS": ["*"]},
+        "Action": [f"s3:{action}" for action in actions],
+        "Resource": [f"arn:aws:s3:::{bucket}{path}" for path in paths],
+        **elements,
+    }
 
 
 def document(*statements):
@@ -26,7 +32,9 @@ def filled(*names, **options):
 
 
 def grants(acl):
-    return [(grant["Grantee"].get("URI") or grant["Grantee"]["DisplayName"], grant["Permission"]) for grant in acl["Grants"]]
+    return [
+        (grant["Grantee"].get("URI") or grant["Grantee"]["DisplayName"], grant["Permission"]) for grant in acl["Grants"]
+    ]
 
 
 def test_a_policy_reads_back_unchanged_until_it_is_deleted():
@@ -44,27 +52,48 @@ def test_a_policy_reads_back_unchanged_until_it_is_deleted():
 
 def test_the_policies_of_mc_anonymous():
     download = (["ListBucket"], ["GetObject"])
-    upload = (["ListBucketMultipartUploads"], ["AbortMultipartUpload", "DeleteObject", "ListMultipartUploadParts", "PutObject"])
+    upload = (
+        ["ListBucketMultipartUploads"],
+        ["AbortMultipartUpload", "DeleteObject", "ListMultipartUploadParts", "PutObject"],
+    )
     for reads, writes in [(True, False), (False, True), (True, True)]:
         bucket = filled("a")
         on_bucket, on_objects = (download[part] * reads + upload[part] * writes for part in (0, 1))
-        s3.put_bucket_policy(Bucket=bucket, Policy=document(
-            statement(bucket, ["GetBucketLocation", *on_bucket], [""], Sid=""), statement(bucket, on_objects, ["/*"], Sid="")))
+        s3.put_bucket_policy(
+            Bucket=bucket,
+            Policy=document(
+                statement(bucket, ["GetBucketLocation", *on_bucket], [""], Sid=""),
+                statement(bucket, on_objects, ["/*"], Sid=""),
+            ),
+        )
         anybody.get_bucket_location(Bucket=bucket)
-        for call, is_allowed, arguments in [(anybody.list_objects_v2, reads, {}), (anybody.get_object, reads, {"Key": "a"}),
-                                            (anybody.put_object, writes, {"Key": "b"}),
-                                            (anybody.delete_object, writes, {"Key": "a"}),
-                                            (anybody.put_object, False, {"Key": "c", "ACL": "public-read"}),
-                                            (anybody.get_bucket_policy, False, {})]:
+        for call, is_allowed, arguments in [
+            (anybody.list_objects_v2, reads, {}),
+            (anybody.get_object, reads, {"Key": "a"}),
+            (anybody.put_object, writes, {"Key": "b"}),
+            (anybody.delete_object, writes, {"Key": "a"}),
+            (anybody.put_object, False, {"Key": "c", "ACL": "public-read"}),
+            (anybody.get_bucket_policy, False, {}),
+        ]:
             equal(error_code(call, Bucket=bucket, **arguments), None if is_allowed else "AccessDenied")
         equal(keys(s3, bucket), ["b"] if writes else ["a"])
 
 
 def test_variables_and_conditions_give_each_user_a_folder():
     bucket, users = filled("other/a"), {"AWS": f"arn:aws:iam:::user/{guest.name}"}
-    s3.put_bucket_policy(Bucket=bucket, Policy=document(
-        statement(bucket, ["*Object"], ["/${aws:username}/*"], Principal=users),
-        statement(bucket, ["ListBucket"], [""], Principal=users, Condition={"StringLike": {"s3:prefix": "${aws:username}/*"}})))
+    s3.put_bucket_policy(
+        Bucket=bucket,
+        Policy=document(
+            statement(bucket, ["*Object"], ["/${aws:username}/*"], Principal=users),
+            statement(
+                bucket,
+                ["ListBucket"],
+                [""],
+                Principal=users,
+                Condition={"StringLike": {"s3:prefix": "${aws:username}/*"}},
+            ),
+        ),
+    )
     guest.s3.put_object(Bucket=bucket, Key=f"{guest.name}/a", Body=b"mine")
     equal(guest.s3.list_objects_v2(Bucket=bucket, Prefix=f"{guest.name}/")["KeyCount"], 1)
     refused("AccessDenied", guest.s3.list_objects_v2, Bucket=bucket)
@@ -74,12 +103,16 @@ def test_variables_and_conditions_give_each_user_a_folder():
 
 def test_conditions_see_the_connection():
     bucket = filled("a")
-    for condition, expected in [({"IpAddress": {"aws:SourceIp": ["127.0.0.0/8", "::1"]}}, None),
-                                ({"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}, "AccessDenied"),
-                                ({"Bool": {"aws:SecureTransport": True}}, "AccessDenied"),
-                                ({"DateGreaterThan": {"aws:CurrentTime": "2020-01-01T00:00:00Z"}}, None),
-                                ({"DateLessThan": {"aws:CurrentTime": "2020-01-01T00:00:00Z"}}, "AccessDenied")]:
-        s3.put_bucket_policy(Bucket=bucket, Policy=document(statement(bucket, ["GetObject"], ["/*"], Condition=condition)))
+    for condition, expected in [
+        ({"IpAddress": {"aws:SourceIp": ["127.0.0.0/8", "::1"]}}, None),
+        ({"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}, "AccessDenied"),
+        ({"Bool": {"aws:SecureTransport": True}}, "AccessDenied"),
+        ({"DateGreaterThan": {"aws:CurrentTime": "2020-01-01T00:00:00Z"}}, None),
+        ({"DateLessThan": {"aws:CurrentTime": "2020-01-01T00:00:00Z"}}, "AccessDenied"),
+    ]:
+        s3.put_bucket_policy(
+            Bucket=bucket, Policy=document(statement(bucket, ["GetObject"], ["/*"], Condition=condition))
+        )
         equal((condition, error_code(anybody.get_object, Bucket=bucket, Key="a")), (condition, expected))
 
 
@@ -95,10 +128,17 @@ def test_bad_policies_are_refused_quickly_and_change_nothing():
     bucket = filled()
     good = statement(bucket, ["GetObject"], ["/*"])
     s3.put_bucket_policy(Bucket=bucket, Policy=document(good))
-    for text in ["{", "[" * 20_000, '{"a":' * 4000, document(*[good] * 5000), document(),
-                 document({**good, "Unknown": 1}), document({**good, "Principal": {"AWS": "no-such-user"}}),
-                 document(statement("another-bucket", ["GetObject"], ["/*"])),
-                 document(statement(bucket, ["GetObject"], ["/*" + "a?" * 500 + "b*"]))]:
+    for text in [
+        "{",
+        "[" * 20_000,
+        '{"a":' * 4000,
+        document(*[good] * 5000),
+        document(),
+        document({**good, "Unknown": 1}),
+        document({**good, "Principal": {"AWS": "no-such-user"}}),
+        document(statement("another-bucket", ["GetObject"], ["/*"])),
+        document(statement(bucket, ["GetObject"], ["/*" + "a?" * 500 + "b*"])),
+    ]:
         started = time.monotonic()
         refused("MalformedPolicy", s3.put_bucket_policy, Bucket=bucket, Policy=text)
         assert time.monotonic() - started < 5, text[:80]
@@ -108,7 +148,9 @@ def test_bad_policies_are_refused_quickly_and_change_nothing():
 
 def test_a_pattern_built_for_backtracking_is_evaluated_quickly():
     bucket = filled()
-    s3.put_bucket_policy(Bucket=bucket, Policy=document(statement(bucket, ["GetObject"], ["/" + "*a" * 90 + "*b*"] * 80)))
+    s3.put_bucket_policy(
+        Bucket=bucket, Policy=document(statement(bucket, ["GetObject"], ["/" + "*a" * 90 + "*b*"] * 80))
+    )
     started = time.monotonic()
     refused("AccessDenied", anybody.get_object, Bucket=bucket, Key="/".join(["a" * 200] * 5))
     assert time.monotonic() - started < 5
@@ -155,7 +197,9 @@ def test_ownership_controls_take_objects_from_their_writers():
     guest.s3.put_object(Bucket=bucket, Key="a", Body=b"mine")
     equal(guest.s3.get_object_acl(Bucket=bucket, Key="a")["Owner"]["ID"], guest.id)
     s3.put_bucket_acl(Bucket=bucket, ACL="private")
-    s3.put_bucket_ownership_controls(Bucket=bucket, OwnershipControls={"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]})
+    s3.put_bucket_ownership_controls(
+        Bucket=bucket, OwnershipControls={"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
+    )
     refused("AccessDenied", guest.s3.get_object, Bucket=bucket, Key="a")
     equal(s3.get_object_acl(Bucket=bucket, Key="a")["Owner"]["ID"], owner.id)
     refused("AccessControlListNotSupported", s3.put_object, Bucket=bucket, Key="b", ACL="public-read")
@@ -177,10 +221,13 @@ def test_bad_acls_change_nothing():
     bucket = filled()
     grant = {"Grantee": {"Type": "CanonicalUser", "ID": guest.id}, "Permission": "READ"}
     for code, arguments in [
-        ("InvalidArgument", {"ACL": "public"}), ("InvalidArgument", {"GrantRead": "id=999999999"}),
-        ("InvalidArgument", {"GrantRead": guest.id}), ("InvalidArgument", {"GrantRead": "uri=unknown"}),
+        ("InvalidArgument", {"ACL": "public"}),
+        ("InvalidArgument", {"GrantRead": "id=999999999"}),
+        ("InvalidArgument", {"GrantRead": guest.id}),
+        ("InvalidArgument", {"GrantRead": "uri=unknown"}),
         ("UnresolvableGrantByEmailAddress", {"GrantRead": "emailAddress=a@example.invalid"}),
-        ("InvalidRequest", {"ACL": "private", "GrantRead": f"id={guest.id}"}), ("MissingSecurityHeader", {}),
+        ("InvalidRequest", {"ACL": "private", "GrantRead": f"id={guest.id}"}),
+        ("MissingSecurityHeader", {}),
         ("UnexpectedContent", {"ACL": "private", "AccessControlPolicy": {"Grants": [grant]}}),
         ("MalformedACLError", {"AccessControlPolicy": {"Grants": [grant] * 101}}),
         ("MalformedACLError", {"AccessControlPolicy": {"Grants": [{**grant, "Permission": "ALL"}]}}),

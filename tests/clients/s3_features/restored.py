@@ -1,11 +1,12 @@
 """The steps of tests/cluster/bucket_backup.rs, which runs one on the old cluster and the others on restored ones."""
-from datetime import datetime, timezone
+
+from datetime import UTC, datetime
 
 from common import ADMIN_TOKEN, api, client, equal, keys, must, read, refused, run
 
 made = must(api(ADMIN_TOKEN, "POST", "/keys", {"name": "test", "permission": "write", "manage": True}))
 s3 = client((made["access_key"], made["secret_key"]))
-UNTIL = datetime(2099, 1, 1, tzinfo=timezone.utc)
+UNTIL = datetime(2099, 1, 1, tzinfo=UTC)
 TAGS = [{"Key": "team", "Value": "legal"}]
 
 
@@ -13,7 +14,9 @@ def test_before():
     s3.create_bucket(Bucket="vault", ObjectLockEnabledForBucket=True)
     s3.put_bucket_tagging(Bucket="vault", Tagging={"TagSet": TAGS})
     for key in ["deep/deleted", "replaced"]:
-        s3.put_object(Bucket="vault", Key=key, Body=b"locked", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=UNTIL)
+        s3.put_object(
+            Bucket="vault", Key=key, Body=b"locked", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=UNTIL
+        )
     s3.delete_object(Bucket="vault", Key="deep/deleted")
     s3.put_object(Bucket="vault", Key="replaced", Body=b"x" * 50_000)
     s3.create_bucket(Bucket="site", ACL="public-read")

@@ -254,7 +254,8 @@ def try_members(operation: Any) -> None:
             expect(operation, arguments | {name: value}, code, set(), name)
 
 
-assert set(MODEL.operation_names) >= {*READS, *UNSET, *MANAGED, *LOCKING, *WRITES, "PutObjectAnnotation", "RenameObject"}
+assert set(MODEL.operation_names) >= {*READS, *UNSET, *MANAGED, *LOCKING, *WRITES}
+assert set(MODEL.operation_names) >= {"PutObjectAnnotation", "RenameObject"}
 for operation in map(MODEL.operation_model, MODEL.operation_names):
     if operation.name in READS:
         response = store.send(operation, {})
