@@ -13,7 +13,7 @@ use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
 const ADAS: AccessKey = AccessKey(1);
 const BOBS: AccessKey = AccessKey(2);
 
-/// Ada's bucket `drop`, which everybody may write, and the permit of a stranger who puts the key `a` there.
+/// Ada's bucket `drop`, which everybody may write, and an anonymous client's permit to put the key `a` there.
 fn open_bucket() -> (Cluster, Permit) {
     let mut cluster = Cluster::new();
     cluster.raise_to_second_schema();
