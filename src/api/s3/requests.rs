@@ -135,7 +135,8 @@ impl Port {
                 }
                 (signing, caller, Key::new(&access_key, &secret.0))
             }
-            None if form::is_upload(&head) => return self.answer_form(head, body, notes).await,
+            // Boxed, so that other requests do not have to copy its large state.
+            None if form::is_upload(&head) => return Box::pin(self.answer_form(head, body, notes)).await,
             None => match health::status(&self.node, &head).filter(|_| !target.is_in_host) {
                 Some(status) => return Ok(status.into_response()),
                 None => (Signing::Anonymous, self.anonymous(&head), Key::carrier()),

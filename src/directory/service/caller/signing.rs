@@ -20,8 +20,8 @@ impl Caller {
         node.secrets.is_open()?;
         let now = node.handle().cluster_time();
         let look = move |store: &dyn ReadStore| query::access_key(store, key, now);
-        // What this node has applied mostly knows; a key that was just made at another node is asked for.
-        let standing = match node.handle().read_local(look).await? {
+        // A hint is enough to find the secret. A key that was just created at another node needs a current read.
+        let standing = match node.handle().read_hint(look).await? {
             Some(standing) => Some(standing),
             None => node.handle().read(look).await?,
         };
