@@ -1,5 +1,6 @@
 //! The command line as a script sees it: exit codes, what stands on which output, and what is left on the disk.
 
+mod parallel;
 mod portability;
 mod resume;
 mod transfers;

@@ -2,6 +2,7 @@
 
 pub(super) mod download;
 mod folder;
+mod ranges;
 
 use std::num::NonZeroU8;
 use std::path::{Path, PathBuf};
@@ -27,7 +28,8 @@ use ringmaster_protocol::api::{FileName, Kind, Stat};
 /// Download a file or a directory
 ///
 /// A file is written to a temporary `.ringmaster-*.part` file, verified against its checksum, synced and renamed, so
-/// LOCAL is never incomplete. If LOCAL is a directory, the file is saved in it under its own name.
+/// LOCAL is never incomplete. If LOCAL is a directory, the file is saved in it under its own name. A file of more
+/// than 64 MiB is fetched in up to four streams.
 ///
 /// An interrupted download of 8 MiB or more keeps its .part file, and the same command resumes it if the remote file
 /// is unchanged. A file from a multipart upload has no checksum: it resumes only on Linux, if the last 64 KiB match

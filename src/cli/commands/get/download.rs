@@ -1,17 +1,21 @@
 //! Downloads one file, for `get` and `sync`. A large file resumes where an earlier run stopped.
 
 use std::io::{self, SeekFrom};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use indicatif::ProgressBar;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
+use tokio::sync::watch;
 
 use super::has_digest;
+use super::ranges::{self, RangeWriter};
 use crate::destination::{Destination, Named};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use ringmaster_client::{Directory, ReadHead, ReadOptions, etag};
+use ringmaster_client::{Directory, ErrorKind, ReadHead, ReadOptions, etag};
 use ringmaster_domain::WallTime;
 use ringmaster_protocol::api::{FileName, Stat};
 use ringmaster_protocol::problem::Code;
@@ -46,7 +50,25 @@ impl Content {
         // A power cut can leave holes in a partial file. Without a digest to find them, it is trusted until
         // the next boot. Only Linux has a boot id, so elsewhere such a download starts again.
         let proof = self.sha256.clone().or_else(|| std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok())?;
-        Some(format!("{etag} {} {proof}", self.size))
+        let key = format!("{etag} {} {proof}", self.size);
+        Some(if self.is_parallel() { format!("{key} {}", ranges::LAYOUT) } else { key })
+    }
+
+    const fn is_parallel(&self) -> bool {
+        self.size > ranges::SEGMENT_BYTES
+    }
+}
+
+/// Why a partial file was not completed.
+enum Stopped {
+    Failed(CliError),
+    /// The server, or a proxy before it, ignores `Range` or `If-Match`.
+    NeedsOneStream,
+}
+
+impl From<CliError> for Stopped {
+    fn from(error: CliError) -> Self {
+        Self::Failed(error)
     }
 }
 
@@ -80,16 +102,25 @@ impl Download<'_> {
             && let Some((mut file, path)) = content.resume_key().and_then(|key| destination.make_resumable(&key))
         {
             let mut kept = Kept(Some(path.clone()));
-            let resumed = match self.resume(content, &mut file, &path).await {
-                Err(error) if error.exit == Exit::Unavailable || error.is(Code::Unauthenticated) => return Err(error),
+            let resumed = if content.is_parallel() {
+                self.resume_in_parallel(content, &mut file, &path).await
+            } else {
+                self.resume(content, &mut file, &path).await.map_err(Stopped::Failed)
+            };
+            let resumed = match resumed {
+                Err(Stopped::Failed(error)) if error.exit == Exit::Unavailable || error.is(Code::Unauthenticated) => {
+                    return Err(error);
+                }
                 resumed => resumed,
             };
             kept.0.take();
             destination.remove_on_drop();
             match resumed {
                 Ok(()) => return destination.finish(file, modified).await.map(|()| content.clone()),
-                Err(error) if error.is(Code::VersionConflict) && !self.only_as_listed => self.bar.set_position(0),
-                Err(error) => return Err(error),
+                Err(Stopped::Failed(error)) if !error.is(Code::VersionConflict) || self.only_as_listed => {
+                    return Err(error);
+                }
+                Err(_) => self.bar.set_position(0),
             }
             (destination, output) = Destination::open(local, replace, named).await?;
         }
@@ -116,24 +147,17 @@ impl Download<'_> {
 
     /// Completes the partial file at `path`. If its bytes turn out not to be those of `content`, starts again.
     async fn resume(&self, content: &Content, file: &mut File, path: &Path) -> Result<(), CliError> {
-        let cannot = |error: io::Error| CliError::local(format_args!("cannot use {}", path.display()), &error);
+        let cannot = |error: io::Error| cannot_use(path, &error);
         let have = file.metadata().await.map_err(cannot)?.len();
-        if (1..=content.size).contains(&have) {
-            let (from, mut local, mut remote) = (have.saturating_sub(OVERLAP_BYTES), Vec::new(), Vec::new());
-            file.seek(SeekFrom::Start(from)).await.map_err(cannot)?;
-            file.read_to_end(&mut local).await.map_err(cannot)?;
-            let overlap = ReadOptions { from, to: Some(have), if_match: content.etag.clone(), version: self.version };
-            self.directory.read(self.file, &overlap, &mut remote).await?;
-            if local == remote {
-                self.bar.set_position(have);
-                self.bar.reset_eta();
-                if have < content.size {
-                    self.read(have, content.etag.clone(), file).await?;
-                }
-                let Some(sha256) = content.sha256.clone() else { return Ok(()) };
-                if has_digest(path, sha256).await? {
-                    return Ok(());
-                }
+        if (1..=content.size).contains(&have) && self.matches_before(have, content, file, path).await? {
+            self.bar.set_position(have);
+            self.bar.reset_eta();
+            if have < content.size {
+                self.read(have, content.etag.clone(), file).await?;
+            }
+            let Some(sha256) = content.sha256.clone() else { return Ok(()) };
+            if has_digest(path, sha256).await? {
+                return Ok(());
             }
         }
         if have > 0 {
@@ -144,11 +168,92 @@ impl Download<'_> {
         self.read(0, content.etag.clone(), file).await.map(drop)
     }
 
+    /// As [`Self::resume`], with several streams.
+    async fn resume_in_parallel(&self, content: &Content, file: &mut File, path: &Path) -> Result<(), Stopped> {
+        let cannot = |error: io::Error| cannot_use(path, &error);
+        let length = file.metadata().await.map_err(cannot)?.len();
+        let shared = Arc::new(file.try_clone().await.map_err(cannot)?.into_std().await);
+        let missing = ranges::missing(&shared, content.size).await.map_err(cannot)?;
+        let have = missing.iter().find(|range| !range.is_empty()).map_or(content.size, |range| range.start);
+        if have > 0
+            && length <= content.size
+            && self.matches_before(have, content, file, path).await?
+            && self.fill(content, &shared, path, missing).await?
+        {
+            return Ok(());
+        }
+        file.set_len(0).await.map_err(cannot)?;
+        let all = ranges::missing(&shared, content.size).await.map_err(cannot)?;
+        if self.fill(content, &shared, path, all).await? {
+            return Ok(());
+        }
+        let corrupt = CliError::refused("the downloaded data is corrupt: it does not have the file's SHA-256");
+        Err(corrupt.hint("download the file again").into())
+    }
+
+    /// Fetches the `missing` ranges. Returns whether the whole file then has the digest of `content`, if there is one.
+    async fn fill(
+        &self,
+        content: &Content,
+        file: &Arc<std::fs::File>,
+        path: &Path,
+        missing: Vec<Range<u64>>,
+    ) -> Result<bool, Stopped> {
+        self.bar.set_position(content.size - missing.iter().map(|range| range.end - range.start).sum::<u64>());
+        self.bar.reset_eta();
+        let (complete, follows) = watch::channel(missing.first().map_or(content.size, |range| range.start));
+        let fetching = ranges::fetch_all(missing, &complete, |range| self.read_range(content, file, range));
+        let verifying = async {
+            let Some(expected) = &content.sha256 else { return Ok(true) };
+            let digest = ranges::digest(file, content.size, follows).await.map_err(|error| cannot_use(path, &error))?;
+            Ok::<_, Stopped>(digest == *expected)
+        };
+        Ok(tokio::try_join!(fetching, verifying)?.1)
+    }
+
+    async fn read_range(&self, content: &Content, file: &Arc<std::fs::File>, range: Range<u64>) -> Result<(), Stopped> {
+        if range.is_empty() {
+            return Ok(());
+        }
+        let (from, to) = (range.start, Some(range.end));
+        let options = ReadOptions { from, to, if_match: content.etag.clone(), version: self.version };
+        let mut output = self.bar.wrap_async_write(RangeWriter::new(file.clone(), range));
+        match self.directory.read(self.file, &options, &mut output).await {
+            Ok(read) if read.head.etag == content.etag => Ok(()),
+            Err(error) if !matches!(error.kind(), ErrorKind::Local(io::ErrorKind::Unsupported)) => {
+                Err(Stopped::Failed(error.into()))
+            }
+            _ => Err(Stopped::NeedsOneStream),
+        }
+    }
+
+    /// Whether the last bytes before `end` are the same in the partial and the remote file. Leaves `file` at `end`.
+    async fn matches_before(
+        &self,
+        end: u64,
+        content: &Content,
+        file: &mut File,
+        path: &Path,
+    ) -> Result<bool, CliError> {
+        let cannot = |error: io::Error| cannot_use(path, &error);
+        let from = end.saturating_sub(OVERLAP_BYTES);
+        let (mut local, mut remote) = (vec![0; (end - from) as usize], Vec::new());
+        file.seek(SeekFrom::Start(from)).await.map_err(cannot)?;
+        file.read_exact(&mut local).await.map_err(cannot)?;
+        let overlap = ReadOptions { from, to: Some(end), if_match: content.etag.clone(), version: self.version };
+        self.directory.read(self.file, &overlap, &mut remote).await?;
+        Ok(local == remote)
+    }
+
     async fn read(&self, from: u64, if_match: Option<String>, output: &mut File) -> Result<Content, CliError> {
         let options = ReadOptions { from, to: None, if_match, version: self.version };
         let read = self.directory.read(self.file, &options, &mut self.bar.wrap_async_write(output)).await?;
         Ok(Content { size: from + read.bytes, ..Content::from_head(read.head) })
     }
+}
+
+fn cannot_use(path: &Path, error: &io::Error) -> CliError {
+    CliError::local(format_args!("cannot use {}", path.display()), error)
 }
 
 /// Tells the user about a partial file when its download fails or is interrupted.

@@ -1,0 +1,135 @@
+//! Downloads a large file as several ranges at once, each written to its place in the partial file.
+//!
+//! The partial file has holes, and nothing else records the progress. Two rules let a later run find it, even after a kill:
+//! a segment starts only when the one [`STREAMS`] before it and all earlier ones are complete, and each segment is written from
+//! its start to its end. So only the last segments can lack bytes, and each is valid up to its last byte that is not zero.
+
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use futures_util::stream::{self, StreamExt};
+use tokio::io::AsyncWrite;
+use tokio::sync::watch;
+use tokio::task::{JoinHandle, spawn_blocking};
+
+use ringmaster_platform::hashing::Hasher;
+
+/// The default size of an extent, so that the streams read from different file servers. Partial files depend on this and on
+/// [`STREAMS`]: a change needs a new [`LAYOUT`].
+pub(super) const SEGMENT_BYTES: u64 = 64 << 20;
+const STREAMS: usize = 4;
+/// Part of the identity of a partial file, so that a release that expects no holes does not resume it.
+pub(super) const LAYOUT: &str = "4x64";
+/// How much of the partial file is read at once.
+const CHUNK_BYTES: u64 = 1 << 20;
+/// How much one blocking job hashes, which bounds the delay of an interrupt.
+const HASH_JOB_BYTES: u64 = 8 << 20;
+
+/// What each segment still lacks of a file of `size` bytes, in order, from the first segment that may be incomplete.
+pub(super) async fn missing(file: &Arc<File>, size: u64) -> io::Result<Vec<Range<u64>>> {
+    let file = file.clone();
+    let finding = spawn_blocking(move || {
+        let length = file.metadata()?.len().min(size);
+        let first = length.div_ceil(SEGMENT_BYTES).saturating_sub(STREAMS as u64);
+        let rest_of = |segment: u64| -> io::Result<Range<u64>> {
+            let (start, end) = (segment * SEGMENT_BYTES, size.min((segment + 1) * SEGMENT_BYTES));
+            Ok(written_until(&file, start..end.min(length))?..end)
+        };
+        (first..size.div_ceil(SEGMENT_BYTES)).map(rest_of).collect::<io::Result<Vec<_>>>()
+    });
+    finding.await?
+}
+
+/// The offset after the last byte of `range` that is not zero, or its start.
+fn written_until(file: &File, mut range: Range<u64>) -> io::Result<u64> {
+    while !range.is_empty() {
+        let from = range.end.saturating_sub(CHUNK_BYTES).max(range.start);
+        if let Some(last) = read(file, from..range.end)?.iter().rposition(|byte| *byte != 0) {
+            return Ok(from + last as u64 + 1);
+        }
+        range.end = from;
+    }
+    Ok(range.start)
+}
+
+fn read(file: &File, range: Range<u64>) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; (range.end - range.start) as usize];
+    file.read_exact_at(&mut bytes, range.start)?;
+    Ok(bytes)
+}
+
+/// Calls `fetch` for the `missing` ranges, and reports through `complete` up to which offset the file has no holes.
+pub(super) async fn fetch_all<E, F: Future<Output = Result<(), E>>>(
+    missing: Vec<Range<u64>>,
+    complete: &watch::Sender<u64>,
+    fetch: impl Fn(Range<u64>) -> F,
+) -> Result<(), E> {
+    let mut ends = missing.iter().map(|range| range.end).collect::<Vec<_>>().into_iter();
+    // `buffered` yields in order, and starts a segment only after it has yielded the oldest one.
+    let mut fetching = stream::iter(missing).map(fetch).buffered(STREAMS);
+    while let (Some(fetched), Some(end)) = (fetching.next().await, ends.next()) {
+        fetched?;
+        complete.send_replace(end);
+    }
+    Ok(())
+}
+
+/// The SHA-256 of the file's `size` bytes. It follows the download, and so reads from the page cache.
+pub(super) async fn digest(file: &Arc<File>, size: u64, mut complete: watch::Receiver<u64>) -> io::Result<String> {
+    let (mut hasher, mut at) = (Hasher::new(), 0);
+    while at < size {
+        let (file, end) = (file.clone(), size.min(at + HASH_JOB_BYTES));
+        complete.wait_for(|complete| *complete >= end).await.map_err(io::Error::other)?;
+        let hashing = spawn_blocking(move || {
+            for from in (at..end).step_by(CHUNK_BYTES as usize) {
+                hasher.update(read(&file, from..end.min(from + CHUNK_BYTES))?);
+            }
+            Ok::<_, io::Error>(hasher)
+        });
+        (hasher, at) = (hashing.await??, end);
+    }
+    Ok(hasher.finish().to_string())
+}
+
+/// Writes one range of a file in order. Bytes beyond it fail with [`io::ErrorKind::Unsupported`]: the server ignores ranges.
+pub(super) struct RangeWriter {
+    file: Arc<File>,
+    left: Range<u64>,
+    writing: Option<JoinHandle<io::Result<()>>>,
+}
+
+impl RangeWriter {
+    pub(super) const fn new(file: Arc<File>, range: Range<u64>) -> Self {
+        Self { file, left: range, writing: None }
+    }
+}
+
+impl AsyncWrite for RangeWriter {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        ready!(self.as_mut().poll_flush(context))?;
+        let (file, at, length) = (self.file.clone(), self.left.start, bytes.len());
+        if length as u64 > self.left.end - at {
+            return Poll::Ready(Err(io::ErrorKind::Unsupported.into()));
+        }
+        let bytes = bytes.to_vec();
+        self.left.start += length as u64;
+        self.writing = Some(spawn_blocking(move || file.write_all_at(&bytes, at)));
+        Poll::Ready(Ok(length))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Some(writing) = &mut self.writing else { return Poll::Ready(Ok(())) };
+        let written = ready!(Pin::new(writing).poll(context));
+        self.writing = None;
+        Poll::Ready(written?)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_flush(context)
+    }
+}
