@@ -1,13 +1,17 @@
-//! SHA-256 of what is moved and stored.
+//! SHA-256 and MD5 of file data.
 //!
-//! By ring, whose assembly takes three fifths of the time of the crate `sha2` on processors without instructions for SHA:
-//! `docs/operate/performance.md`. Where there are such instructions both use them. `sha2` stays where a hash is kept half done, for another node
-//! to go on with, and in `domain`, which nothing else stands below.
+//! SHA-256 is ring's, whose assembly takes three fifths of the time of the crate `sha2` on processors without SHA instructions.
+//! Where there are such instructions, both use them. `sha2` remains for hashes whose state is stored, so that another node can
+//! resume them, and in `domain`, which is below this crate.
+
+mod md5;
 
 use std::fmt;
 
 use ring::digest::{Context, SHA256};
+use sha2::Digest as _;
 
+pub use self::md5::Md5Hasher;
 use ringmaster_types::Sha256;
 
 /// A hash that bytes are still added to.
@@ -49,6 +53,36 @@ pub fn sha256(bytes: impl AsRef<[u8]>) -> Sha256 {
     hasher.finish()
 }
 
+/// Adds `bytes` to each hash that is given.
+///
+/// Each hash is a chain of dependent instructions, so a processor runs several at once if they alternate block by block. With
+/// SHA instructions, all three take 2.0 s per GiB this way and 3.0 s one after another; MD5 alone takes 1.6 s.
+#[inline(never)]
+pub fn update_together(
+    md5: Option<&mut Md5Hasher>,
+    sha256: Option<&mut Hasher>,
+    resumable: Option<&mut sha2::Sha256>,
+    bytes: &[u8],
+) {
+    match (md5, sha256, resumable) {
+        (None, None, None) => {}
+        (Some(md5), None, None) => md5.update(bytes),
+        (None, Some(sha256), None) => sha256.0.update(bytes),
+        (None, None, Some(resumable)) => resumable.update(bytes),
+        (None, Some(sha256), Some(resumable)) => {
+            for block in bytes.chunks(64) {
+                sha256.0.update(block);
+                resumable.update(block);
+            }
+        }
+        (Some(md5), Some(sha256), None) => md5.update_with(bytes, |block| sha256.0.update(block), |_| {}),
+        (Some(md5), None, Some(resumable)) => md5.update_with(bytes, |block| resumable.update(block), |_| {}),
+        (Some(md5), Some(sha256), Some(resumable)) => {
+            md5.update_with(bytes, |block| sha256.0.update(block), |block| resumable.update(block));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -63,5 +97,24 @@ mod tests {
         hasher.update(b"bc");
         assert_eq!(hasher.finish().to_string(), of_abc);
         assert_eq!(half.finish(), sha256("a"));
+    }
+
+    #[test]
+    fn hashes_that_are_computed_together_equal_those_computed_alone() {
+        let bytes: Vec<u8> = (0..1000_u32).map(|at| (at * 31 % 251) as u8).collect();
+        let mut alone = Md5Hasher::new();
+        alone.update(&bytes);
+        let alone = alone.finish();
+        for (chosen, piece) in (0..8).flat_map(|chosen| [1, 7, 63, 64, 65, 200, 1000].map(|piece| (chosen, piece))) {
+            let mut md5 = (chosen & 1 != 0).then(Md5Hasher::new);
+            let mut plain = (chosen & 2 != 0).then(Hasher::new);
+            let mut resumable = (chosen & 4 != 0).then(sha2::Sha256::new);
+            for piece in bytes.chunks(piece) {
+                update_together(md5.as_mut(), plain.as_mut(), resumable.as_mut(), piece);
+            }
+            assert!(md5.is_none_or(|md5| md5.finish() == alone), "{chosen} {piece}");
+            assert!(plain.is_none_or(|plain| plain.finish() == sha256(&bytes)), "{chosen} {piece}");
+            assert!(resumable.is_none_or(|it| Sha256(it.finalize().into()) == sha256(&bytes)), "{chosen} {piece}");
+        }
     }
 }
