@@ -9,11 +9,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::StreamExt;
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA512};
-use s3s::crypto::{Checksum as _, Md5};
 
 use super::body::ReceiverStream;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_domain::Sha256;
+use ringmaster_platform::hashing::Md5Hasher;
 use ringmaster_protocol::problem::Code;
 
 /// Headers that list digests, and what separates an algorithm from its value: RFC 9530 (two), RFC 3230, and tus.
@@ -55,14 +55,14 @@ impl Algorithm {
             Self::Sha256 => sha(&SHA256),
             Self::Sha512 => sha(&SHA512),
             Self::Sha1 => sha(&SHA1_FOR_LEGACY_USE_ONLY),
-            Self::Md5 => Hasher::Md5(Md5::new()),
+            Self::Md5 => Hasher::Md5(Md5Hasher::new()),
         }
     }
 }
 
 enum Hasher {
     Sha(Box<Context>),
-    Md5(Md5),
+    Md5(Md5Hasher),
 }
 
 impl Hasher {
@@ -76,7 +76,7 @@ impl Hasher {
     fn matches(self, expected: &[u8]) -> bool {
         match self {
             Self::Sha(context) => context.finish().as_ref() == expected,
-            Self::Md5(md5) => md5.finalize() == expected,
+            Self::Md5(md5) => md5.finish() == expected,
         }
     }
 }

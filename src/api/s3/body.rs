@@ -1,10 +1,10 @@
-//! Bytes on their way in: hashed as they pass, and held against what their sender has said of them.
+//! Request bodies, verified against the digests that their clients declare.
 //!
-//! What does not agree ends the body with an error, behind its last byte and before anybody has made a file of it. So nothing is
-//! stored that would have to be taken back.
+//! The verdict comes after the last byte and before anything is stored. The directory computes the SHA-256 and the MD5 of an
+//! upload in one pass and gives them to [`End::verify`], so only the other checksums are computed here.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use base64::Engine as _;
@@ -13,13 +13,14 @@ use bytes::Bytes;
 use futures_util::Stream;
 use http::{HeaderMap, StatusCode};
 use s3s::checksum::ChecksumHasher;
-use s3s::crypto::{Checksum as _, Md5 as Hasher};
+use s3s::crypto::Checksum as _;
 use s3s::dto::StreamingBlob;
 use s3s::{S3Error, S3Result, TrailingHeaders, s3_error};
 
 use super::error::custom;
-use ringmaster_domain::Md5;
 use ringmaster_domain::attributes::{Algorithm, Checksum};
+use ringmaster_domain::{Md5, Sha256};
+use ringmaster_platform::hashing::{Hasher, Md5Hasher, update_together};
 
 /// The checksums of S3, and the headers or trailers that they come in.
 const ALGORITHMS: [(Algorithm, &str); 5] = [
@@ -47,6 +48,8 @@ pub(super) fn is_checksum_of_nothing(name: &str, value: &str) -> bool {
 
 /// What a client says of the bytes that it sends.
 pub(super) struct Claims {
+    /// The `x-amz-content-sha256` of a body that bypasses s3s.
+    payload: Option<Sha256>,
     md5: Option<[u8; 16]>,
     checksum: Option<Claim>,
     /// The checksum to compute if the client sends none.
@@ -95,7 +98,7 @@ impl Claims {
             return Err(s3_error!(InvalidRequest, "Value for {} header is invalid.", header(*algorithm)));
         }
         let length = length.and_then(|length| u64::try_from(length).ok());
-        Ok(Self { md5, checksum, computed: None, length })
+        Ok(Self { payload: None, md5, checksum, computed: None, length })
     }
 
     /// Has a checksum of `algorithm` computed and reported in [`Sums`], unless the client sends one itself.
@@ -103,9 +106,14 @@ impl Claims {
         Self { computed: algorithm, ..self }
     }
 
-    /// The checksum that the client sends, or will have sent.
-    pub(super) fn algorithm(&self) -> Option<Algorithm> {
-        self.checksum.as_ref().map(|claim| claim.algorithm)
+    /// Adds the digest from [`payload::take`](super::payload::take).
+    pub(super) fn with_payload(self, payload: Option<Sha256>) -> Self {
+        Self { payload, ..self }
+    }
+
+    /// The algorithm of the checksum that is stored with the body.
+    fn algorithm(&self) -> Option<Algorithm> {
+        self.checksum.as_ref().map(|claim| claim.algorithm).or(self.computed)
     }
 }
 
@@ -127,6 +135,8 @@ pub(super) struct End(Arc<Mutex<Told>>);
 
 #[derive(Default)]
 struct Told {
+    /// An upload that has ended and is not verified yet.
+    received: Option<Received>,
     sums: Option<Sums>,
     error: Option<S3Error>,
 }
@@ -134,25 +144,32 @@ struct Told {
 impl End {
     /// Records why a body was cut off.
     pub(super) fn fail(&self, error: S3Error) {
-        self.tell(Err(error));
+        self.told().error = Some(error);
     }
 
-    /// Nothing before the last byte has come.
+    /// Whether an upload has ended and, with these digests, matches all that its client has declared.
+    pub(super) fn verify(&self, sha256: Sha256, md5: Md5) -> bool {
+        let mut told = self.told();
+        match told.received.take().map(|received| received.compare(sha256, md5)) {
+            Some(Ok(sums)) => told.sums = Some(sums),
+            Some(Err(error)) => told.error = Some(error),
+            None => {}
+        }
+        told.sums.is_some()
+    }
+
+    /// `None` until the body is verified.
     pub(super) fn sums(&self) -> Option<Sums> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).sums.clone()
+        self.told().sums.clone()
     }
 
     /// What was wrong with the body, if that is why it broke off.
     pub(super) fn error(&self) -> Option<S3Error> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).error.take()
+        self.told().error.take()
     }
 
-    fn tell(&self, told: Result<Sums, S3Error>) {
-        let mut end = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match told {
-            Ok(sums) => end.sums = Some(sums),
-            Err(error) => end.error = Some(error),
-        }
+    fn told(&self) -> MutexGuard<'_, Told> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -192,78 +209,98 @@ pub(super) fn digest(algorithm: Algorithm, bytes: &[u8]) -> String {
 pub(super) struct Arriving {
     body: StreamingBlob,
     trailers: Option<TrailingHeaders>,
-    claims: Claims,
-    hashers: Option<(Hasher, ChecksumHasher)>,
+    /// `None` after the end of the body.
+    received: Option<Received>,
+    /// For a body that does not go to the directory.
+    hashers: Option<(Hasher, Md5Hasher)>,
     bytes: u64,
     end: End,
 }
 
+/// The claims about a body, and its checksum unless that is a SHA-256.
+struct Received {
+    claims: Claims,
+    checksum: ChecksumHasher,
+}
+
 impl Arriving {
+    /// A body that is verified when its stream ends.
     pub(super) fn new(body: StreamingBlob, claims: Claims, trailers: Option<TrailingHeaders>) -> (Self, End) {
-        let sums = claims.algorithm().or(claims.computed).map_or_else(ChecksumHasher::default, hasher);
-        let end = End::default();
-        let hashers = Some((Hasher::new(), sums));
-        (Self { body, trailers, claims, hashers, bytes: 0, end: end.clone() }, end)
+        let (upload, end) = Self::upload(body, claims, trailers);
+        (Self { hashers: Some(Default::default()), ..upload }, end)
     }
 
-    /// The last byte has come.
-    fn judge(&self, (md5, checksum): (Hasher, ChecksumHasher)) -> S3Result<Sums> {
-        if self.claims.length.is_some_and(|length| length != self.bytes) {
+    /// A body whose digests are compared only by [`End::verify`].
+    pub(super) fn upload(body: StreamingBlob, claims: Claims, trailers: Option<TrailingHeaders>) -> (Self, End) {
+        let algorithm = claims.algorithm().filter(|algorithm| *algorithm != Algorithm::Sha256);
+        let received = Some(Received { claims, checksum: algorithm.map_or_else(ChecksumHasher::default, hasher) });
+        let end = End::default();
+        (Self { body, trailers, received, hashers: None, bytes: 0, end: end.clone() }, end)
+    }
+
+    /// Checks the length and the trailers after the last byte.
+    fn complete(&mut self, mut received: Received) -> S3Result<()> {
+        if received.claims.length.is_some_and(|length| length != self.bytes) {
             return Err(s3_error!(
                 IncompleteBody,
                 "the body has {} bytes, which differs from its declared length",
                 self.bytes
             ));
         }
-        self.check_trailers()?;
-        let md5 = md5.finalize();
-        if self.claims.md5.is_some_and(|said| said != md5) {
+        self.read_trailers(&mut received.claims)?;
+        match self.hashers.take() {
+            Some((sha256, md5)) => {
+                let sums = received.compare(sha256.finish(), Md5(u128::from_be_bytes(md5.finish())))?;
+                self.end.told().sums = Some(sums);
+            }
+            None => self.end.told().received = Some(received),
+        }
+        Ok(())
+    }
+
+    /// Fills in a checksum that follows the body. One that was not announced is refused, because it was not computed.
+    fn read_trailers(&self, claims: &mut Claims) -> S3Result<()> {
+        let malformed = |message| custom("MalformedTrailerError", StatusCode::BAD_REQUEST, message);
+        let announced = claims.checksum.as_mut().filter(|claim| claim.value.is_none());
+        let name = announced.as_ref().map(|claim| header(claim.algorithm));
+        let other = |trailers: &HeaderMap| trailers.keys().find(|sent| Some(sent.as_str()) != name).cloned();
+        if let Some(other) = self.trailers.as_ref().and_then(|trailers| trailers.read(other).flatten()) {
+            return Err(malformed(format!("the trailer {other} was not declared in x-amz-trailer")));
+        }
+        let (Some(claim), Some(name)) = (announced, name) else { return Ok(()) };
+        let read = |trailers: &HeaderMap| Some(trailers.get(name)?.to_str().ok()?.trim().to_owned());
+        let value = self.trailers.as_ref().and_then(|trailers| trailers.read(read).flatten());
+        claim.value = Some(value.ok_or_else(|| malformed(format!("the trailer {name} was declared but not sent")))?);
+        Ok(())
+    }
+}
+
+impl Received {
+    fn compare(self, sha256: Sha256, md5: Md5) -> S3Result<Sums> {
+        let Self { claims, checksum } = self;
+        if claims.payload.is_some_and(|signed| signed != sha256) {
+            return Err(payload_mismatch());
+        }
+        if claims.md5.is_some_and(|said| said != md5.0.to_be_bytes()) {
             return Err(s3_error!(BadDigest, "the body does not match Content-MD5: send it again"));
         }
-        let checksum = match (&self.claims.checksum, self.claims.computed) {
-            (Some(claim), _) => Some(self.compare(claim, checksum)?),
-            (None, Some(algorithm)) => {
-                let value = STANDARD.decode(ended(algorithm, checksum)).map_err(S3Error::internal_error)?;
-                Some(Checksum { algorithm, value, composite: false })
-            }
-            (None, None) => None,
+        let Some(algorithm) = claims.algorithm() else { return Ok(Sums { md5, checksum: None }) };
+        let computed = match algorithm {
+            Algorithm::Sha256 => STANDARD.encode(sha256.0),
+            _ => ended(algorithm, checksum),
         };
-        Ok(Sums { md5: Md5(u128::from_be_bytes(md5)), checksum })
-    }
-
-    /// Refuses a checksum that arrives behind the body without notice, because it was not computed.
-    fn check_trailers(&self) -> S3Result<()> {
-        let announced = self.claims.checksum.as_ref().filter(|claim| claim.value.is_none());
-        let announced = announced.map(|claim| header(claim.algorithm));
-        let other = |trailers: &HeaderMap| trailers.keys().find(|name| Some(name.as_str()) != announced).cloned();
-        match self.trailers.as_ref().and_then(|trailers| trailers.read(other).flatten()) {
-            None => Ok(()),
-            Some(name) => {
-                let message = format!("the trailer {name} was not declared in x-amz-trailer");
-                Err(custom("MalformedTrailerError", StatusCode::BAD_REQUEST, message))
-            }
-        }
-    }
-
-    fn compare(&self, claim: &Claim, hasher: ChecksumHasher) -> S3Result<Checksum> {
-        let (algorithm, name) = (claim.algorithm, header(claim.algorithm));
-        let computed = ended(algorithm, hasher);
-        let behind = || {
-            let read = |trailers: &HeaderMap| Some(trailers.get(name)?.to_str().ok()?.trim().to_owned());
-            self.trailers.as_ref().and_then(|trailers| trailers.read(read).flatten())
-        };
-        let said = claim.value.clone().or_else(behind);
-        let missing = || {
-            let message = format!("the trailer {name} was declared but not sent");
-            custom("MalformedTrailerError", StatusCode::BAD_REQUEST, message)
-        };
-        let said = said.ok_or_else(missing)?;
-        if said != computed {
+        if claims.checksum.is_some_and(|claim| claim.value.as_ref() != Some(&computed)) {
+            let name = header(algorithm);
             return Err(s3_error!(BadDigest, "the body does not match the checksum in {name}: send it again"));
         }
-        let value = STANDARD.decode(&computed).map_err(S3Error::internal_error)?;
-        Ok(Checksum { algorithm, value, composite: false })
+        let value = STANDARD.decode(computed).map_err(S3Error::internal_error)?;
+        Ok(Sums { md5, checksum: Some(Checksum { algorithm, value, composite: false }) })
     }
+}
+
+fn payload_mismatch() -> S3Error {
+    let message = "the body does not match x-amz-content-sha256: send it again";
+    custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message)
 }
 
 /// What s3s found wrong with a body. Its errors have no types that others can name.
@@ -272,8 +309,7 @@ fn broken(error: &s3s::StdError) -> S3Error {
     if text.contains("SignatureMismatch") {
         s3_error!(SignatureDoesNotMatch, "the signature of a chunk does not match")
     } else if text.contains("Sha256Mismatch") {
-        let message = "the body does not match x-amz-content-sha256: send it again";
-        custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message)
+        payload_mismatch()
     } else {
         s3_error!(IncompleteBody, "the body was interrupted or is malformed: {text}")
     }
@@ -283,24 +319,26 @@ impl Stream for Arriving {
     type Item = Result<Bytes, String>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let told = match ready!(Pin::new(&mut self.body).poll_next(cx)) {
+        let error = match ready!(Pin::new(&mut self.body).poll_next(cx)) {
             Some(Ok(bytes)) => {
                 self.bytes += bytes.len() as u64;
-                if let Some((md5, checksum)) = &mut self.hashers {
-                    md5.update(&bytes);
-                    checksum.update(&bytes);
+                if let Some(received) = &mut self.received {
+                    received.checksum.update(&bytes);
+                }
+                if let Some((sha256, md5)) = &mut self.hashers {
+                    update_together(Some(md5), Some(sha256), None, &bytes);
                 }
                 return Poll::Ready(Some(Ok(bytes)));
             }
-            Some(Err(error)) => Err(broken(&error)),
-            None => match self.hashers.take() {
-                Some(hashers) => self.judge(hashers),
-                None => return Poll::Ready(None),
+            Some(Err(error)) => broken(&error),
+            None => match self.received.take().map(|received| self.complete(received)) {
+                Some(Err(error)) => error,
+                Some(Ok(())) | None => return Poll::Ready(None),
             },
         };
-        let failed = told.as_ref().err().map(ToString::to_string);
-        self.end.tell(told);
-        Poll::Ready(failed.map(Err))
+        let text = error.to_string();
+        self.end.fail(error);
+        Poll::Ready(Some(Err(text)))
     }
 }
 

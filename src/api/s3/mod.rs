@@ -38,6 +38,7 @@ mod names;
 mod object_lock;
 mod owners;
 mod parts;
+mod payload;
 mod policy;
 mod policy_context;
 mod prepared;

@@ -14,14 +14,15 @@ use super::owners::Owners;
 use super::session::S3Session;
 use super::time::{seconds, stamp};
 use super::uploads::{self, no_upload};
-use super::writing::{Cause, Condition, protection, said_at_last, target};
-use super::{acl, checksums, lifecycle, names, versions};
+use super::writing::{Cause, Condition, describe, protection, target, with_sums};
+use super::{acl, checksums, lifecycle, names, payload, versions};
 use ringmaster_directory::service::files::{Described, NewPart, Target};
 use ringmaster_domain::attributes::{Algorithm, Attributes, NamedText};
 use ringmaster_domain::rows::{PartDigest, Upload};
 use ringmaster_domain::terms::Replace;
 use ringmaster_domain::{ContentId, Md5};
 use ringmaster_listener::Origin;
+use ringmaster_platform::hashing::Md5Hasher;
 use ringmaster_protocol::problem::Code;
 
 /// The most parts in one page.
@@ -79,10 +80,9 @@ async fn store(
     claims: Claims,
     trailers: Option<s3s::TrailingHeaders>,
 ) -> S3Result<Attributes> {
-    let (mut body, end) = Arriving::new(body, claims, trailers);
-    let said = said_at_last(Attributes::default(), end.clone());
-    match door.caller.put_part(part, Some(said.clone()), &mut body).await {
-        Ok(_) => Ok(said()),
+    let (mut body, end) = Arriving::upload(body, claims, trailers);
+    match door.caller.put_part(part, describe(String::new(), Attributes::default(), &end), &mut body).await {
+        Ok(_) => Ok(with_sums(Attributes::default(), &end)),
         Err(error) => Err(end.error().unwrap_or_else(|| of(error, About::Upload))),
     }
 }
@@ -92,12 +92,12 @@ fn tag(said: &Attributes) -> Option<ETag> {
 }
 
 pub(super) async fn put(door: &S3Session, request: S3Request<UploadPartInput>) -> S3Result<UploadPartOutput> {
-    let S3Request { input, headers, trailing_headers, .. } = request;
+    let S3Request { input, headers, extensions, trailing_headers, .. } = request;
     let (upload_id, upload) = uploads::named(door, &input.bucket, &input.key, &input.upload_id).await?;
     let claims = Claims::of(&headers, input.content_length)?.or_computed(algorithm(&upload)?);
     let part = numbered(upload_id, input.part_number, claims.length)?;
-    let body = input.body.unwrap_or_else(|| s3s::Body::empty().into());
-    let said = store(door, part, body, claims, trailing_headers).await?;
+    let (body, signed) = payload::take(&extensions, input.body);
+    let said = store(door, part, body, claims.with_payload(signed), trailing_headers).await?;
     let mut output = UploadPartOutput { e_tag: tag(&said), ..UploadPartOutput::default() };
     if let Some(checksum) = said.checksums.first() {
         put_checksum!(output, checksum.algorithm, Some(written(checksum, 0).0));
@@ -271,14 +271,13 @@ fn digest(part: &CompletedPart) -> S3Result<(u32, PartDigest)> {
 
 /// The MD5 of the MD5s of parts.
 fn joined(list: &[(u32, PartDigest)]) -> Md5 {
-    use s3s::crypto::Checksum as _;
-    let mut hash = s3s::crypto::Md5::new();
+    let mut hash = Md5Hasher::new();
     for (_, digest) in list {
         if let PartDigest::Md5(md5) = digest {
             hash.update(&md5.0.to_be_bytes());
         }
     }
-    Md5(u128::from_be_bytes(hash.finalize()))
+    Md5(u128::from_be_bytes(hash.finish()))
 }
 
 /// What is wrong with a list, in the codes by which clients tell it apart.

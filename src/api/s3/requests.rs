@@ -27,7 +27,7 @@ use super::names::Buckets;
 use super::prepared::{LARGEST_DOCUMENT, Prepared, Verified, check_bucket_configuration, check_setting, prepare};
 use super::session::S3Session;
 use super::signed::{Key, Place, Signing, call};
-use super::{chunks, cors, form, health, host, responses, signed};
+use super::{chunks, cors, form, health, host, payload, responses, signed};
 use crate::connection;
 use crate::http::linger::{Lingering, expects_continue};
 use ringmaster_client::request_id::in_request;
@@ -150,7 +150,10 @@ impl Port {
         // s3s needs the length of the body, and only knows that of an empty one without a header.
         let body = match is_empty {
             true => s3s::Body::empty(),
-            false => s3s::Body::http_body_unsync(chunks::cut(&head.headers, body)),
+            false => {
+                let body = payload::offer(&mut head, body);
+                s3s::Body::http_body_unsync(chunks::cut(&head.headers, body))
+            }
         };
         let (verifiable, key) = match (signing, carrier) {
             (Signing::V4(_), _) => (head.clone(), key),

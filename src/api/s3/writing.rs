@@ -18,7 +18,7 @@ use super::etag::{self, names as is_named};
 use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_promises, written};
 use super::names::{self, Object};
 use super::session::S3Session;
-use super::{acl, folders, lifecycle, object_lock, versions};
+use super::{acl, folders, lifecycle, object_lock, payload, versions};
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::service::files::{Described, Length, Storing, Target};
 use ringmaster_domain::FilePath;
@@ -45,7 +45,7 @@ pub(super) struct NewObject {
 
 pub(super) async fn put(door: &S3Session, request: S3Request<PutObjectInput>) -> S3Result<PutObjectOutput> {
     refuse_promises(&request.headers)?;
-    let S3Request { input, headers, trailing_headers, .. } = request;
+    let S3Request { input, headers, extensions, trailing_headers, .. } = request;
     if input.write_offset_bytes.is_some() {
         return Err(s3_error!(
             NotImplemented,
@@ -54,12 +54,13 @@ pub(super) async fn put(door: &S3Session, request: S3Request<PutObjectInput>) ->
     }
     let object = names::object(&input.bucket, &input.key)?;
     let attributes = attributes(&headers, input.metadata, read_tags(input.tagging.as_deref())?);
+    let (body, signed) = payload::take(&extensions, input.body);
     let new = NewObject {
-        claims: Claims::of(&headers, input.content_length)?,
+        claims: Claims::of(&headers, input.content_length)?.with_payload(signed),
         content_type: input.content_type,
         attributes: protection(door, &headers, attributes).await?,
         conditions: (input.if_match, input.if_none_match),
-        body: input.body.unwrap_or_else(|| s3s::Body::empty().into()),
+        body,
         trailers: trailing_headers,
     };
     let stat = store(door, &input.bucket, &object, new).await?;
@@ -92,8 +93,8 @@ pub(super) async fn store(door: &S3Session, bucket: &str, object: &Object, new: 
     let started = Instant::now();
     let length = new.claims.length.map_or(Length::Unknown, Length::Known);
     let (target, condition) = target(door, bucket, &object.path, new.conditions).await?;
-    let (body, end) = Arriving::new(new.body, new.claims, new.trailers);
-    let described = Described::new(media_type(new.content_type), said_at_last(new.attributes, end.clone()));
+    let (body, end) = Arriving::upload(new.body, new.claims, new.trailers);
+    let described = describe(media_type(new.content_type), new.attributes, &end);
     let storing = Storing { target, length, digest: None };
     // Both are needed before the first byte is read.
     let (found, admitted) = tokio::join!(check_exists(door, bucket), door.caller.admit(storing));
@@ -143,16 +144,19 @@ async fn store_folder(door: &S3Session, bucket: &str, object: &Object, new: NewO
     folders::put(door, bucket, object, metadata, new.conditions).await
 }
 
-/// What was said when the request began, with what is known of its bytes now.
-pub(super) fn said_at_last(said: Attributes, end: End) -> Arc<dyn Fn() -> Attributes + Send + Sync> {
-    Arc::new(move || {
-        let mut said = said.clone();
-        if let Some(sums) = end.sums() {
-            said.md5 = Some(sums.md5);
-            said.checksums = sums.checksum.into_iter().collect();
-        }
-        said
-    })
+/// Has the directory verify an upload with `end`, and store its digests with `attributes`.
+pub(super) fn describe(media_type: String, attributes: Attributes, end: &End) -> Described {
+    let (verified, end) = (end.clone(), end.clone());
+    Described::new(media_type, Arc::new(move || with_sums(attributes.clone(), &end)))
+        .verified_by(Arc::new(move |sha256, md5| verified.verify(sha256, md5)))
+}
+
+/// Adds the digests of a verified body.
+pub(super) fn with_sums(attributes: Attributes, end: &End) -> Attributes {
+    match end.sums() {
+        Some(sums) => Attributes { md5: Some(sums.md5), checksums: sums.checksum.into_iter().collect(), ..attributes },
+        None => attributes,
+    }
 }
 
 /// Why something was not stored.

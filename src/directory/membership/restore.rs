@@ -130,7 +130,7 @@ where
     }
     // What names it says of what type it is.
     let (length, content_type) = (Some(size), String::new());
-    let incoming = Incoming { length, at_most: length, max_bytes, content_type, digest };
+    let incoming = Incoming { length, at_most: length, max_bytes, content_type, digest, verify: None };
     let purpose = Purpose::Restore { backup, row };
     // The command takes effect once by itself, so it needs no name. Nobody owns it.
     let storing = StoreFile { node, actor: Actor::NODE, purpose, content_id: Some(content_id) };

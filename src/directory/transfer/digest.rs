@@ -1,13 +1,18 @@
-//! The SHA-256 of a body on its way, and the cutting of its frames into pieces of bounded size.
+//! The digests of a body, computed in one pass while it arrives.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use sha2::Digest as _;
 use sha2::digest::common::hazmat::{SerializableState, SerializedState};
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use crate::hooks::tuned_count;
 use ringmaster_domain::Sha256;
-use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::crc::BlobCrc;
+use ringmaster_platform::hashing::{Hasher, Md5Hasher, update_together};
 use ringmaster_platform::task;
 
 /// The largest piece that is handed on, in bytes. The time that a file server is given to take one piece decides which
@@ -18,55 +23,56 @@ pub(crate) const PIECE: usize = 128 * 1024;
 /// Less than this is hashed where it is: about 20 µs, while handing it to another thread and back was measured at 75 µs
 /// on two busy cores. Nothing else on the same worker waits longer than that for it.
 pub(super) const INLINE: usize = 32 * 1024;
-/// So many bytes wait at most while the hashing thread has others.
-pub(super) const WAITING: usize = 4 * PIECE;
-/// So many pieces wait at most: a body in frames of one byte each must not fill the memory with their handles.
-pub(super) const WAITING_PIECES: usize = 256;
+/// The most bytes that wait to be hashed: 2 ms of work, which covers a late wake-up of the task that reads the body.
+pub(super) const WAITING: usize = 8 * PIECE;
+/// The most pieces that wait, so that a body in frames of one byte cannot fill the memory with their handles.
+const WAITING_PIECES: usize = 512;
 
-/// SHA-256 of a stream, computed on the blocking pool while the next bytes arrive.
+/// Hashes a stream on the blocking pool while the next bytes arrive.
 ///
-/// At most one job is out at a time, and it owns the state; what arrives meanwhile is gathered for the next one. So an
-/// upload whose client is slow or pauses holds no thread, and a small body never leaves its task.
-/// Measured with the SHA extensions: 1.6 GB/s, the same as of one core that does nothing else.
+/// A job starts when the queue is half full and runs until it is empty, and a full queue blocks its producer until it is half
+/// empty. So hashing, which is the slowest serial step of an upload, never waits for a fast client, each wake-up moves at least
+/// half a queue, a slow client holds no thread, and a small body never leaves its task.
 pub(crate) struct Digest {
-    state: State,
-    waiting: Vec<Bytes>,
-    waiting_bytes: usize,
+    shared: Arc<Shared>,
+    /// The latest job.
+    job: Option<JoinHandle<()>>,
+    /// Of the bytes as they entered the queue.
+    crc: BlobCrc,
 }
 
-/// The hash of a run of bytes, and of all that it is a part of.
-enum Hashes {
-    Alone(Hasher),
-    /// The first run of a whole: one hash is both.
-    First(sha2::Sha256),
-    Next {
-        own: Hasher,
-        whole: sha2::Sha256,
-    },
+struct Shared {
+    queue: Mutex<Queue>,
+    half_empty: Notify,
 }
 
-impl Hashes {
-    fn update(&mut self, bytes: &[u8]) {
-        match self {
-            Self::Alone(own) => own.update(bytes),
-            Self::First(both) => both.update(bytes),
-            Self::Next { own, whole } => {
-                own.update(bytes);
-                whole.update(bytes);
-            }
-        }
-    }
+struct Queue {
+    pieces: VecDeque<Bytes>,
+    bytes: usize,
+    max_bytes: usize,
+    /// `None` while a job has them.
+    hashes: Option<Box<Hashes>>,
+}
 
-    fn finish(self) -> (Sha256, Option<HashState>) {
-        match self {
-            Self::Alone(own) => (own.finish(), None),
-            Self::First(both) => {
-                let state = HashState::of(&both);
-                (Sha256(both.finalize().into()), Some(state))
-            }
-            Self::Next { own, whole } => (own.finish(), Some(HashState::of(&whole))),
-        }
-    }
+struct Hashes {
+    /// `None` for the first extent of a file, whose digest is that of `whole`.
+    own: Option<Hasher>,
+    /// `None` if the body is no extent of a larger file.
+    whole: Option<sha2::Sha256>,
+    md5: Option<Md5Hasher>,
+    /// Of the bytes as they were hashed.
+    crc: BlobCrc,
+}
+
+/// The digests of a complete body.
+pub(crate) struct Hashed {
+    pub(crate) sha256: Sha256,
+    /// The CRC that file servers verify. `None` if the bytes changed in memory before they were hashed.
+    pub(crate) crc: Option<u32>,
+    /// The file's SHA-256 up to the end of this body, if that is an extent.
+    pub(crate) whole: Option<HashState>,
+    /// The same for MD5, if it was asked for.
+    pub(crate) md5: Option<Md5Hasher>,
 }
 
 /// How far the hash of a whole has come, so that any node can go on with it.
@@ -94,92 +100,153 @@ impl HashState {
     }
 }
 
-enum State {
-    Idle(Box<Hashes>),
-    Busy(JoinHandle<Box<Hashes>>),
-    /// Only while the state is being exchanged, and after the runtime refused a job.
-    Lost,
-}
-
 /// The runtime is shutting down and took the hash with it.
 #[derive(Debug)]
 pub(crate) struct Stopping;
 
 impl Digest {
     pub(crate) fn new() -> Self {
-        Self::within(None).expect("there is no state to read")
+        Self::within(None, None).expect("there is no state to read")
     }
 
-    /// Of a run of bytes that is the next one of a larger whole. Nothing where the whole's state is none of ours.
-    pub(crate) fn within(whole: Option<&HashState>) -> Option<Self> {
-        let hashes = match whole {
-            None => Hashes::Alone(Hasher::new()),
-            Some(state) if *state == HashState::start() => Hashes::First(state.hash()?),
-            Some(state) => Hashes::Next { own: Hasher::new(), whole: state.hash()? },
+    /// For the next extent of a file, whose hashes continue from `whole` and `md5`. `None` if `whole` is malformed.
+    pub(crate) fn within(whole: Option<&HashState>, md5: Option<Md5Hasher>) -> Option<Self> {
+        let own = whole.is_none_or(|state| *state != HashState::start()).then(Hasher::new);
+        let whole = match whole {
+            Some(state) => Some(state.hash()?),
+            None => None,
         };
-        Some(Self { state: State::Idle(Box::new(hashes)), waiting: Vec::new(), waiting_bytes: 0 })
+        let queue = Queue {
+            pieces: VecDeque::new(),
+            bytes: 0,
+            max_bytes: tuned_count("bytes waiting to be hashed", WAITING, 4096..=128 * 1024),
+            hashes: Some(Box::new(Hashes { own, whole, md5, crc: BlobCrc::default() })),
+        };
+        let shared = Arc::new(Shared { queue: Mutex::new(queue), half_empty: Notify::new() });
+        Some(Self { shared, job: None, crc: BlobCrc::default() })
     }
 
-    /// Takes the next bytes. Waits only while too many others do.
+    /// Takes the next bytes. Waits only if the queue is full.
     pub(crate) async fn update(&mut self, piece: Bytes) -> Result<(), Stopping> {
-        self.waiting_bytes += piece.len();
-        self.waiting.push(piece);
-        if let State::Busy(job) = &self.state
-            && !job.is_finished()
-            && self.waiting_bytes < WAITING
-            && self.waiting.len() < WAITING_PIECES
-        {
-            return Ok(());
+        self.crc.update(&piece);
+        let (idle, is_full) = self.shared.queue().push(piece);
+        if let Some(hashes) = idle {
+            self.start(hashes);
         }
-        self.settle().await?;
-        self.start();
+        while is_full && self.shared.queue().is_half_full() {
+            let job = self.job.as_mut().ok_or(Stopping)?;
+            tokio::select! {
+                biased;
+                () = self.shared.half_empty.notified() => {}
+                _ = job => self.job = None,
+            }
+        }
         Ok(())
     }
 
-    /// The digest of all that was taken.
-    pub(crate) async fn finish(self) -> Result<Sha256, Stopping> {
-        Ok(self.finish_both().await?.0)
-    }
-
-    /// The same, and how far the whole has come.
-    pub(crate) async fn finish_both(mut self) -> Result<(Sha256, Option<HashState>), Stopping> {
-        self.settle().await?;
-        self.start();
-        self.settle().await?;
-        match self.state {
-            State::Idle(hashes) => Ok(hashes.finish()),
-            State::Busy(_) | State::Lost => Err(Stopping),
-        }
-    }
-
-    /// Waits for the job that is out, if there is one.
-    async fn settle(&mut self) -> Result<(), Stopping> {
-        if let State::Busy(job) = &mut self.state {
-            match job.await {
-                Ok(hashes) => self.state = State::Idle(hashes),
-                Err(_) => self.state = State::Lost,
-            }
-        }
-        if matches!(self.state, State::Lost) { Err(Stopping) } else { Ok(()) }
-    }
-
-    /// Hashes what has gathered: here if it is little, else on the blocking pool.
-    fn start(&mut self) {
-        let pieces = std::mem::take(&mut self.waiting);
-        let bytes = std::mem::take(&mut self.waiting_bytes);
-        self.state = match std::mem::replace(&mut self.state, State::Lost) {
-            State::Idle(hashes) if bytes < tuned_count("bytes hashed in place", INLINE, 1024..=32 * 1024) => {
-                State::Idle(add(hashes, &pieces))
-            }
-            State::Idle(hashes) => State::Busy(task::spawn_blocking(move || add(hashes, &pieces))),
-            other => other,
+    pub(crate) async fn finish(mut self) -> Result<Hashed, Stopping> {
+        let (idle, bytes) = {
+            let mut queue = self.shared.queue();
+            (queue.hashes.take(), queue.bytes)
         };
+        match idle {
+            Some(hashes) if bytes < tuned_count("bytes hashed in place", INLINE, 1024..=32 * 1024) => {
+                self.job = None;
+                self.shared.drain(hashes);
+            }
+            Some(hashes) => self.start(hashes),
+            None => {}
+        }
+        if let Some(job) = self.job {
+            job.await.map_err(|_| Stopping)?;
+        }
+        let Hashes { own, whole, md5, crc } = *self.shared.queue().hashes.take().ok_or(Stopping)?;
+        let state = whole.as_ref().map(HashState::of);
+        let sha256 = own.map_or_else(|| Sha256(whole.unwrap_or_default().finalize().into()), Hasher::finish);
+        let (queued, hashed) = (self.crc.finish(), crc.finish());
+        Ok(Hashed { sha256, crc: (queued == hashed).then_some(hashed), whole: state, md5 })
+    }
+
+    fn start(&mut self, hashes: Box<Hashes>) {
+        let shared = Arc::clone(&self.shared);
+        self.job = Some(task::spawn_blocking(move || shared.drain(hashes)));
     }
 }
 
-fn add(mut hashes: Box<Hashes>, pieces: &[Bytes]) -> Box<Hashes> {
-    for piece in pieces {
-        hashes.update(piece);
+impl Shared {
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
-    hashes
+
+    /// Hashes pieces until the queue is empty, and puts `hashes` back.
+    fn drain(&self, mut hashes: Box<Hashes>) {
+        loop {
+            let mut queue = self.queue();
+            let was_half_full = queue.is_half_full();
+            let Some(piece) = queue.pieces.pop_front() else {
+                queue.hashes = Some(hashes);
+                return;
+            };
+            queue.bytes -= piece.len();
+            let wakes = was_half_full && !queue.is_half_full();
+            drop(queue);
+            if wakes {
+                self.half_empty.notify_one();
+            }
+            let Hashes { own, whole, md5, crc } = &mut *hashes;
+            update_together(md5.as_mut(), own.as_mut(), whole.as_mut(), &piece);
+            // Equal CRCs before and after show that the digests are of the bytes that a file server with this CRC has received.
+            crc.update(&piece);
+        }
+    }
+}
+
+impl Queue {
+    /// Returns the hashes if a job is to start, and whether the queue is full.
+    fn push(&mut self, piece: Bytes) -> (Option<Box<Hashes>>, bool) {
+        self.bytes += piece.len();
+        self.pieces.push_back(piece);
+        let idle = if self.is_half_full() { self.hashes.take() } else { None };
+        (idle, self.bytes >= self.max_bytes || self.pieces.len() >= WAITING_PIECES)
+    }
+
+    fn is_half_full(&self) -> bool {
+        self.bytes >= self.max_bytes / 2 || self.pieces.len() >= WAITING_PIECES / 2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ringmaster_platform::hashing::sha256;
+
+    #[tokio::test]
+    async fn the_hashes_of_a_file_continue_across_its_extents() {
+        let file: Bytes = (0..3 * WAITING + 5).map(|at| (at % 251) as u8).collect();
+        let (mut whole, mut md5) = (Some(HashState::start()), Some(Md5Hasher::new()));
+        for extent in [file.slice(..64), file.slice(64..2 * WAITING), file.slice(2 * WAITING..)] {
+            let mut digest = Digest::within(whole.as_ref(), md5).expect("a valid state");
+            for piece in extent.chunks(PIECE - 1) {
+                digest.update(extent.slice_ref(piece)).await.expect("the runtime is running");
+                assert!(digest.shared.queue().bytes < WAITING);
+            }
+            let hashed = digest.finish().await.expect("the runtime is running");
+            let mut crc = BlobCrc::default();
+            crc.update(&extent);
+            assert_eq!((hashed.sha256, hashed.crc), (sha256(&extent), Some(crc.finish())));
+            (whole, md5) = (hashed.whole, hashed.md5);
+        }
+        let mut expected = Md5Hasher::new();
+        expected.update(&file);
+        assert_eq!(whole.and_then(|whole| whole.digest()), Some(sha256(&file)));
+        assert_eq!(md5.map(Md5Hasher::finish), Some(expected.finish()));
+    }
+
+    #[tokio::test]
+    async fn a_bit_that_flips_in_the_queue_is_detected() {
+        let mut digest = Digest::new();
+        digest.update(Bytes::from_static(b"abc")).await.expect("the runtime is running");
+        digest.shared.queue().pieces[0] = Bytes::from_static(b"abb");
+        assert_eq!(digest.finish().await.expect("the runtime is running").crc, None);
+    }
 }

@@ -37,6 +37,11 @@ impl<'a, S> Replay<'a, S> {
         self.given = 0;
         self.kept.is_some()
     }
+
+    /// All pieces that were read, unless they were too many to keep.
+    pub(crate) fn into_kept(self) -> Option<Vec<Bytes>> {
+        self.kept
+    }
 }
 
 impl<S, E> Stream for Replay<'_, S>

@@ -37,7 +37,7 @@ pub async fn hash_only<E: Display>(
         }
         digest.update(frame).await?;
     }
-    Ok(Summary { size, sha256: digest.finish().await? })
+    Ok(Summary { size, sha256: digest.finish().await?.sha256 })
 }
 
 #[cfg(test)]

@@ -13,21 +13,26 @@
 //! What is larger than an extent goes this way extent by extent, each named by an entry of its own, and one more entry
 //! names them all: see `extents`.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt};
+use futures_util::future::try_join;
+use futures_util::{FutureExt, Stream, StreamExt};
 
 use super::digest::HashState;
 use super::stretch::Stretches;
 use super::upload::UploadError;
-use crate::error::ApiResult;
+use crate::error::{ApiError, ApiResult};
 use crate::hooks::tuned;
 use crate::node::App;
 use crate::service::caller::Actor;
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query;
 use ringmaster_domain::terms::{NewContent, Operation, Purpose};
-use ringmaster_domain::{Command, ContentId, Outcome, Sha256, UserId, command};
+use ringmaster_domain::{Command, ContentId, Md5, Outcome, Sha256, UserId, command};
+use ringmaster_platform::hashing::Md5Hasher;
 
+mod ahead;
 mod blob;
 mod copies;
 mod errors;
@@ -35,6 +40,9 @@ mod extents;
 mod parts;
 mod resumed;
 
+pub use ahead::ExtentAhead;
+pub(crate) use ahead::receive_ahead;
+use blob::Unstored;
 pub(crate) use blob::{BlobWriter, Order};
 pub(crate) use errors::{over_quota, too_large, upload_error};
 pub(crate) use extents::{Begin, Sending};
@@ -48,7 +56,6 @@ const IDLE_MS: u64 = 6 * 60 * 60 * 1000;
 const RESTORE_IDLE_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// What is known of a body before it has come.
-#[derive(Clone, Debug)]
 pub(crate) struct Incoming {
     pub(crate) length: Option<u64>,
     /// How many bytes may come, as far as that is known: no less than `length`. It says where there is room for them.
@@ -57,6 +64,20 @@ pub(crate) struct Incoming {
     pub(crate) content_type: String,
     /// What the whole must hash to, where the client said so.
     pub(crate) digest: Option<Sha256>,
+    pub(crate) verify: Option<Verify>,
+}
+
+/// Is given the SHA-256 and the MD5 of a body after its end, and returns whether it may be stored. MD5 is computed only for this.
+pub(crate) type Verify = Arc<dyn Fn(Sha256, Md5) -> bool + Send + Sync>;
+
+impl Incoming {
+    /// Compares the digests of the complete body with those that its client has declared.
+    fn check(&self, sha256: Sha256, md5: Option<Md5Hasher>) -> ApiResult<()> {
+        let md5 = md5.map(|md5| Md5(u128::from_be_bytes(md5.finish())));
+        let matches = self.digest.is_none_or(|digest| digest == sha256)
+            && self.verify.as_ref().is_none_or(|verify| md5.is_some_and(|md5| verify(sha256, md5)));
+        if matches { Ok(()) } else { Err(upload_error(UploadError::ChecksumMismatch, self.max_bytes)) }
+    }
 }
 
 /// What there is to say when the last byte of a body has come.
@@ -88,7 +109,7 @@ impl StoreFile<'_> {
         S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
         E: std::fmt::Display + Send,
     {
-        let Incoming { length, max_bytes, digest, .. } = incoming;
+        let Incoming { length, max_bytes, .. } = incoming;
         if length.is_some_and(|length| length > max_bytes) {
             return Err(too_large(max_bytes));
         }
@@ -103,79 +124,73 @@ impl StoreFile<'_> {
         let mut done = sending.as_ref().map_or(0, Sending::offset);
         let mut body = Stretches::new(Bytes::new(), body);
         skip(&mut body, done).await.map_err(|error| upload_error(error, max_bytes))?;
-        loop {
-            if let Some(sending) = &sending
-                && length == Some(done)
-            {
-                return self.finish(sending, digest, last).await;
-            }
+        if let Some(sending) = &sending
+            && length == Some(done)
+        {
+            incoming.check(sending.digest()?, None)?;
+            return self.finish(sending, last).await;
+        }
+        let mut whole =
+            sending.as_ref().map(|sending| sending.hash().clone()).or_else(|| (!small).then(HashState::start));
+        let mut md5 = incoming.verify.is_some().then(Md5Hasher::new);
+        let mut previous = None;
+        let unstored = loop {
             body.begin(extent_bytes);
-            let whole = sending.as_ref().map(|sending| sending.hash().clone());
             let order = Order {
                 length: length.map(|length| length.saturating_sub(done).min(extent_bytes)),
                 at_most: incoming.at_most.map(|most| most.saturating_sub(done).min(extent_bytes)),
                 max_bytes: max_bytes.saturating_sub(done),
                 limit: max_bytes,
-                digest: digest.filter(|_| small),
-                whole: whole.or_else(|| (!small).then(HashState::start)),
+                digest: None,
+                whole,
             };
-            let brought = writer.bring(order, &mut body).await?;
-            let more = match body.has_more().await {
-                Ok(more) => more,
-                Err(error) => {
-                    writer.discard(brought);
-                    return Err(upload_error(UploadError::ClientBroke(error.to_string()), max_bytes));
+            let next = writer.send(order, md5, &mut body);
+            let mut unstored = match previous.take().zip(sending.as_mut()) {
+                None => next.await?,
+                // The previous extent is synced and committed while this one arrives. Its commit is not cancelled if this one fails.
+                Some((previous, sending)) => {
+                    let added = Box::pin(add(writer, sending, previous));
+                    try_join(added, next.map(Ok::<_, ApiError>)).await?.1?
                 }
             };
-            done += brought.blob.size;
-            if sending.is_none() && !more {
-                if digest.is_some_and(|digest| digest != brought.blob.sha256) {
-                    writer.discard(brought);
-                    return Err(upload_error(UploadError::ChecksumMismatch, max_bytes));
-                }
-                let Last { operation, attributes } = last(brought.blob.size, &brought.blob.sha256);
-                return writer
-                    .commit(brought, |blob, receipts| {
-                        let content = NewContent {
-                            blob_id: blob.blob_id,
-                            size: blob.size,
-                            sha256: blob.sha256,
-                            content_type: incoming.content_type.clone(),
-                            receipts,
-                            attributes: attributes.clone(),
-                        };
-                        self.actor.proposal(operation.clone(), self.command(content))
-                    })
-                    .await;
+            done += unstored.sent.size;
+            (whole, md5) = (unstored.sent.hashed.whole.clone(), unstored.sent.hashed.md5.take());
+            let broke = |cause: String| upload_error(UploadError::ClientBroke(cause), max_bytes);
+            if !body.has_more().await.map_err(|error| broke(error.to_string()))? {
+                break unstored;
             }
-            let sending = match &mut sending {
-                Some(sending) => sending,
-                None => match self.begin(&incoming).await {
-                    Ok(begun) => sending.insert(begun),
-                    Err(error) => {
-                        writer.discard(brought);
-                        return Err(error);
-                    }
-                },
-            };
-            sending.add(brought, Vec::new()).await?;
-            if !more {
-                return self.finish(sending, digest, last).await;
+            if length == Some(done) {
+                return Err(broke("it is longer than its Content-Length".to_owned()));
             }
+            if sending.is_none() {
+                sending = Some(self.begin(&incoming).await?);
+            }
+            previous = Some(unstored);
+        };
+        incoming.check(whole.and_then(|whole| whole.digest()).unwrap_or(unstored.sent.hashed.sha256), md5)?;
+        if let Some(sending) = &mut sending {
+            Box::pin(add(writer, sending, unstored)).await?;
+            return self.finish(sending, last).await;
         }
+        let brought = writer.store(unstored).await?;
+        let Last { operation, attributes } = last(brought.blob.size, &brought.blob.sha256);
+        writer
+            .commit(brought, |blob, receipts| {
+                let content = NewContent {
+                    blob_id: blob.blob_id,
+                    size: blob.size,
+                    sha256: blob.sha256,
+                    content_type: incoming.content_type.clone(),
+                    receipts,
+                    attributes: attributes.clone(),
+                };
+                self.actor.proposal(operation.clone(), self.command(content))
+            })
+            .await
     }
 
-    async fn finish(
-        &self,
-        sending: &Sending,
-        digest: Option<Sha256>,
-        last: impl Fn(u64, &Sha256) -> Last + Send,
-    ) -> ApiResult<Outcome> {
-        let sha256 = sending.digest()?;
-        if digest.is_some_and(|digest| digest != sha256) {
-            return Err(upload_error(UploadError::ChecksumMismatch, 0));
-        }
-        let last = last(sending.offset(), &sha256);
+    async fn finish(&self, sending: &Sending, last: impl Fn(u64, &Sha256) -> Last + Send) -> ApiResult<Outcome> {
+        let last = last(sending.offset(), &sending.digest()?);
         sending.finish(Some(self.purpose.clone()), last).await
     }
 
@@ -203,6 +218,11 @@ impl StoreFile<'_> {
     fn command(&self, content: NewContent) -> Command {
         change_command(self.purpose.clone(), self.actor.user, self.content_id, content)
     }
+}
+
+/// Stores an extent and commits it.
+async fn add(writer: BlobWriter<'_>, sending: &mut Sending, extent: Unstored) -> ApiResult<()> {
+    sending.add(writer.store(extent).await?, Vec::new()).await
 }
 
 /// The command by which a content of one extent becomes what it is for.

@@ -4,16 +4,14 @@
 //! (a *lane*, with a task of its own that streams it to its server). The client is read no faster than the slowest
 //! target takes, so memory is bounded by the buffers, and a target that is too slow is dropped.
 //!
-//! **The last piece is held back** until the body has ended, its length is right and its hash is the expected one. A
-//! body that breaks off, runs too long or has another hash thus never reaches a server as a whole, even where the server
-//! knows the length beforehand and would not wait for the end of the stream. Sending pieces as they come and deleting
-//! afterwards was the other way; then a crash in between leaves a blob on the disks.
+//! **A file server keeps nothing until it has the digests** ([`Blobs::put_hashed`]), which it gets only after the body has ended
+//! and passed its checks. Deleting a refused body afterwards would leave a blob on the disks after a crash in between.
 //!
 //! A **small body** of a known length is gathered first, and goes to each target as a whole, together with those of other
 //! uploads that wait for the same server ([`Blobs::put_small`]): a lane has nothing to stream then.
 //!
 //! Whatever ends an upload without success (an error, or the request's future being dropped because its connection went
-//! away) ends the lanes: their streams end with an error, and a copy that a server had finished all the same is deleted
+//! away) ends the lanes: their calls are aborted, and a copy that a server had finished all the same is deleted
 //! by the lane's own task.
 
 use std::fmt::Display;
@@ -23,10 +21,12 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures_util::Stream;
 
-use super::digest::{Digest, HashState, Stopping};
+use super::digest::{Digest, HashState, Hashed, Stopping};
 use ringmaster_client::blobs::{BlobError, Blobs, ServerAddress, StoredCopy};
 use ringmaster_domain::{BlobId, CopyId, ServerId, Sha256};
+use ringmaster_platform::hashing::Md5Hasher;
 use ringmaster_protocol::batch::small_copy_bytes;
+use ringmaster_protocol::blob::Digests;
 
 mod checked;
 mod lane;
@@ -122,12 +122,38 @@ pub async fn upload<E: Display>(
     upload: Upload,
     body: impl Stream<Item = Result<Bytes, E>>,
 ) -> Result<Uploaded, UploadError> {
+    send(blobs, upload, None, body).await?.store().await
+}
+
+/// A body that its targets have been sent but do not keep yet. Dropping it cancels the upload.
+pub(crate) struct Sent {
+    pub(crate) size: u64,
+    pub(crate) hashed: Hashed,
+    lanes: Lanes,
+}
+
+impl Sent {
+    /// The second half of [`upload`]: has the targets store the body, and waits for their receipts.
+    pub(crate) async fn store(self) -> Result<Uploaded, UploadError> {
+        let Self { size, hashed: Hashed { sha256, crc, whole, .. }, lanes } = self;
+        let crc = crc.ok_or_else(|| UploadError::Disagree("the data changed in this node's memory".to_owned()))?;
+        Ok(Uploaded { whole, ..lanes.finish(size, Digests { sha256, crc }).await? })
+    }
+}
+
+/// The first half of [`upload`]: reads, hashes and sends the body. It is also added to `md5`.
+pub(crate) async fn send<E: Display>(
+    blobs: &Arc<dyn Blobs>,
+    upload: Upload,
+    md5: Option<Md5Hasher>,
+    body: impl Stream<Item = Result<Bytes, E>>,
+) -> Result<Sent, UploadError> {
     if upload.length.is_some_and(|length| length > upload.max_bytes) {
         return Err(UploadError::TooLarge);
     }
     let Upload { blob_id, targets, length, max_bytes, expected_sha256, whole } = upload;
     let unreadable = || UploadError::Disagree("cannot read the hash state of the file".to_owned());
-    let digest = Digest::within(whole.as_ref()).ok_or_else(unreadable)?;
+    let digest = Digest::within(whole.as_ref(), md5).ok_or_else(unreadable)?;
     let (body, frame, size) = (pin!(body), Bytes::new(), 0);
     let mut body = Checked { body, digest, frame, size, length, max_bytes, expected_sha256 };
     if length.is_some_and(|length| length <= small_copy_bytes()) {
@@ -136,19 +162,13 @@ pub async fn upload<E: Display>(
         while let Some(piece) = body.next().await? {
             bytes.extend_from_slice(&piece);
         }
-        let (size, sha256, whole) = body.end().await?;
-        let lanes = Lanes::sending(blobs, targets, blob_id, &bytes.freeze())?;
-        return Ok(Uploaded { whole, ..lanes.receipts(size, sha256).await? });
+        let (size, hashed) = body.end().await?;
+        return Ok(Sent { size, hashed, lanes: Lanes::sending(blobs, targets, blob_id, &bytes.freeze())? });
     }
     let mut lanes = Lanes::open(blobs, targets, blob_id, length, max_bytes)?;
-    let mut held = Bytes::new();
     while let Some(piece) = body.next().await? {
-        let before = std::mem::replace(&mut held, piece);
-        if !before.is_empty() {
-            lanes.send(before).await?;
-        }
+        lanes.send(piece).await?;
     }
-    let (size, sha256, whole) = body.end().await?;
-    lanes.finish(held).await?;
-    Ok(Uploaded { whole, ..lanes.receipts(size, sha256).await? })
+    let (size, hashed) = body.end().await?;
+    Ok(Sent { size, hashed, lanes })
 }

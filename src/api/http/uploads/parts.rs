@@ -65,7 +65,7 @@ pub(crate) async fn put(
         }
     };
     let mut stream = digests.check(told(body.into_data_stream()));
-    match caller.put_part(part, None, &mut stream).await {
+    match caller.put_part(part, Described::default(), &mut stream).await {
         Ok(stored) => Ok(ResponseBody(PartInfo {
             part: part.number,
             size: stored.size,

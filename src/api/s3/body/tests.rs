@@ -58,3 +58,30 @@ async fn a_body_that_is_not_what_was_said_ends_with_an_error() {
     let two = [("x-amz-checksum-crc32", "NhCmhg=="), ("x-amz-trailer", "x-amz-checksum-crc32c")];
     assert_eq!(send(&two, None).await.unwrap_err(), "InvalidRequest");
 }
+
+#[tokio::test]
+async fn an_upload_is_verified_only_after_its_end_and_with_the_signed_digest() {
+    let (signed, md5) = (Sha256([1; 32]), Md5(7));
+    for (sha256, error) in [(signed, None), (Sha256([2; 32]), Some("XAmzContentSHA256Mismatch".to_owned()))] {
+        let claims = Claims::of(&HeaderMap::new(), Some(0)).expect("it is valid").with_payload(Some(signed));
+        let (mut body, end) = Arriving::upload(s3s::Body::empty().into(), claims, None);
+        assert!(!end.verify(signed, md5));
+        assert!(body.next().await.is_none());
+        assert_eq!(end.verify(sha256, md5), error.is_none());
+        assert_eq!(end.error().map(|error| error.code().as_str().to_owned()), error);
+    }
+}
+
+#[test]
+fn our_md5_equals_that_of_the_md5_crate_for_any_length_and_split() {
+    let bytes: Vec<u8> = (0..300_u32).map(|at| (at.wrapping_mul(0x9e37_79b9) >> 24) as u8).collect();
+    for bytes in (0..=bytes.len()).map(|length| &bytes[..length]) {
+        let expected = s3s::crypto::Md5::checksum(bytes);
+        for (first, second) in (0..=bytes.len()).map(|at| bytes.split_at(at)) {
+            let mut md5 = Md5Hasher::new();
+            md5.update(first);
+            md5.update(second);
+            assert_eq!(md5.finish(), expected, "{} and {} bytes", first.len(), second.len());
+        }
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::transfer::store_file::Verify;
 use ringmaster_domain::WallTime;
 use ringmaster_domain::attributes::Attributes;
 
@@ -13,11 +14,18 @@ pub(crate) type Said = Arc<dyn Fn() -> Attributes + Send + Sync>;
 pub struct Described {
     pub(super) media_type: String,
     said: Option<Said>,
+    pub(super) verify: Option<Verify>,
 }
 
 impl Described {
     pub fn new(media_type: String, said: Said) -> Self {
-        Self { media_type, said: Some(said) }
+        Self { media_type, said: Some(said), verify: None }
+    }
+
+    /// Has `verify` decide from the body's SHA-256 and MD5 whether it is stored. It is called before the attributes are read.
+    #[must_use]
+    pub fn verified_by(self, verify: Verify) -> Self {
+        Self { verify: Some(verify), ..self }
     }
 
     /// Where nothing is known but when the file was changed where it comes from.
@@ -32,6 +40,6 @@ impl Described {
 
 impl From<String> for Described {
     fn from(media_type: String) -> Self {
-        Self { media_type, said: None }
+        Self { media_type, said: None, verify: None }
     }
 }

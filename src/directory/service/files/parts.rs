@@ -6,7 +6,7 @@ use std::fmt::Display;
 use bytes::Bytes;
 use futures_util::Stream;
 
-use super::described::{Described, Said};
+use super::described::Described;
 use super::look::Paging;
 use super::target::Target;
 use super::uploads::{IDLE_MS, begun};
@@ -58,7 +58,7 @@ impl Caller {
     ///
     /// # Errors
     /// When there is no such upload, it takes no parts any more, or the bytes are none that were announced.
-    pub async fn put_part<S, E>(&self, part: NewPart, said: Option<Said>, body: &mut S) -> ApiResult<StoredPart>
+    pub async fn put_part<S, E>(&self, part: NewPart, described: Described, body: &mut S) -> ApiResult<StoredPart>
     where
         S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
         E: Display + Send,
@@ -70,8 +70,8 @@ impl Caller {
         if let Some(nodes) = node.handle().full_nodes() {
             return Err(ApiError::directory_full(&nodes));
         }
-        let part = store_file::NewPart { upload_id, number, length, digest, room };
-        put_part(node, self.actor().await?, part, || said.as_ref().and_then(|said| said().kept()), body).await
+        let part = store_file::NewPart { upload_id, number, length, digest, room, verify: described.verify.clone() };
+        put_part(node, self.actor().await?, part, || described.attributes(), body).await
     }
 
     /// An upload, without its parts.

@@ -272,6 +272,7 @@ impl Admitted<'_> {
             max_bytes: max_bytes.min(room),
             content_type: described.media_type.clone(),
             digest,
+            verify: described.verify.clone(),
         };
         let has_operation = AtomicBool::new(false);
         let named = |size: u64, sha256: &Sha256| {

@@ -1,10 +1,11 @@
 //! One blob: places for it, its bytes onto their disks, and the log entry that names it.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::{Stream, stream};
 use tokio::time::Instant;
 
 use super::errors::{servers_changed, upload_error};
@@ -16,7 +17,7 @@ use crate::placement::leases::Placed;
 use crate::repair::deletion::Deletion;
 use crate::transfer::digest::HashState;
 use crate::transfer::replay::Replay;
-use crate::transfer::upload::{Upload, UploadError, discard, upload};
+use crate::transfer::upload::{Sent, Upload, UploadError, discard, send};
 use ringmaster_client::blobs::{BlobError, ServerAddress, StoredCopy};
 use ringmaster_domain::terms::Receipt;
 use ringmaster_domain::{
@@ -24,6 +25,7 @@ use ringmaster_domain::{
     Sha256,
 };
 use ringmaster_domain::{CopyAt, command, query};
+use ringmaster_platform::hashing::Md5Hasher;
 use ringmaster_platform::task;
 
 /// How often a commit whose receipts were refused is mended and tried again, before the client is asked to.
@@ -57,6 +59,17 @@ pub(crate) struct Blob {
     pub(crate) sha256: Sha256,
 }
 
+/// A blob that was sent to file servers, which keep nothing of it if this is dropped.
+pub(super) struct Unstored {
+    pub(super) sent: Sent,
+    order: Order,
+    placed: Placed,
+    /// The servers of earlier attempts.
+    failed: Vec<ServerId>,
+    /// The body, if it is small enough to be sent again.
+    kept: Option<Vec<Bytes>>,
+}
+
 /// A blob that no log entry names yet.
 pub(crate) struct Brought {
     pub(crate) blob: Blob,
@@ -81,42 +94,91 @@ impl BlobWriter<'_> {
         S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
         E: std::fmt::Display + Send,
     {
+        self.store(self.send(order, None, body).await?).await
+    }
+
+    /// The first half of [`Self::bring`]: sends the body, and also adds it to `md5`.
+    pub(super) async fn send<S, E>(&self, order: Order, md5: Option<Md5Hasher>, body: &mut S) -> ApiResult<Unstored>
+    where
+        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
+        E: std::fmt::Display + Send,
+    {
+        self.send_avoiding(Vec::new(), order, md5, body).await
+    }
+
+    async fn send_avoiding<S, E>(
+        &self,
+        mut failed: Vec<ServerId>,
+        order: Order,
+        md5: Option<Md5Hasher>,
+        body: &mut S,
+    ) -> ApiResult<Unstored>
+    where
+        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
+        E: std::fmt::Display + Send,
+    {
         let mut body = Replay::new(body);
-        let mut failed: Vec<ServerId> = Vec::new();
-        let (placed, targets, uploaded) = loop {
+        loop {
             let blob_id = self.node.blob_ids.next(order.at_most, self.node.clock.random_u128());
             let placed = self.node.place(blob_id, order.at_most.unwrap_or(0), failed.clone()).await?;
-            let targets = self.node.fresh_copies(&placed.targets);
             let attempt = Upload {
                 blob_id,
-                targets: targets.clone(),
+                targets: self.node.fresh_copies(&placed.targets),
                 length: order.length,
                 max_bytes: order.max_bytes,
                 expected_sha256: order.digest,
                 whole: order.whole.clone(),
             };
-            match upload(&self.node.blobs, attempt, &mut body).await {
-                Ok(uploaded) => break (placed, targets, uploaded),
-                Err(error) => {
-                    self.node.note_upload_failure(&error);
-                    failed.extend(placed.targets.iter().map(|at| at.server_id));
-                    let servers_fault = matches!(error, UploadError::NoServerLeft(_) | UploadError::Full);
-                    if !(servers_fault && self.others_than(&failed).await && body.rewind()) {
-                        return Err(match error {
-                            UploadError::Full => self.node.no_room().await,
-                            error => upload_error(error, order.limit),
-                        });
-                    }
-                    RarePath::UploadRestarted.reached();
-                }
+            match send(&self.node.blobs, attempt, md5.clone(), &mut body).await {
+                Ok(sent) => return Ok(Unstored { sent, order, placed, failed, kept: body.into_kept() }),
+                Err(error) => self.allow_retry(error, body.rewind(), &placed, &mut failed, order.limit).await?,
             }
+        }
+    }
+
+    /// Adds the servers of a failed attempt to `failed`. Returns the error unless other servers are to be tried.
+    async fn allow_retry(
+        &self,
+        error: UploadError,
+        can_replay: bool,
+        placed: &Placed,
+        failed: &mut Vec<ServerId>,
+        limit: u64,
+    ) -> ApiResult<()> {
+        self.node.note_upload_failure(&error);
+        failed.extend(placed.targets.iter().map(|at| at.server_id));
+        let servers_fault = matches!(error, UploadError::NoServerLeft(_) | UploadError::Full);
+        if servers_fault && can_replay && self.others_than(failed).await {
+            RarePath::UploadRestarted.reached();
+            return Ok(());
+        }
+        Err(match error {
+            UploadError::Full => self.node.no_room().await,
+            error => upload_error(error, limit),
+        })
+    }
+
+    /// The second half of [`Self::bring`]: makes the copies durable.
+    pub(super) async fn store(&self, mut unstored: Unstored) -> ApiResult<Brought> {
+        let (placed, uploaded) = loop {
+            let Unstored { sent, order, placed, mut failed, kept } = unstored;
+            let digest = Some(sent.hashed.sha256);
+            match sent.store().await {
+                Ok(uploaded) => break (placed, uploaded),
+                Err(error) => self.allow_retry(error, kept.is_some(), &placed, &mut failed, order.limit).await?,
+            }
+            drop(placed);
+            let mut body =
+                stream::iter(kept.unwrap_or_default().into_iter().map(Ok::<_, Infallible>).collect::<Vec<_>>());
+            unstored = Box::pin(self.send_avoiding(failed, Order { digest, ..order }, None, &mut body)).await?;
         };
+        let wanted = placed.targets.len();
         self.node.counters.received.inc_by(uploaded.size);
         let mut no_room = NoRoom::default();
         uploaded.causes.iter().for_each(|cause| self.note(cause, &mut no_room));
-        let copies = self.whole(&uploaded, targets.len(), &mut no_room).await;
+        let copies = self.whole(&uploaded, wanted, &mut no_room).await;
         let blob = Blob { blob_id: uploaded.blob_id, size: uploaded.size, sha256: uploaded.sha256 };
-        Ok(Brought { blob, whole: uploaded.whole, copies, wanted: targets.len(), no_room, placed })
+        Ok(Brought { blob, whole: uploaded.whole, copies, wanted, no_room, placed })
     }
 
     /// Whether there are servers that an upload can still be tried on. There are fewer with each attempt.

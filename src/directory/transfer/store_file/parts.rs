@@ -16,7 +16,7 @@ use futures_util::Stream;
 
 use super::errors::{over_quota, servers_changed, too_large};
 use super::extents::finish_content;
-use super::{Incoming, Last, StoreFile};
+use super::{Incoming, Last, StoreFile, Verify};
 use crate::error::{ApiError, ApiResult};
 use crate::hooks::tuned_count;
 use crate::node::App;
@@ -52,6 +52,7 @@ pub(crate) struct NewPart {
     pub digest: Option<Sha256>,
     /// How many bytes its user has room for, as `precheck_part` has said.
     pub(crate) room: u64,
+    pub(crate) verify: Option<Verify>,
 }
 
 /// Stores a part, in place of one of that number, with the digests that `said` tells when its last byte has come. What becomes
@@ -67,7 +68,7 @@ where
     S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
     E: std::fmt::Display + Send,
 {
-    let NewPart { upload_id, number, length, digest, room } = part;
+    let NewPart { upload_id, number, length, digest, room, verify } = part;
     let max_bytes = node.settings.max_file_bytes;
     if length.is_some_and(|length| length > max_bytes) {
         return Err(too_large(max_bytes));
@@ -79,6 +80,7 @@ where
         // The upload has one.
         content_type: String::new(),
         digest,
+        verify,
     };
     let told = Mutex::new(None);
     let tell = |size: u64, sha256: &Sha256| {

@@ -7,7 +7,7 @@ use futures_util::{Stream, StreamExt};
 
 use super::UploadError;
 use crate::hooks::tuned_count;
-use crate::transfer::digest::{Digest, HashState, PIECE};
+use crate::transfer::digest::{Digest, Hashed, PIECE};
 use ringmaster_domain::Sha256;
 
 pub(super) struct Checked<S> {
@@ -45,15 +45,15 @@ where
     }
 
     /// The size and the digest of a body that has ended and is what was said of it.
-    pub(super) async fn end(self) -> Result<(u64, Sha256, Option<HashState>), UploadError> {
+    pub(super) async fn end(self) -> Result<(u64, Hashed), UploadError> {
         if self.length.is_some_and(|length| self.size < length) {
             return Err(UploadError::ClientBroke("it is shorter than its Content-Length".to_owned()));
         }
-        let (sha256, whole) = self.digest.finish_both().await?;
-        if self.expected_sha256.is_some_and(|expected| expected != sha256) {
+        let hashed = self.digest.finish().await?;
+        if self.expected_sha256.is_some_and(|expected| expected != hashed.sha256) {
             return Err(UploadError::ChecksumMismatch);
         }
-        Ok((self.size, sha256, whole))
+        Ok((self.size, hashed))
     }
 }
 
@@ -84,6 +84,6 @@ mod tests {
         }
         assert!(pieces.iter().all(|piece| !piece.is_empty() && piece.len() <= PIECE));
         assert_eq!(pieces.concat(), bytes);
-        assert_eq!(body.end().await.expect("a whole body").1, ringmaster_platform::hashing::sha256(&bytes));
+        assert_eq!(body.end().await.expect("a whole body").1.sha256, ringmaster_platform::hashing::sha256(&bytes));
     }
 }

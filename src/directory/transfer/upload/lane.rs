@@ -6,16 +6,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
-use tokio::sync::mpsc::{self, Receiver, Sender};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinError;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::hooks::tuned_count;
-use ringmaster_client::blobs::{BlobError, Blobs, Body, PutCopy, ServerAddress, StoredCopy};
+use ringmaster_client::blobs::{BlobError, Blobs, PutCopy, ServerAddress, StoredCopy};
 use ringmaster_domain::{BlobId, CopyId, ServerId};
 use ringmaster_platform::task;
 use ringmaster_protocol::batch::BatchedCopy;
+use ringmaster_protocol::blob::Digests;
 
 /// How many pieces a lane holds: with [`PIECE`](crate::transfer::digest::PIECE) 1 MiB. Enough to ride out a
 /// hiccup of a disk at full speed, little enough for hundreds of uploads at a time.
@@ -27,12 +28,6 @@ const WIND_UP: Duration = Duration::from_secs(30);
 const LAST_WORDS: Duration = Duration::from_secs(1);
 /// For how long the deletion of an abandoned copy is tried.
 const DELETE: Duration = Duration::from_secs(10);
-
-enum Piece {
-    Data(Bytes),
-    /// The last one. Without it the stream ends with an error, whatever became of the sender.
-    Last(Bytes),
-}
 
 /// Why a lane did not take a piece.
 #[derive(Debug)]
@@ -61,47 +56,54 @@ pub(super) struct Lane {
     pub(super) copy_id: CopyId,
     blobs: Arc<dyn Blobs>,
     blob_id: BlobId,
-    /// Nothing once the last piece is in the buffer.
-    pieces: Option<Sender<Piece>>,
+    /// `None` once the body is complete.
+    input: Option<Input>,
     call: Call,
+}
+
+/// Dropping it ends the body without digests, which aborts the call.
+struct Input {
+    pieces: mpsc::Sender<Bytes>,
+    digests: oneshot::Sender<Digests>,
 }
 
 impl Lane {
     pub(super) fn open(blobs: &Arc<dyn Blobs>, to: ServerAddress, copy: PutCopy) -> Self {
-        let (pieces, receiver) = mpsc::channel(tuned_count("pieces in a lane", BUFFER, 1..=8));
+        let (pieces, mut receiver) = mpsc::channel(tuned_count("pieces in a lane", BUFFER, 1..=8));
         let (blob_id, copy_id) = (copy.blob_id, copy.copy_id);
-        let call = Call::Running(AbortOnDropHandle::new(task::spawn(blobs.put(&to, copy, body(receiver)))).boxed());
-        Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, pieces: Some(pieces), call }
+        let body = stream::poll_fn(move |cx| receiver.poll_recv(cx)).map(Ok).boxed();
+        let (digests, awaited) = oneshot::channel();
+        let put = blobs.put_hashed(&to, copy, body, awaited.map(Result::ok).boxed());
+        let call = Call::Running(AbortOnDropHandle::new(task::spawn(put)).boxed());
+        Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, input: Some(Input { pieces, digests }), call }
     }
 
     /// One that sends a small body as a whole, once its receipt is waited for: it needs no task.
     pub(super) fn sending(blobs: &Arc<dyn Blobs>, to: ServerAddress, copy: BatchedCopy) -> Self {
         let (blob_id, copy_id) = (copy.blob_id, copy.copy_id);
         let call = Call::Running(blobs.put_small(&to, copy).map(Ok).boxed());
-        Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, pieces: None, call }
+        Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, input: None, call }
     }
 
     /// Whether the piece could be taken at once.
     pub(super) fn try_send(&self, piece: &Bytes) -> bool {
-        self.pieces.as_ref().is_some_and(|pieces| pieces.try_send(Piece::Data(piece.clone())).is_ok())
+        self.input.as_ref().is_some_and(|input| input.pieces.try_send(piece.clone()).is_ok())
     }
 
-    /// Waits for room for the piece until `patience` is over. The last piece of the body may be empty.
-    pub(super) async fn send(&mut self, piece: Bytes, last: bool, patience: Duration) -> Result<(), SendError> {
-        if let Some(pieces) = &self.pieces {
-            // A server that was told a length of 0 has answered already.
-            let nothing_left = last && piece.is_empty();
-            let piece = if last { Piece::Last(piece) } else { Piece::Data(piece) };
-            match timeout(patience, pieces.send(piece)).await {
-                Ok(Err(_)) if !nothing_left => {}
-                Ok(_) => {
-                    if last {
-                        self.pieces = None;
-                    }
-                    return Ok(());
-                }
-                Err(_) => return Err(SendError::Stalled),
-            }
+    /// Ends the body, which allows the server to store it.
+    pub(super) fn finish(&mut self, digests: Digests) {
+        if let Some(input) = self.input.take() {
+            // A call that has ended reports why in place of its receipt.
+            let _ = input.digests.send(digests);
+        }
+    }
+
+    /// Waits for room for the piece until `patience` is over.
+    pub(super) async fn send(&mut self, piece: Bytes, patience: Duration) -> Result<(), SendError> {
+        if let Some(input) = &self.input
+            && timeout(patience, input.pieces.send(piece)).await.map_err(|_| SendError::Stalled)?.is_ok()
+        {
+            return Ok(());
         }
         // The buffer's other end is gone, so the call has its answer, or is about to.
         let error = match self.receipt(LAST_WORDS).await {
@@ -132,7 +134,7 @@ impl Lane {
 
     /// A connection that breaks behind the last piece leaves open whether the copy is there.
     fn may_be_stored(&self, error: &BlobError) -> bool {
-        self.pieces.is_none() && matches!(error, BlobError::Unreachable { .. })
+        self.input.is_none() && matches!(error, BlobError::Unreachable { .. })
     }
 
     fn unreachable(&self, cause: &str) -> BlobError {
@@ -147,9 +149,9 @@ impl Lane {
 }
 
 impl Drop for Lane {
-    /// Ends the stream with an error, and sees to it in the background that no copy stays behind.
+    /// Aborts the call, and sees to it in the background that no copy stays behind.
     fn drop(&mut self) {
-        let whole = self.pieces.take().is_none();
+        let whole = self.input.take().is_none();
         let call = std::mem::replace(&mut self.call, Call::Over);
         if matches!(call, Call::Over) || tokio::runtime::Handle::try_current().is_err() {
             return;
@@ -178,18 +180,4 @@ async fn wind_up(call: Running, whole: bool) -> bool {
         Ok(Ok(Err(BlobError::Unreachable { .. })) | Err(_)) | Err(_) => whole,
         Ok(Ok(Err(_))) => false,
     }
-}
-
-/// The pieces as a body. It ends well only behind the last piece.
-fn body(receiver: Receiver<Piece>) -> Body {
-    stream::unfold(Some(receiver), |receiver| async {
-        let mut receiver = receiver?;
-        match receiver.recv().await {
-            Some(Piece::Data(bytes)) => Some((Ok(bytes), Some(receiver))),
-            Some(Piece::Last(bytes)) if bytes.is_empty() => None,
-            Some(Piece::Last(bytes)) => Some((Ok(bytes), None)),
-            None => Some((Err(BlobError::BodyBroken("the upload was cancelled".to_owned())), None)),
-        }
-    })
-    .boxed()
 }

@@ -11,6 +11,7 @@ use super::{UploadError, Uploaded};
 use ringmaster_client::blobs::{BlobError, Blobs, PutCopy, ServerAddress, StoredCopy};
 use ringmaster_domain::{BlobId, CopyId, ServerId, Sha256};
 use ringmaster_protocol::batch::BatchedCopy;
+use ringmaster_protocol::blob::Digests;
 
 /// A target that takes nothing for so long while its buffer is full is dropped.
 const STALL: Duration = Duration::from_secs(3);
@@ -62,25 +63,19 @@ impl Lanes {
         if behind.is_empty() {
             return Ok(());
         }
-        let sent = send_all(behind, &piece, false).await;
-        self.settle(sent, piece, false).await
-    }
-
-    /// Gives every target the last piece of the body, which may be empty.
-    pub(super) async fn finish(&mut self, piece: Bytes) -> Result<(), UploadError> {
-        let sent = send_all(self.open.iter_mut().collect(), &piece, true).await;
-        self.settle(sent, piece, true).await
+        let failed = send_all(behind, &piece).await;
+        self.settle(failed, piece).await
     }
 
     /// Drops the targets that did not take the piece; if none took it, one that may yet is given more time.
-    async fn settle(&mut self, mut failed: Vec<Failed>, piece: Bytes, last: bool) -> Result<(), UploadError> {
+    async fn settle(&mut self, mut failed: Vec<Failed>, piece: Bytes) -> Result<(), UploadError> {
         let stalled = failed.iter().position(|(_, error)| matches!(error, SendError::Stalled));
         let spared = stalled.filter(|_| failed.len() == self.open.len()).map(|at| failed.remove(at).0);
         for (server_id, error) in failed {
             self.lose(server_id, error);
         }
         if let (Some(server_id), Some(lane)) = (spared, self.open.first_mut())
-            && let Err(error) = lane.send(piece, last, LAST_STALL).await
+            && let Err(error) = lane.send(piece, LAST_STALL).await
         {
             self.lose(server_id, error);
         }
@@ -106,8 +101,10 @@ impl Lanes {
         Err(if full { UploadError::Full } else { UploadError::NoServerLeft(errors) })
     }
 
-    /// Waits for the receipts, and holds each against what was sent.
-    pub(super) async fn receipts(mut self, size: u64, sha256: Sha256) -> Result<Uploaded, UploadError> {
+    /// Ends the body, waits for the receipts, and compares each with what was sent.
+    pub(super) async fn finish(mut self, size: u64, digests: Digests) -> Result<Uploaded, UploadError> {
+        let sha256 = digests.sha256;
+        self.open.iter_mut().for_each(|lane| lane.finish(digests));
         let answers = join_all(self.open.iter_mut().map(|lane| lane.receipt(RECEIPT))).await;
         let mut copies = Vec::with_capacity(answers.len());
         for (at, answer) in answers.into_iter().enumerate().rev() {
@@ -142,10 +139,10 @@ impl Lanes {
 type Failed = (ServerId, SendError);
 
 /// Those that did not take the piece.
-async fn send_all(lanes: Vec<&mut Lane>, piece: &Bytes, last: bool) -> Vec<Failed> {
+async fn send_all(lanes: Vec<&mut Lane>, piece: &Bytes) -> Vec<Failed> {
     let sends = lanes
         .into_iter()
-        .map(async |lane| lane.send(piece.clone(), last, STALL).await.err().map(|error| (lane.to.server_id, error)));
+        .map(async |lane| lane.send(piece.clone(), STALL).await.err().map(|error| (lane.to.server_id, error)));
     join_all(sends).await.into_iter().flatten().collect()
 }
 
