@@ -19,10 +19,12 @@ mod metrics;
 pub mod monitoring;
 mod origin;
 mod pace;
+mod read_ahead;
 mod rejection;
 mod sign;
 mod simulated;
 mod socket;
+mod switch;
 mod tls;
 
 use std::convert::Infallible;
@@ -53,8 +55,10 @@ pub use self::limits::Purpose;
 pub use self::metrics::Counts;
 pub use self::origin::{Origin, Proxies};
 use self::pace::Paced;
+use self::read_ahead::ReadAhead;
 use self::socket::Bound;
-pub use self::socket::Socket;
+pub use self::socket::{Inlet, Socket};
+pub use self::switch::{Routes, switch};
 use self::tls::Kind;
 pub use self::tls::{Handshake, Tls};
 use ringmaster_platform::task;
@@ -65,8 +69,10 @@ use ringmaster_types::simulation::IS_POSSIBLE;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 /// For so long connections that were cut off are waited for.
 const CUT_OFF: Duration = Duration::from_secs(2);
-/// The most bytes of a head, and of what hyper reads at once. The longest path, percent-encoded, takes a fifth of it.
+/// The most bytes of a head. The longest path, percent-encoded, takes a fifth of it.
 const MOST_AT_ONCE: usize = 64 * 1024;
+/// The most bytes that hyper reads or queues for writing at once. Its buffer grows to this only while reads keep filling it.
+const MAX_BUFFER: usize = 256 * 1024;
 
 /// Serves until `stop`, then lets the requests in flight finish for `grace`. When it is dropped, all its connections end.
 pub async fn serve_on<S, B>(
@@ -86,8 +92,8 @@ pub async fn serve_on<S, B>(
     let abort = CancellationToken::new();
     let _abort_when_dropped = abort.clone().drop_guard();
     match socket.0 {
-        Bound::Tcp(listener) => {
-            while let Some(accepted) = unless(&stop, listener.accept()).await {
+        Bound::Tcp(mut source) => {
+            while let Some(accepted) = unless(&stop, source.accept()).await {
                 let Some((stream, held)) = let_in(&gate, accepted).await else { continue };
                 let (service, stop, abort, tls) = (service.clone(), stop.clone(), abort.clone(), tls.clone());
                 task::spawn(connections.track_future(async move {
@@ -163,7 +169,7 @@ where
         Some(Tls(Kind::Simulated { .. })) => {}
         Some(Tls(Kind::Real(handshake))) => {
             let Some(stream) = tls::unless_plain(stream, lease).await else { return };
-            let Some((stream, proven)) = tls::accept(stream, lease, &handshake).await else { return };
+            let Some((stream, proven)) = tls::accept(ReadAhead::new(stream), lease, &handshake).await else { return };
             // Who has shown a certificate of this cluster is no stranger from here on.
             if proven.is_some()
                 && let Err(crowded) = lease.is_of(Who::Member)
@@ -200,7 +206,7 @@ where
     });
     let mut builder = http1::Builder::new();
     // Heads have their time from `Paced`, which tells waiting for one from waiting in the middle of one.
-    builder.header_read_timeout(None).max_header_size(MOST_AT_ONCE).max_buf_size(MOST_AT_ONCE);
+    builder.header_read_timeout(None).max_header_size(MOST_AT_ONCE).max_buf_size(MAX_BUFFER);
     let mut connection = pin!(builder.serve_connection(io, service));
     let ended = tokio::select! {
         ended = connection.as_mut() => ended,

@@ -12,6 +12,9 @@ use super::admission::Lease;
 use super::fragment::RequestLine;
 use super::rejection::Refusal;
 
+/// Just below a power of two, because hyper doubles its buffer whenever a read fills it.
+const MAX_UNAUTHENTICATED_READ: usize = 64 * 1024 - 1;
+
 /// Fails a read that waits too long for a head, and a write that has made no progress for too long. Without the second a
 /// client that stops reading in mid-download would hold its file and its memory for as long as it likes; TCP itself is
 /// content with that.
@@ -86,7 +89,16 @@ impl<S> Paced<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for Paced<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(cx, buf);
+        // Short reads keep hyper from growing its buffer for a client that has not authenticated.
+        let read = if buf.remaining() > MAX_UNAUTHENTICATED_READ && self.lease.is_strange() {
+            let mut limited = ReadBuf::new(buf.initialize_unfilled_to(MAX_UNAUTHENTICATED_READ));
+            let read = Pin::new(&mut self.stream).poll_read(cx, &mut limited);
+            let length = limited.filled().len();
+            buf.advance(length);
+            read
+        } else {
+            Pin::new(&mut self.stream).poll_read(cx, buf)
+        };
         match read {
             Poll::Pending => self.patient_read(cx),
             Poll::Ready(_) => {
