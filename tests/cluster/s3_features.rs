@@ -39,7 +39,7 @@ macro_rules! scripts {
     };
 }
 
-scripts!(access, buckets, cors, forms, lifecycle, matrix, object_lock, objects, policy, signatures);
+scripts!(access, buckets, cors, digests, forms, lifecycle, matrix, object_lock, objects, policy, signatures);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn applications() {
