@@ -112,4 +112,11 @@ async fn a_server_is_idle_without_users_however_much_it_repairs() {
         idle().await < 2
     })
     .await;
+    until("both are idle again", async || idle().await == 2).await;
+    let mut folders = 0..;
+    until("none is idle while users change only metadata", async || {
+        admin_post(&cluster, "/mkdir", json!({"path": format!("/folder-{}", folders.next().expect("endless"))})).await;
+        idle().await == 0
+    })
+    .await;
 }

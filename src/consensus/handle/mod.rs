@@ -464,6 +464,11 @@ impl Handle {
         self.node.board.batches.clone()
     }
 
+    /// A count that grows whenever this node applies a user's proposal.
+    pub fn user_proposals(&self) -> u64 {
+        self.node.machine.user_proposals()
+    }
+
     /// How much work the state's database has before it.
     pub fn backlog(&self) -> Backlog {
         self.node.storage.state.backlog()

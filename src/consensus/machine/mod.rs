@@ -23,6 +23,11 @@ pub(crate) trait Machine: Send + Sync + 'static {
     /// When the bytes are no proposal, or one that a cluster with this schema does not take yet.
     fn admit(&self, proposal: &[u8], schema: Schema) -> Result<Admitted, Fault>;
 
+    /// A count that grows whenever this process applies a user's proposal. It is not part of the state.
+    fn user_proposals(&self) -> u64 {
+        0
+    }
+
     /// The log entry for proposals that were admitted, with the leader's times in it.
     ///
     /// # Errors

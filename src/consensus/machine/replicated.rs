@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::super::records::{self, CheckRecord};
 use super::{CHECK_KEY, Machine};
@@ -22,11 +22,12 @@ pub(crate) struct Replicated {
     /// For [`InjectedBug::ApplyDropsRow`]. It is an index, because an entry is applied again when its first attempt would
     /// have to wait for the disk.
     dropped_at: OnceLock<u64>,
+    user_proposals: AtomicU64,
 }
 
 impl Replicated {
     pub(crate) const fn new(policy: Policy) -> Self {
-        Self { policy, dropped_at: OnceLock::new() }
+        Self { policy, dropped_at: OnceLock::new(), user_proposals: AtomicU64::new(0) }
     }
 
     /// Whether the entry at `index` is the one that loses a row. Only one of the nodes in a process loses one.
@@ -76,6 +77,13 @@ impl Machine for Replicated {
         if is_injected(InjectedBug::WallClockInApply) {
             entry.wall = WallTime(SharedClock::system().wall_ms());
         }
+        let is_by_user = |proposal: &&Proposal| {
+            proposal.operation.is_some()
+                || proposal.key.is_some()
+                || proposal.session.is_some()
+                || proposal.permit.is_some()
+        };
+        self.user_proposals.fetch_add(entry.proposals.iter().filter(is_by_user).count() as u64, Ordering::Relaxed);
         let check = entry.proposals.iter().find_map(|proposal| match proposal.command {
             Command::CheckState(_) => Some(index),
             Command::Bootstrap(_) => Some(0),
@@ -95,6 +103,10 @@ impl Machine for Replicated {
             store.put(Table::Meta, CHECK_KEY, &records::seal(CHECK_KEY, &record))?;
         }
         Ok(answers)
+    }
+
+    fn user_proposals(&self) -> u64 {
+        self.user_proposals.load(Ordering::Relaxed)
     }
 
     /// Idempotency records keep the text of a rejection, which releases may word differently.

@@ -1,7 +1,12 @@
 //! Many small results, few log entries: what comes while one is under way makes up the next.
+//!
+//! While repair yields to users, each commit is a step of a duty cycle, because it costs every directory node a sync.
 
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
 
+use super::duty_cycle::DutyCycle;
+use super::limits::Limits;
 use crate::node::App;
 use ringmaster_domain::terms::{MAX_REHOMES, NewHome};
 use ringmaster_domain::{Command, Outcome, Proposal, command};
@@ -25,9 +30,9 @@ pub(super) struct Committer {
 }
 
 impl Committer {
-    pub(super) fn start(node: App) -> (Self, impl Future<Output = ()> + Send) {
+    pub(super) fn start(node: App, limits: Limits) -> (Self, impl Future<Output = ()> + Send) {
         let (sender, receiver) = mpsc::channel(4 * MAX_REHOMES);
-        (Self { sender }, run(node, receiver))
+        (Self { sender }, run(node, limits, receiver))
     }
 
     pub(super) async fn commit(&self, change: NewHome) -> Committed {
@@ -39,9 +44,12 @@ impl Committer {
     }
 }
 
-async fn run(node: App, mut receiver: mpsc::Receiver<Item>) {
+async fn run(node: App, limits: Limits, mut receiver: mpsc::Receiver<Item>) {
     let mut batch = Vec::with_capacity(MAX_REHOMES);
+    let mut duty = DutyCycle::new(Instant::now());
     while receiver.recv_many(&mut batch, MAX_REHOMES).await > 0 {
+        let began = Instant::now();
+        duty.begin(1, began);
         let (changes, replies): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
         let proposal = Proposal {
             operation: None,
@@ -61,6 +69,7 @@ async fn run(node: App, mut receiver: mpsc::Receiver<Item>) {
                 None
             }
         };
+        duty.end(1, began, Instant::now());
         for (position, reply) in (0_u32..).zip(replies) {
             let committed = match &refused {
                 None => Committed::Unknown,
@@ -69,6 +78,9 @@ async fn run(node: App, mut receiver: mpsc::Receiver<Item>) {
             };
             // Whoever asked may have been stopped.
             let _ = reply.send(committed);
+        }
+        if limits.yields_everywhere() && receiver.len() < MAX_REHOMES {
+            sleep_until(duty.next_step()).await;
         }
     }
 }

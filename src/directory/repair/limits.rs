@@ -8,11 +8,15 @@
 //! instead it takes a lane at each server, which has a fixed part of the bandwidth, and small ones have the rest. So
 //! nothing large ever holds up what is small. Another way, with one bucket for all, had a file with one copy wait for an hour.
 //!
-//! Where one copy is left, or none, each server gives several times as much: it costs its readers something, and the next
-//! failure would cost the file.
+//! Where one copy is left, or none, each server gives several times as much, because the next failure would cost the file.
 //!
-//! Servers that no user uses share the cluster's bandwidth, so their disks set the pace. When users come, the next places are
-//! slower again; those that are taken end with their extents.
+//! Unless `replication.server_bandwidth` fixes the rate, it also depends on users:
+//!
+//! - Idle servers share the cluster's bandwidth, so their disks set the pace.
+//! - On a server in use, repair *yields*. Small copies run in the steps of a [`DutyCycle`], since their cost is disk operations and
+//!   not bytes. Lanes get no extra bandwidth for last copies.
+//!
+//! A change affects the next places; those that are taken end with their extents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,6 +25,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
+use super::duty_cycle::DutyCycle;
 use crate::node::ReplicationSettings;
 use ringmaster_domain::ServerId;
 use ringmaster_protocol::batch::{MAX_COPIES, MAX_COPY_BYTES};
@@ -33,6 +38,8 @@ pub(super) const SLOTS: u64 = MAX_COPIES as u64;
 const SLOTS_OF_A_CALL: u64 = 4;
 /// And so many where no bandwidth holds it back: beside dozens of them a lane would get too little of a disk to end in time.
 const SLOTS_OF_A_FAST_CALL: u64 = 32;
+/// The size of a step, which costs its target one round of syncs: one copy with a file of its own, or up to 1 MiB of packed ones.
+const SLOTS_OF_A_STEP: u64 = SLOTS_OF_A_FAST_CALL;
 /// What goes in a batch takes one for each of so many bytes, which are in this node's memory meanwhile.
 const SLOT_BYTES: u64 = MAX_COPY_BYTES / SLOTS_OF_A_CALL;
 /// So many times the bandwidth of a server is for files of which no more than one copy is left.
@@ -59,6 +66,11 @@ impl Urgency {
         self.size.div_ceil(SLOT_BYTES).clamp(1, SLOTS_OF_A_CALL)
     }
 
+    /// The part of the order that does not depend on size.
+    const fn class(self) -> (bool, usize) {
+        (self.is_move, self.counted)
+    }
+
     /// How much more of a server it may take than others.
     const fn weight(self) -> u64 {
         if self.counted <= 1 && !self.is_move { ENDANGERED } else { 1 }
@@ -83,6 +95,7 @@ struct State {
     cluster: Use,
     servers: BTreeMap<ServerId, Use>,
     idle: BTreeSet<ServerId>,
+    duty: BTreeMap<ServerId, DutyCycle>,
     waiting: BTreeMap<(Urgency, u64), Waiting>,
     /// The number of the last one who asked.
     last: u64,
@@ -115,6 +128,9 @@ pub(super) struct Place {
     is_lane: bool,
     slots: u64,
     weight: u64,
+    began: Instant,
+    /// The servers at which it is part of a step.
+    stepping: Vec<ServerId>,
     /// How fast.
     pub(super) bytes_per_second: u64,
 }
@@ -123,8 +139,8 @@ impl Limits {
     /// The limits, and the task that gives out places. It has no end of its own.
     pub(super) fn start(settings: ReplicationSettings) -> (Self, impl Future<Output = ()> + Send) {
         let cluster = Use::new(Instant::now());
-        let state =
-            State { cluster, servers: BTreeMap::new(), idle: BTreeSet::new(), waiting: BTreeMap::new(), last: 0 };
+        let (servers, idle, duty, waiting) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
+        let state = State { cluster, servers, idle, duty, waiting, last: 0 };
         let shared = Arc::new(Shared { settings, state: Mutex::new(state), changed: Notify::new() });
         (Self { shared: Arc::clone(&shared) }, give_out(shared))
     }
@@ -132,6 +148,11 @@ impl Limits {
     /// These servers need not be spared from now on.
     pub(super) fn set_idle(&self, idle: BTreeSet<ServerId>) {
         self.shared.lock().idle = idle;
+    }
+
+    /// Whether repair yields to users on every server.
+    pub(super) fn yields_everywhere(&self) -> bool {
+        !self.shared.settings.limits_idle_servers && self.shared.lock().idle.is_empty()
     }
 
     /// Waits for a place at each of the servers: at all of them at once, so that two of these never wait for one another.
@@ -189,21 +210,44 @@ impl Shared {
         let mut next: Option<Instant> = None;
         let mut state = self.lock();
         let (mut let_in, idle_weight) = (Vec::new(), state.idle_weight(&self.settings));
+        // The most urgent class that waits for a step at each server. The rests of two servers seldom end together, so less urgent
+        // work would otherwise always get one of them first.
+        let mut claims = BTreeMap::new();
         for (key, mut waiting) in std::mem::take(&mut state.waiting) {
             if waiting.tell.is_closed() {
                 continue;
             }
-            let is_idle = waiting.servers.is_subset(&state.idle);
-            let weight = waiting.urgency.weight().max(if is_idle { idle_weight } else { 1 });
-            match state.room(&self.settings, &waiting, weight, now) {
+            let (urgency, is_idle) = (waiting.urgency, waiting.servers.is_subset(&state.idle));
+            let (is_lane, yields) = (urgency.size > SMALL_BYTES, !is_idle && !self.settings.limits_idle_servers);
+            let weight =
+                if yields && is_lane { 1 } else { urgency.weight().max(if is_idle { idle_weight } else { 1 }) };
+            let is_fast_call = (yields || weight > urgency.weight()) && urgency.size > MAX_COPY_BYTES;
+            let slots = if is_fast_call { SLOTS_OF_A_FAST_CALL } else { waiting.slots };
+            let stepping: Vec<_> = if yields && !is_lane {
+                waiting.servers.difference(&state.idle).copied().collect()
+            } else {
+                Vec::new()
+            };
+            let mut room = state.room(&self.settings, &waiting, weight, now);
+            if matches!(room, Room::Now) {
+                if stepping.iter().any(|id| claims.get(id).is_some_and(|class| *class < urgency.class())) {
+                    room = Room::Later;
+                } else if let Some(at) = state.next_step(&stepping, slots, now) {
+                    stepping.iter().for_each(|id| _ = claims.entry(*id).or_insert(urgency.class()));
+                    room = Room::At(at);
+                }
+            }
+            match room {
                 Room::Now => {
-                    if weight > waiting.urgency.weight() && waiting.urgency.size > MAX_COPY_BYTES {
-                        waiting.slots = SLOTS_OF_A_FAST_CALL;
-                    }
+                    waiting.slots = slots;
                     let bytes_per_second = state.take(&self.settings, &waiting, weight, now);
-                    let is_lane = waiting.urgency.size > SMALL_BYTES;
-                    let (shared, Waiting { servers, slots, tell, .. }) = (Arc::clone(self), waiting);
-                    let_in.push((tell, Place { shared, servers, is_lane, slots, weight, bytes_per_second }));
+                    for id in &stepping {
+                        state.duty.entry(*id).or_insert_with(|| DutyCycle::new(now)).begin(slots, now);
+                    }
+                    let (shared, Waiting { servers, tell, .. }) = (Arc::clone(self), waiting);
+                    let place =
+                        Place { shared, servers, is_lane, slots, weight, began: now, stepping, bytes_per_second };
+                    let_in.push((tell, place));
                     continue;
                 }
                 Room::At(at) => next = Some(next.map_or(at, |next| next.min(at))),
@@ -223,9 +267,9 @@ impl Shared {
 /// When there is room.
 enum Room {
     Now,
-    /// Once what was taken is paid for.
+    /// Once what was taken is paid for, or a rest is over.
     At(Instant),
-    /// Once a place is given back.
+    /// Once a place is given out or back.
     Later,
 }
 
@@ -251,6 +295,13 @@ impl State {
         }
         let paid = uses().map(|at| at.paid).fold(self.cluster.paid, Ord::max);
         if paid <= now + AHEAD { Room::Now } else { Room::At(paid - AHEAD) }
+    }
+
+    /// When all these servers can begin a step, unless `slots` fit into one now.
+    fn next_step(&self, servers: &[ServerId], slots: u64, now: Instant) -> Option<Instant> {
+        let cycles = servers.iter().filter_map(|id| self.duty.get(id));
+        let closed = cycles.filter(|duty| duty.beginning(now).is_none_or(|taken| taken + slots > SLOTS_OF_A_STEP));
+        closed.map(DutyCycle::next_step).max().filter(|at| *at > now)
     }
 
     /// Takes a place, and says how fast it may be used.
@@ -321,6 +372,11 @@ impl Drop for Place {
         for id in &self.servers {
             if let Some(at) = state.servers.get_mut(id) {
                 at.give_back(self, self.bytes_per_second / self.weight);
+            }
+        }
+        for id in &self.stepping {
+            if let Some(duty) = state.duty.get_mut(id) {
+                duty.end(self.slots, self.began, Instant::now());
             }
         }
         drop(state);

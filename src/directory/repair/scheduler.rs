@@ -9,11 +9,13 @@ use super::assess::Assessor;
 use super::commit::Committer;
 use super::erase::erase;
 use super::limits::Limits;
+use super::log_use::LogUse;
 use super::queue::{self, Queue};
 use super::walk::Walks;
 use super::worker::{Repaired, Worker};
 use crate::hooks::RarePath;
 use crate::node::App;
+use crate::placement::weights;
 use crate::task_set::TaskSet;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::plan::{Absence, Observed, OwedExtent, Plan, RoundPosition, Task, plan};
@@ -79,14 +81,15 @@ pub(crate) struct RepairScheduler {
     recovering: BTreeMap<ServerId, Instant>,
     /// Servers that are down, and how far they are still waited for.
     absent: BTreeMap<ServerId, Absence>,
+    log_use: LogUse,
 }
 
 impl RepairScheduler {
     pub(crate) fn new(node: App) -> Self {
         let settings = node.settings.replication;
-        let (committer, committing) = Committer::start(node.clone());
         let (looker, looking) = Assessor::start(node.clone());
         let (limits, giving_out) = Limits::start(settings);
+        let (committer, committing) = Committer::start(node.clone(), limits.clone());
         let mut tasks = TaskSet::new();
         let watching = super::rewind::watch(node.clone());
         tasks.spawn(async move {
@@ -95,6 +98,7 @@ impl RepairScheduler {
         });
         Self {
             worker: Worker { node: node.clone(), limits, looker, committer },
+            log_use: LogUse::new(node.handle().user_proposals(), Instant::now()),
             node,
             tasks,
             queue: Queue::default(),
@@ -254,10 +258,12 @@ impl RepairScheduler {
         self.pressed = pressed.filter(|id| self.node.servers.refusal(*id).is_none()).collect();
     }
 
-    fn note_idleness(&self, signal: &Signal) {
+    fn note_idleness(&mut self, signal: &Signal) {
         if !self.node.settings.replication.limits_idle_servers {
             let is_idle = |id: &ServerId| self.node.servers.last(*id).is_some_and(|heartbeat| heartbeat.is_idle);
-            let idle: BTreeSet<_> = signal.servers.iter().map(|server| server.server_id).filter(is_idle).collect();
+            let is_log_idle = !self.log_use.is_busy(self.node.handle().user_proposals(), Instant::now());
+            let serving = signal.servers.iter().filter(|server| is_log_idle && server.state != ServerState::Down);
+            let idle: BTreeSet<_> = serving.map(|server| server.server_id).filter(is_idle).collect();
             self.node.progress.idle_servers.set(idle.len() as i64);
             self.worker.limits.set_idle(idle);
         }
@@ -317,8 +323,9 @@ impl RepairScheduler {
         };
         let node = self.node.clone();
         let reading = self.node.handle().read_local_as(QueryKind::Job, move |store| {
-            let suspect = node.suspects(&query::servers(store)?);
-            plan(store, &Observed { suspect, ..observed })
+            let servers = query::servers(store)?;
+            let level_by = weights::level_by(observed.level_by, &servers);
+            plan(store, &Observed { suspect: node.suspects(&servers), level_by, ..observed })
         });
         let Plan { tasks, round, more } = reading.await?;
         let idle = tasks.is_empty();

@@ -1,14 +1,25 @@
 use super::*;
+use crate::repair::duty_cycle::LONGEST_CYCLE;
 
 const MIB: u64 = 1024 * 1024;
 const SOON: Duration = Duration::from_millis(50);
 
+/// With `replication.server_bandwidth` set.
 fn limits(server: u64, cluster: u64) -> Limits {
+    start(server, cluster, true)
+}
+
+/// With the defaults, on servers that are in use.
+fn yielding() -> Limits {
+    start(24 * MIB, 1024 * MIB, false)
+}
+
+fn start(server: u64, cluster: u64, limits_idle_servers: bool) -> Limits {
     let settings = ReplicationSettings {
         interval: Duration::from_secs(30),
         streams: 2,
         server_bytes_per_second: server,
-        limits_idle_servers: false,
+        limits_idle_servers,
         bytes_per_second: cluster,
     };
     let (limits, giving) = Limits::start(settings);
@@ -62,7 +73,7 @@ async fn what_is_in_danger_gets_more_and_leaves_others_their_part() {
 
 #[tokio::test(start_paused = true)]
 async fn servers_that_no_user_uses_share_the_bandwidth_of_the_cluster() {
-    let limits = limits(10 * MIB, 1000 * MIB);
+    let limits = start(10 * MIB, 1000 * MIB, false);
     limits.set_idle((1..=4).map(ServerId).collect());
     let lane = async |pair: [u64; 2]| limits.place(repair(2, 64 * MIB), &pair.map(ServerId)).await;
     assert_eq!(lane([1, 2]).await.bytes_per_second, 375 * MIB);
@@ -158,4 +169,79 @@ async fn who_gives_up_takes_no_place() {
     drop(held);
     let again = tokio::time::timeout(SOON, limits.place(repair(1, 9 * MIB), &pair)).await;
     assert!(again.is_ok());
+}
+
+/// How many of 300 waiting copies run at once, and how many begin in 10 seconds, if each takes `takes`.
+async fn throughput(limits: &Limits, size: u64, takes: Duration) -> (usize, usize) {
+    let begins = Mutex::new(Vec::new());
+    let worker = async |_| loop {
+        let (urgency, pair) = (repair(1, size), [1, 2].map(ServerId));
+        let _place = limits.place_in_batch(urgency, &pair).await;
+        begins.lock().expect("no panic").push(Instant::now());
+        tokio::time::sleep(takes).await;
+    };
+    let workers = futures_util::future::join_all((0..300).map(worker));
+    let _: Result<Vec<()>, _> = tokio::time::timeout(Duration::from_millis(9_990), workers).await;
+    let begins = begins.into_inner().expect("no panic");
+    let at_once = begins.chunk_by(|one, next| one == next).map(<[Instant]>::len).max().unwrap_or(0);
+    (at_once, begins.len())
+}
+
+#[tokio::test(start_paused = true)]
+async fn beside_users_small_copies_run_in_steps_for_a_third_of_the_time() {
+    for (size, step) in [(4096, 32), (MAX_COPY_BYTES, 8), (MAX_COPY_BYTES + 1, 1), (SMALL_BYTES, 1)] {
+        let (at_once, copies) = throughput(&yielding(), size, SOON).await;
+        assert_eq!(at_once, step, "copies of {size} bytes");
+        assert!((60..=67).contains(&copies.div_ceil(step)), "{copies} copies of {size} bytes");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_servers_and_a_configured_bandwidth_have_no_duty_cycle() {
+    let idle = yielding();
+    assert!(idle.yields_everywhere());
+    idle.set_idle([1, 2].map(ServerId).into());
+    for limits in [idle, limits(1024 * MIB, 1024 * MIB)] {
+        assert!(!limits.yields_everywhere());
+        assert!(throughput(&limits, MIB, SOON).await.1 > 1_500);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_begins_every_second_however_slow_the_disk_is() {
+    for takes in [LONGEST_CYCLE / 2, 5 * LONGEST_CYCLE] {
+        assert_eq!(throughput(&yielding(), MIB, takes).await, (1, 10), "{takes:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn beside_users_large_last_copies_get_the_ordinary_lanes_and_no_steps() {
+    let (limits, pair, begun) = (yielding(), [1, 2].map(ServerId), Instant::now());
+    let lanes = [limits.place(repair(1, 64 * MIB), &pair).await, limits.place(repair(1, 64 * MIB), &pair).await];
+    assert_eq!(lanes.each_ref().map(|lane| lane.bytes_per_second), [9 * MIB; 2]);
+    limits.place(repair(1, MIB), &pair).await;
+    assert_eq!(begun.elapsed(), Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn moves_on_either_server_do_not_starve_a_repair() {
+    let limits = yielding();
+    let moves = async |pair: [u64; 2], after: Duration| {
+        tokio::time::sleep(after).await;
+        loop {
+            let (urgency, pair) = (Urgency { is_move: true, counted: 2, size: MIB }, pair.map(ServerId));
+            let _place = limits.place(urgency, &pair).await;
+            tokio::time::sleep(SOON).await;
+        }
+    };
+    let repaired = async {
+        tokio::time::sleep(10 * SOON).await;
+        tokio::time::timeout(LONGEST_CYCLE, limits.place(repair(1, MIB), &[1, 2].map(ServerId))).await.is_ok()
+    };
+    // The rests of servers 1 and 2 never end at the same time.
+    tokio::select! {
+        () = moves([1, 3], Duration::ZERO) => {}
+        () = moves([2, 4], SOON) => {}
+        is_admitted = repaired => assert!(is_admitted),
+    }
 }

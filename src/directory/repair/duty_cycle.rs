@@ -1,0 +1,129 @@
+//! The duty cycle by which repair shares a disk with users: one small step at a time, and then a rest.
+//!
+//! The rest follows from how long recent steps took, so a slow, throttled or busy disk gets less repair without any setting. It
+//! follows from the *slowest* of them, because a disk with an IOPS quota is fast until the quota is spent and then stalls everybody:
+//! an average would spend the quota again at once.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A cycle, which is a step and its rest, lasts so many times as long as the slowest recent step.
+const CYCLE: u32 = 3;
+/// The next step begins after this time even if the last one has not ended. It is the guaranteed minimum speed of repair, and keeps
+/// a hung server from blocking its partners.
+pub(super) const LONGEST_CYCLE: Duration = Duration::from_secs(1);
+/// The time constant with which a slow step is forgotten.
+const MEMORY: Duration = Duration::from_secs(3);
+
+/// The steps on one disk. A step consists of parts that begin at the same instant.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DutyCycle {
+    /// The start of the latest step.
+    began: Instant,
+    /// The total size of its parts that have not ended, in the caller's unit.
+    running: u64,
+    slowest: Duration,
+    /// When `slowest` was last updated.
+    measured: Instant,
+}
+
+impl DutyCycle {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { began: now, running: 0, slowest: Duration::ZERO, measured: now }
+    }
+
+    /// When the next step may begin. The end of the running step can bring this forward.
+    pub(super) fn next_step(&self) -> Instant {
+        self.began + if self.running > 0 { LONGEST_CYCLE } else { LONGEST_CYCLE.min(self.slowest * CYCLE) }
+    }
+
+    /// The size of the step that begins at this instant, if one does. More parts can join it.
+    pub(super) fn beginning(&self, now: Instant) -> Option<u64> {
+        (self.running > 0 && self.began == now).then_some(self.running)
+    }
+
+    /// Begins a step, or adds a part to the one that begins `now`. `size` is at least 1.
+    pub(super) fn begin(&mut self, size: u64, now: Instant) {
+        if self.running > 0 && self.began != now {
+            self.measure(now);
+            self.running = 0;
+        }
+        self.began = now;
+        self.running += size;
+    }
+
+    /// Ends a part. A step that was overtaken by the next one has been measured already.
+    pub(super) fn end(&mut self, size: u64, began: Instant, now: Instant) {
+        if began == self.began && self.running > 0 {
+            self.running = self.running.saturating_sub(size);
+            if self.running == 0 {
+                self.measure(now);
+            }
+        }
+    }
+
+    fn measure(&mut self, now: Instant) {
+        let kept = MEMORY.saturating_sub(now - self.measured).div_duration_f64(MEMORY);
+        self.slowest = self.slowest.mul_f64(kept).max(now - self.began);
+        self.measured = now;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// Runs one step as early as allowed, and returns the length of its cycle.
+    fn cycle(duty: &mut DutyCycle, takes: Duration) -> Duration {
+        let began = duty.next_step();
+        duty.begin(1, began);
+        duty.end(1, began, began + takes);
+        duty.next_step() - began
+    }
+
+    #[test]
+    fn the_rest_grows_with_the_step_up_to_the_longest_cycle() {
+        for (takes, expected) in [(0, 0), (2, 6), (100, 300), (900, 1000)] {
+            assert_eq!(cycle(&mut DutyCycle::new(Instant::now()), takes * MS), expected * MS);
+        }
+    }
+
+    #[test]
+    fn a_stall_slows_the_following_steps_and_is_forgotten_within_seconds() {
+        let mut duty = DutyCycle::new(Instant::now());
+        cycle(&mut duty, 100 * MS);
+        let mut elapsed = cycle(&mut duty, 2 * MS);
+        assert!(elapsed > 250 * MS, "{elapsed:?}");
+        while elapsed < 5 * MEMORY {
+            elapsed += cycle(&mut duty, 2 * MS);
+        }
+        assert_eq!(cycle(&mut duty, 2 * MS), 6 * MS);
+    }
+
+    #[test]
+    fn a_step_ends_with_its_last_part() {
+        let start = Instant::now();
+        let mut duty = DutyCycle::new(start);
+        duty.begin(1, start);
+        duty.begin(4, start);
+        assert_eq!((duty.beginning(start), duty.beginning(start + MS)), (Some(5), None));
+        duty.end(4, start, start + MS);
+        assert_eq!(duty.next_step(), start + LONGEST_CYCLE);
+        duty.end(1, start, start + 10 * MS);
+        assert_eq!(duty.next_step(), start + 30 * MS);
+    }
+
+    #[test]
+    fn the_end_of_an_overtaken_step_does_not_end_the_next_one() {
+        let start = Instant::now();
+        let mut duty = DutyCycle::new(start);
+        duty.begin(1, start);
+        let second = duty.next_step();
+        duty.begin(1, second);
+        duty.end(1, start, second + MS);
+        assert_eq!(duty.beginning(second), Some(1));
+    }
+}
