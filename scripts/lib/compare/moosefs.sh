@@ -1,6 +1,6 @@
 # Sourced by scripts/compare: a master, four chunkservers and a mount of MooseFS, in namespaces of their own. Its chunkservers take
 # no loopback address, and whoever looks into a mount whose servers are gone hangs.
-# shellcheck shell=bash disable=SC2034,SC2154
+# shellcheck shell=bash disable=SC2154
 
 start_moosefs() {
     say "MooseFS: a master, four chunkservers, a mount; goal 2"
@@ -9,11 +9,5 @@ start_moosefs() {
     MOOSEFS=
     until_it moosefs test -e "$WORK/moosefs/ready"
     MOOSEFS=$(pgrep -P "${STARTED[-1]}")
-    URLS[moosefs]=$WORK/moosefs/mount
-}
-
-# turn_moosefs AT_ONCE: writes files through the mount, as all who use it do.
-turn_moosefs() {
-    nsenter --target "$MOOSEFS" --net --mount --pid \
-        timeout -k 1 $((SECONDS_EACH + 20)) python3 "$PARTS/mounted.py" "${URLS[moosefs]}" "$1" "$SECONDS_EACH"
+    register moosefs pid="$MOOSEFS"
 }
