@@ -22,6 +22,7 @@ mod member_url;
 mod members;
 mod nodes;
 pub mod oidc;
+mod parallel;
 mod parts;
 mod probes;
 mod properties;

@@ -10,7 +10,7 @@ use url::Url;
 
 use super::error::ClientError;
 use super::source::{Progress, Source};
-use ringmaster_protocol::api;
+use ringmaster_protocol::{api, uploads};
 
 #[derive(Clone, Debug)]
 pub(super) enum RequestBody {
@@ -87,9 +87,13 @@ impl Request {
         Self { method: Method::PUT, body: RequestBody::Source(upload), ..Self::get(path) }.with_key(key)
     }
 
-    /// The next bytes of an upload.
-    pub(super) fn patch(path: String, upload: Upload) -> Self {
-        Self { method: Method::PATCH, body: RequestBody::Source(upload), ..Self::get(path) }
+    /// The bytes of a tus upload from `offset` on.
+    pub(super) fn patch(path: String, offset: u64, upload: Upload) -> Result<Self, ClientError> {
+        let mut request = Self { method: Method::PATCH, body: RequestBody::Source(upload), ..Self::get(path) };
+        request.set(HeaderName::from_static(uploads::RESUMABLE), uploads::VERSION)?;
+        request.set(CONTENT_TYPE, uploads::OFFSET_OCTETS)?;
+        request.set(HeaderName::from_static(uploads::OFFSET), &offset.to_string())?;
+        Ok(request)
     }
 
     /// A body that may be sent again under the same name.

@@ -2,7 +2,8 @@
 //! program or in the next one.
 //!
 //! The loop: ask how far the upload has come, send what is behind that byte, and after whatever goes wrong ask again. What is
-//! sent is bounded by the network alone; time is given back with each byte that has come further.
+//! sent is bounded by the network alone; time is given back with each byte that has come further. If the node offers it, most
+//! extents are sent in parallel first; each failure halves the number of streams.
 //!
 //! Whoever begins looks first whether an upload to the same place, of the same length, was begun before and broke off. Its first
 //! bytes are compared by their digest, so that another file of the same length is never gone on with.
@@ -11,20 +12,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use http::header::{CONTENT_TYPE, IF_MATCH, LOCATION};
+use http::header::{IF_MATCH, LOCATION};
 use http::{HeaderMap, HeaderName, Method};
-use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
 
 use super::directory::Directory;
 use super::error::ClientError;
+use super::parallel::{Extents, STREAMS};
 use super::request::{Request, Upload};
 use super::retry::{Attempts, Failure};
-use super::source::{Progress, RunningDigest, Source};
+use super::source::{Progress, RunningDigest, Source, digest_on};
 use ringmaster_protocol::api::{self, FileName};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::{
-    FILE_ID, Finish, LENGTH, METADATA, OFFSET, OFFSET_OCTETS, RESUMABLE, Target, UploadInfo, Uploads, VERSION,
+    EXTENT_BYTES, FILE_ID, Finish, LENGTH, METADATA, OFFSET, RESUMABLE, Target, UploadInfo, Uploads, VERSION,
 };
 
 /// What is larger goes this way: as large as an extent usually is, so that what breaks off has something to go on with.
@@ -61,8 +62,8 @@ impl Sending<'_> {
 
 /// How far an upload has come.
 enum Come {
-    /// To this byte.
-    To(u64),
+    /// To this byte. `extent_bytes` is 0 if the node takes no extents in parallel.
+    To { offset: u64, extent_bytes: u64 },
     /// It is this file.
     File(u64),
 }
@@ -82,19 +83,40 @@ impl Directory {
         };
         let path = format!("/uploads/{id}");
         let mut attempts = self.wire.attempts(&self.clock, None);
-        let mut farthest = 0;
+        let (mut farthest, mut streams) = (0, STREAMS);
         let file_id = loop {
             let failure = match self.how_far(&path, &attempts).await {
                 Ok(Come::File(file_id)) => break file_id,
-                Ok(Come::To(offset)) => {
+                Ok(Come::To { offset, extent_bytes }) => {
                     if offset > farthest {
                         farthest = offset;
                         attempts.progressed();
                     }
                     let began = Instant::now();
-                    match self.append(&path, sending, offset, &digest, &attempts).await {
+                    let (source, progress) = (sending.source, sending.progress);
+                    let extents = Extents { path: &path, source, progress, digest: &digest, offset, extent_bytes };
+                    let sent = if streams > 1 && extents.are_several() {
+                        let sent = self.send_extents(&extents, streams, attempts.limit()).await;
+                        streams = if sent.is_ok() { 1 } else { streams / 2 };
+                        match sent {
+                            // A refusal that is not about parallel extents recurs with one stream, and is reported then.
+                            Err(Failure::Final(error))
+                                if error.code().is_some_and(|code| code != Code::ChecksumMismatch) =>
+                            {
+                                streams = 1;
+                                Ok(None)
+                            }
+                            sent => sent.map(|()| None),
+                        }
+                    } else {
+                        self.append(&path, sending, offset, &digest, &attempts).await
+                    };
+                    match sent {
                         Ok(Some(file_id)) => break file_id,
-                        Ok(None) => continue,
+                        Ok(None) => {
+                            attempts.extend(began.elapsed());
+                            continue;
+                        }
                         Err(failure) => {
                             // It may have moved bytes for hours. What came of that is asked next.
                             attempts.extend(began.elapsed());
@@ -180,7 +202,7 @@ impl Directory {
         let number = |name| number(&headers, name);
         match (number(FILE_ID), number(OFFSET)) {
             (Some(file_id), _) => Ok(Come::File(file_id)),
-            (None, Some(offset)) => Ok(Come::To(offset)),
+            (None, Some(offset)) => Ok(Come::To { offset, extent_bytes: number(EXTENT_BYTES).unwrap_or(0) }),
             (None, None) => Err(Failure::Final(ClientError::untrusted("the response has no upload offset"))),
         }
     }
@@ -195,24 +217,12 @@ impl Directory {
         attempts: &Attempts<'_>,
     ) -> Result<Option<u64>, Failure> {
         let source = sending.source;
-        let from = digest.lock().unwrap_or_else(PoisonError::into_inner).at();
-        if from < offset {
-            // What somebody has sent before us, and a digest has not seen yet.
-            let read = digest_on(source, digest, offset).await;
-            read.map_err(|error| {
-                Failure::Final(ClientError::local(format_args!("cannot read {}", source.name()), &error))
-            })?;
-        }
+        // Bytes that an earlier run or parallel requests have sent.
+        digest_on(source, digest, offset).await.map_err(Failure::Final)?;
         let progress =
             sending.progress.cloned().map(|progress| -> Progress { Arc::new(move |sent| progress(offset + sent)) });
         let upload = Upload { source: source.rest(offset, digest), progress };
-        let mut request = Request::patch(path.to_owned(), upload);
-        let set = |request: &mut Request| {
-            tus(request)?;
-            request.set(CONTENT_TYPE, OFFSET_OCTETS)?;
-            request.set(HeaderName::from_static(OFFSET), &offset.to_string())
-        };
-        set(&mut request).map_err(Failure::Final)?;
+        let request = Request::patch(path.to_owned(), offset, upload).map_err(Failure::Final)?;
         let node = self.node_for(&request, attempts.remaining()).await;
         let sent = self.whole_attempt(&node, &request, attempts.limit(), attempts.broken()).await;
         match self.wire.noted(&node, sent) {
@@ -223,7 +233,7 @@ impl Directory {
             Err(Failure::Final(error)) if error.code() == Some(Code::NotFound) => {
                 match self.how_far(path, attempts).await? {
                     Come::File(file_id) => Ok(Some(file_id)),
-                    Come::To(_) => Ok(None),
+                    Come::To { .. } => Ok(None),
                 }
             }
             Err(failure) => Err(failure),
@@ -268,23 +278,7 @@ fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
 /// The digest of the first bytes of a source; nothing where it has fewer.
 async fn digest_of(source: &Source, bytes: u64) -> Result<Option<RunningDigest>, ClientError> {
     let digest = Digest::default();
-    let read = digest_on(source, &digest, bytes).await;
-    read.map_err(|error| ClientError::local(format_args!("cannot read {}", source.name()), &error))?;
+    digest_on(source, &digest, bytes).await?;
     let read = digest.lock().unwrap_or_else(PoisonError::into_inner).clone();
     Ok((read.at() == bytes).then_some(read))
-}
-
-/// Reads on up to a byte.
-async fn digest_on(source: &Source, digest: &Digest, to: u64) -> std::io::Result<()> {
-    let mut at = digest.lock().unwrap_or_else(PoisonError::into_inner).at();
-    let mut reader = source.read_from(at)?.take(to.saturating_sub(at));
-    let mut chunk = vec![0; 256 * 1024];
-    loop {
-        let read = reader.read(&mut chunk).await?;
-        if read == 0 {
-            return Ok(());
-        }
-        digest.lock().unwrap_or_else(PoisonError::into_inner).take(at, &chunk[..read]);
-        at += read as u64;
-    }
 }

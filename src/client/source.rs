@@ -4,6 +4,7 @@
 use std::fmt;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -14,7 +15,9 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryStreamExt, stream};
 use rustix::fs::OFlags;
-use tokio::io::{AsyncRead, ReadBuf};
+use sha2::Digest as _;
+use sha2::digest::common::hazmat::SerializableState;
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use super::error::ClientError;
@@ -219,6 +222,13 @@ impl Source {
         Self { hashed: true, ..Self::reader(self.name.clone(), length, open) }
     }
 
+    /// A range of its bytes, which the caller hashes separately.
+    pub(super) fn section(&self, range: Range<u64>) -> Self {
+        let (source, from) = (self.clone(), range.start);
+        let open = move || std::future::ready(source.read_from(from)).boxed();
+        Self { hashed: true, ..Self::reader(self.name.clone(), range.end - from, open) }
+    }
+
     /// # Errors
     /// When it cannot be read, or was changed.
     pub(super) fn read_from(&self, from: u64) -> io::Result<SourceReader> {
@@ -378,7 +388,8 @@ impl AsyncRead for Hashing {
 /// The digest of the first bytes of a source, as far as they were read by whoever sends them, in whatever pieces.
 #[derive(Clone, Default)]
 pub(super) struct RunningDigest {
-    hash: Hasher,
+    /// Unlike [`Hasher`], it reveals its state.
+    hash: sha2::Sha256,
     /// How many bytes that is.
     at: u64,
 }
@@ -398,7 +409,35 @@ impl RunningDigest {
     }
 
     pub(super) fn digest(&self) -> Sha256 {
-        self.hash.clone().finish()
+        Sha256(self.hash.clone().finalize().into())
+    }
+
+    /// The intermediate hash value in hexadecimal, after a multiple of 64 bytes.
+    pub(super) fn state(&self) -> String {
+        // `sha2` serializes the eight words first, each little-endian.
+        let mut words = [0; 32];
+        words.copy_from_slice(&self.hash.serialize()[..32]);
+        words.chunks_mut(4).for_each(<[u8]>::reverse);
+        Sha256(words).to_string()
+    }
+}
+
+/// Reads `source` into `digest` up to the offset `to`, or to its end.
+pub(super) async fn digest_on(source: &Source, digest: &Mutex<RunningDigest>, to: u64) -> Result<(), ClientError> {
+    let cannot = |error: io::Error| ClientError::local(format_args!("cannot read {}", source.name()), &error);
+    let mut at = digest.lock().unwrap_or_else(PoisonError::into_inner).at();
+    if at >= to {
+        return Ok(());
+    }
+    let mut reader = source.read_from(at).map_err(cannot)?.take(to - at);
+    let mut chunk = vec![0; CHUNK];
+    loop {
+        let read = reader.read(&mut chunk).await.map_err(cannot)?;
+        if read == 0 {
+            return Ok(());
+        }
+        digest.lock().unwrap_or_else(PoisonError::into_inner).take(at, &chunk[..read]);
+        at += read as u64;
     }
 }
 

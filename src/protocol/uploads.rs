@@ -20,6 +20,11 @@ pub const EXPIRES: &str = "upload-expires";
 pub const OFFSET_OCTETS: &str = "application/offset+octet-stream";
 /// The file that an upload has become.
 pub const FILE_ID: &str = "ringmaster-file-id";
+/// In the response to `HEAD`: the node accepts extents of up to this size with [`HASH_STATE`].
+pub const EXTENT_BYTES: &str = "ringmaster-extent-bytes";
+/// In a `PATCH` that may arrive before the upload has reached its offset: the intermediate hash value of SHA-256 at that offset,
+/// as 64 hexadecimal digits.
+pub const HASH_STATE: &str = "ringmaster-hash-state";
 
 /// The query of `POST /uploads`: what the upload is to become. What is not given may stand in `Upload-Metadata`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

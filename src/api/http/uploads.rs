@@ -22,7 +22,7 @@ use crate::headers::dates::{mtime, read_seconds};
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files::{
-    Described, NewUpload, Received, Upload, awaits_commit, digest_so_far, resume_offset,
+    Described, ExtentAhead, NewUpload, Received, Upload, awaits_commit, digest_so_far, resume_offset,
 };
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::UploadStat;
@@ -32,8 +32,8 @@ use ringmaster_domain::{ContentId, WallTime};
 use ringmaster_protocol::api;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::{
-    DEFER_LENGTH, EXPIRES, EXTENSIONS, FILE_ID, Finish, LENGTH, MAX_SIZE, METADATA, OFFSET, OFFSET_OCTETS, RESUMABLE,
-    SUPPORTED, Target as Named, UploadInfo, Uploads, VERSION,
+    DEFER_LENGTH, EXPIRES, EXTENSIONS, EXTENT_BYTES, FILE_ID, Finish, HASH_STATE, LENGTH, MAX_SIZE, METADATA, OFFSET,
+    OFFSET_OCTETS, RESUMABLE, SUPPORTED, Target as Named, UploadInfo, Uploads, VERSION,
 };
 
 mod conditions;
@@ -167,7 +167,9 @@ pub(crate) async fn head(caller: Caller, Path(id): Path<String>, asked: HeaderMa
     let mut response = StatusCode::OK.into_response();
     let attributes = match &upload {
         Upload::Open(found) => {
+            let extent_bytes = caller.extent_bytes().await?;
             let headers = response.headers_mut();
+            headers.insert(EXTENT_BYTES, HeaderValue::from(extent_bytes));
             headers.insert(OFFSET, HeaderValue::from(resume_offset(found)));
             // No offset is below a length of 0, so that length is withheld.
             match found.upload.length.filter(|length| *length > 0) {
@@ -208,7 +210,7 @@ pub(crate) async fn patch(caller: Caller, Path(id): Path<String>, request: Reque
         let error = ApiError::invalid(format!("the Content-Type of a PATCH request must be {OFFSET_OCTETS}"));
         return Ok((StatusCode::UNSUPPORTED_MEDIA_TYPE, HttpError(error)).into_response());
     }
-    let (offset, length) = match read_patch(&upload, headers) {
+    let (offset, length, ahead) = match read_patch(&upload, headers) {
         Ok(read) => read,
         Err(error) => return refuse(error, body, headers),
     };
@@ -217,7 +219,10 @@ pub(crate) async fn patch(caller: Caller, Path(id): Path<String>, request: Reque
     let received = match upload {
         Upload::Open(found) => {
             let comes = content_length(headers).unwrap_or(0);
-            let received = take(&caller, (&found, offset, comes), length, (body, headers)).await?;
+            let received = match ahead {
+                Some(extent) => take_ahead(&caller, &found, extent, (body, headers)).await?,
+                None => take(&caller, (&found, offset, comes), length, (body, headers)).await?,
+            };
             expires(&mut response, &caller, found.upload_id).await?;
             received
         }
@@ -244,14 +249,28 @@ async fn take(
     received
 }
 
+async fn take_ahead(
+    caller: &Caller,
+    found: &UploadStat,
+    extent: ExtentAhead,
+    (body, headers): (Body, &HeaderMap),
+) -> ApiResult<Received> {
+    let mut stream = told(body.into_data_stream());
+    let received = caller.receive_ahead(found, extent, &mut stream).await;
+    if received.is_err() {
+        linger(Body::from_stream(stream), headers);
+    }
+    received
+}
+
 async fn find(caller: &Caller, id: &str, headers: &HeaderMap) -> ApiResult<Upload> {
     let upload = caller.upload(known_id(caller, id).await?).await?;
     check_version(headers)?;
     Ok(upload)
 }
 
-/// The offset of a `PATCH`, and the size of the whole if the request declares it.
-fn read_patch(upload: &Upload, headers: &HeaderMap) -> ApiResult<(u64, Option<u64>)> {
+/// The offset of a `PATCH`, the size of the whole if the request declares it, and its extent if it may be ahead of the upload.
+fn read_patch(upload: &Upload, headers: &HeaderMap) -> ApiResult<(u64, Option<u64>, Option<ExtentAhead>)> {
     check_codings(headers)?;
     let offset = number(headers, OFFSET)?.ok_or_else(|| {
         ApiError::invalid("Upload-Offset is missing: get the offset with HEAD, and resume from there")
@@ -263,7 +282,15 @@ fn read_patch(upload: &Upload, headers: &HeaderMap) -> ApiResult<(u64, Option<u6
     if let Upload::Open(found) = upload {
         conditions::check_repeated(&found.upload.purpose, headers)?;
     }
-    Ok((offset, number(headers, LENGTH)?))
+    let length = number(headers, LENGTH)?;
+    let Some(state) = request::text(headers, HASH_STATE)? else { return Ok((offset, length, None)) };
+    let mut hash_state = [0; 32];
+    hex::decode_to_slice(state, &mut hash_state)
+        .map_err(|_| ApiError::invalid("Ringmaster-Hash-State must be 64 hexadecimal digits"))?;
+    match (content_length(headers), length) {
+        (Some(size), None) => Ok((offset, None, Some(ExtentAhead { offset, size, hash_state }))),
+        _ => Err(ApiError::invalid("with Ringmaster-Hash-State, send Content-Length and omit Upload-Length")),
+    }
 }
 
 fn has_upload_type(headers: &HeaderMap) -> bool {

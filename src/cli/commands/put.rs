@@ -28,7 +28,7 @@ use ringmaster_protocol::problem::Code;
 ///
 /// An interrupted upload of more than 64 MiB resumes if you run the same command within a day; see `uploads`. The
 /// server rejects data that was corrupted in transit. Above 64 MiB, a checksum mismatch is reported after the file is
-/// stored.
+/// stored. Up to four extents of a large file are sent at once.
 ///
 /// Standard input, pipes, character devices and files without a real size are first read to their end, buffered in
 /// TMPDIR beyond 1 MiB. A file that changes during the upload is refused; use `put - REMOTE < FILE` for it.

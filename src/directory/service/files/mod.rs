@@ -44,6 +44,7 @@ mod tree;
 mod uploads;
 mod versions;
 
+pub use crate::transfer::store_file::ExtentAhead;
 pub use described::Described;
 pub use locks::{Held, LockToken, Locking};
 pub use look::Paging;

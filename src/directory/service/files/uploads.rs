@@ -20,7 +20,9 @@ use crate::hooks::Bug;
 use crate::service::caller::{Caller, KeySpace, OperationName, entry};
 use crate::transfer::digest::HashState;
 use crate::transfer::retry::hash_only;
-use crate::transfer::store_file::{Begin, Last, Sending, finish_empty, receive, too_large, upload_error};
+use crate::transfer::store_file::{
+    Begin, ExtentAhead, Last, Sending, finish_empty, receive, receive_ahead, too_large, upload_error,
+};
 use crate::transfer::upload::UploadError;
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{self, UploadPage, UploadStat};
@@ -228,6 +230,35 @@ impl Caller {
         let last = || self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
         let received = receive(node, actor.clone(), found, length, body, last).await?;
         Ok(Received { offset: received.offset, finished: received.finished.map(entry).transpose()? })
+    }
+
+    /// Takes an extent that may arrive before the upload has reached its offset, and appends it once the upload has.
+    ///
+    /// # Errors
+    /// When it is not a valid extent, the upload passes its offset or does not reach it in time, or has another hash there.
+    pub async fn receive_ahead<S, E>(
+        &self,
+        found: &UploadStat,
+        extent: ExtentAhead,
+        body: &mut S,
+    ) -> ApiResult<Received>
+    where
+        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
+        E: Display + Send,
+    {
+        if let Some(nodes) = self.node().handle().full_nodes() {
+            return Err(ApiError::directory_full(&nodes));
+        }
+        receive_ahead(self.node(), self.actor().await?, found, extent, body).await?;
+        Ok(Received { offset: extent.offset + extent.size, finished: None })
+    }
+
+    /// The largest extent that [`Self::receive_ahead`] takes.
+    ///
+    /// # Errors
+    /// When the index cannot be read.
+    pub async fn extent_bytes(&self) -> ApiResult<u64> {
+        Ok(self.node().handle().read_local(|store| query::policy(store)).await?.extent_bytes)
     }
 
     /// Handles a request that resumes an upload at `offset` although it has become a file of `size` bytes: its commit was

@@ -64,7 +64,10 @@ where
         };
         if !some {
             let tail = even.left();
-            if tail != found.upload.tail || done != found.size || !said {
+            // An extent of this request has taken in the earlier tail. A needless proposal would conflict with the next
+            // extent of a parallel upload.
+            let kept = if done == found.size { found.upload.tail.as_slice() } else { &[] };
+            if tail != kept || !said {
                 sending.keep_tail(tail).await.map_err(overtaken)?;
             }
             break;
@@ -127,7 +130,7 @@ pub(crate) async fn finish_empty(node: &App, actor: Actor, found: &UploadStat, l
 
 /// A conflict while bytes are added means that another request has advanced the upload. Only the commit can fail a
 /// precondition.
-fn overtaken(mut error: ApiError) -> ApiError {
+pub(super) fn overtaken(mut error: ApiError) -> ApiError {
     if error.code == Code::VersionConflict {
         error.code = Code::OffsetConflict;
     }

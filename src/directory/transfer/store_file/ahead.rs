@@ -1,0 +1,133 @@
+//! An extent of a resumable upload that arrives while earlier ones are still in flight.
+//!
+//! The SHA-256 of the whole file can only be computed in order. So the client states where that hash stands at the start of the
+//! extent, and the node continues from there while it stores the bytes. The extent is appended when the upload has reached its
+//! offset, and only if the upload's own hash equals the stated one. The file's digest therefore never rests on the client's word.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::Stream;
+use tokio::time::{Instant, sleep};
+
+use super::blob::{BlobWriter, Brought, Order};
+use super::extents::Sending;
+use super::resumed::overtaken;
+use crate::error::{ApiError, ApiResult};
+use crate::node::App;
+use crate::service::caller::Actor;
+use crate::transfer::digest::HashState;
+use ringmaster_domain::query::{self, UploadStat};
+use ringmaster_domain::terms::EXTENT_UNIT;
+use ringmaster_protocol::problem::Code;
+
+/// How long a stored extent waits for the earlier ones. Clients give a request up after 30 s without progress.
+const MAX_WAIT: Duration = Duration::from_secs(20);
+/// The earlier extents may arrive at other nodes, so the local index is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// What a request states about its extent.
+#[derive(Clone, Copy, Debug)]
+pub struct ExtentAhead {
+    pub offset: u64,
+    pub size: u64,
+    /// The intermediate hash value of SHA-256 (FIPS 180-4) after `offset` bytes: eight big-endian words.
+    pub hash_state: [u8; 32],
+}
+
+impl ExtentAhead {
+    fn check(&self, length: Option<u64>, extent_bytes: u64) -> ApiResult<()> {
+        let is_aligned = self.offset.is_multiple_of(EXTENT_UNIT) && self.size.is_multiple_of(EXTENT_UNIT);
+        if !is_aligned || !(1..=extent_bytes).contains(&self.size) {
+            return Err(ApiError::invalid(format!(
+                "with Ringmaster-Hash-State, Upload-Offset and Content-Length must be multiples of {EXTENT_UNIT}, and \
+                 the body must have {EXTENT_UNIT} to {extent_bytes} bytes"
+            )));
+        }
+        if length.is_none_or(|length| self.offset.saturating_add(self.size) >= length) {
+            return Err(ApiError::invalid(
+                "with Ringmaster-Hash-State, the body must end before the upload's declared length: send the last \
+                 bytes without that header",
+            ));
+        }
+        Ok(())
+    }
+
+    /// `sha2` stores the eight words and then the number of blocks, all little-endian.
+    fn hash(&self) -> HashState {
+        let mut state = HashState::start();
+        let words = self.hash_state.chunks(4).flat_map(|word| word.iter().rev().copied());
+        for (byte, value) in state.0.iter_mut().zip(words.chain((self.offset / EXTENT_UNIT).to_le_bytes())) {
+            *byte = value;
+        }
+        state
+    }
+}
+
+/// Stores an extent, and appends it to the upload when its turn has come. Nothing is kept of a request that fails.
+///
+/// # Errors
+/// `offset_conflict` if the upload passes the offset or does not reach it in time, `checksum_mismatch` if it has another hash there.
+pub(crate) async fn receive_ahead<S, E>(
+    node: &App,
+    actor: Actor,
+    found: &UploadStat,
+    extent: ExtentAhead,
+    body: &mut S,
+) -> ApiResult<()>
+where
+    S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
+    E: std::fmt::Display + Send,
+{
+    let ExtentAhead { offset, size, .. } = extent;
+    let policy = node.handle().read_local(|store| query::policy(store)).await?;
+    extent.check(found.upload.length, policy.extent_bytes)?;
+    if found.offset() > offset {
+        return Err(not_at(offset, found));
+    }
+    let (writer, stated) = (BlobWriter { node }, extent.hash());
+    let whole = Some(stated.clone());
+    let order = Order { length: Some(size), at_most: Some(size), max_bytes: size, limit: size, digest: None, whole };
+    let mut waiting = Waiting { writer, brought: Some(writer.bring(order, body).await?) };
+
+    let (user, upload_id, deadline) = (actor.user, found.upload_id, Instant::now() + MAX_WAIT);
+    let found = loop {
+        let found = node.handle().read_local(move |store| query::upload(store, user, upload_id)).await??;
+        if found.offset() >= offset || Instant::now() >= deadline {
+            break found;
+        }
+        sleep(POLL_INTERVAL).await;
+    };
+    if found.offset() != offset {
+        return Err(not_at(offset, &found));
+    }
+    let mut sending = Sending::of(node, actor, &found);
+    if Some(sending.digest()?) != stated.digest() {
+        let detail = format!(
+            "the first {offset} bytes of the upload differ from the data sent, and no file was created: cancel the \
+             upload, and upload the file again"
+        );
+        return Err(ApiError::new(Code::ChecksumMismatch, detail));
+    }
+    let brought = waiting.brought.take().expect("only this line and the drop take it");
+    sending.add(brought, Vec::new()).await.map_err(overtaken)
+}
+
+fn not_at(offset: u64, found: &UploadStat) -> ApiError {
+    let detail = format!("this upload is at byte {}, not {offset}: resume from the upload's offset", found.offset());
+    ApiError::new(Code::OffsetConflict, detail)
+}
+
+/// Deletes the copies of an extent that is never proposed, also when the client disconnects during the wait.
+struct Waiting<'a> {
+    writer: BlobWriter<'a>,
+    brought: Option<Brought>,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if let Some(brought) = self.brought.take() {
+            self.writer.discard(brought);
+        }
+    }
+}

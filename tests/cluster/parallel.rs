@@ -1,0 +1,109 @@
+//! The extents of one resumable upload arrive in parallel, and the file still gets a SHA-256 that the nodes have verified.
+
+use reqwest::{Method, RequestBuilder};
+use serde_json::{Value, json};
+use sha2::Digest as _;
+use sha2::digest::common::hazmat::SerializableState as _;
+
+use crate::admin::out;
+use crate::backup::quick;
+use crate::extents::{EXTENT, small_extents};
+use ringmaster_harness::{Cluster, noise, sha256, until};
+
+const SIZE: usize = 2 * EXTENT + 5;
+
+/// The value of `Ringmaster-Hash-State` after `bytes`.
+fn state_after(bytes: &[u8]) -> String {
+    let mut words = sha2::Sha256::new_with_prefix(bytes).serialize()[..32].to_vec();
+    words.chunks_mut(4).for_each(<[u8]>::reverse);
+    hex::encode(words)
+}
+
+struct Upload {
+    cluster: Cluster,
+    location: String,
+}
+
+impl Upload {
+    async fn begin(nodes: usize, length: usize) -> Self {
+        let cluster = Cluster::set_up(quick(nodes, 2)).await;
+        small_extents(&cluster).await;
+        let mut upload = Self { cluster, location: "/uploads?path=/file".to_owned() };
+        let begun = upload.request(Method::POST, 0).header("Upload-Length", length).send().await.expect("a response");
+        upload.location = begun.headers()["location"].to_str().expect("text").to_owned();
+        upload
+    }
+
+    fn request(&self, method: Method, node: usize) -> RequestBuilder {
+        let request = self.cluster.http.request(method, format!("{}{}", self.cluster.url(node), self.location));
+        request.bearer_auth(&self.cluster.admin.token).header("Tus-Resumable", "1.0.0")
+    }
+
+    /// The status, and the code of a refusal.
+    async fn patch(&self, node: usize, offset: usize, state: Option<&str>, bytes: &[u8]) -> (u16, Value) {
+        let request = self.request(Method::PATCH, node).header("Upload-Offset", offset).body(bytes.to_vec());
+        let mut request = request.header("Content-Type", "application/offset+octet-stream");
+        if let Some(state) = state {
+            request = request.header("Ringmaster-Hash-State", state);
+        }
+        let response = request.send().await.expect("a response");
+        (response.status().as_u16(), response.json::<Value>().await.unwrap_or_default()["code"].clone())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_extent_waits_for_an_earlier_one_at_another_node() {
+    assert!(state_after(b"").starts_with("6a09e667bb67ae85"), "the initial hash value of FIPS 180-4");
+    let (upload, bytes) = (Upload::begin(3, SIZE).await, noise(1, SIZE));
+    let (cluster, state) = (&upload.cluster, state_after(&bytes[..EXTENT]));
+    let second = upload.patch(1, EXTENT, Some(&state), &bytes[EXTENT..2 * EXTENT]);
+    let first = async {
+        until("the second extent is stored", async || !cluster.blobs_on_disks().is_empty()).await;
+        upload.patch(2, 0, None, &bytes[..EXTENT]).await
+    };
+    assert_eq!(tokio::join!(first, second), ((204, Value::Null), (204, Value::Null)));
+    assert_eq!(upload.patch(0, 2 * EXTENT, None, &bytes[2 * EXTENT..]).await.0, 204);
+    assert_eq!(cluster.get(0, "/stat?path=/file").await.1["sha256"], json!(sha256(&bytes)));
+    assert!(cluster.read(&cluster.admin, 1, "/file").await.expect("the file") == bytes);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_extent_with_a_wrong_state_or_position_is_refused_and_deleted() {
+    let (upload, bytes) = (Upload::begin(1, SIZE).await, noise(2, SIZE));
+    assert_eq!(upload.patch(0, 0, None, &bytes[..EXTENT]).await.0, 204);
+    let stored = upload.cluster.blobs_on_disks().len();
+    let (right, wrong) = (state_after(&bytes[..EXTENT]), state_after(&noise(3, EXTENT)));
+    for (offset, state, size, status, code) in [
+        (EXTENT, wrong.as_str(), EXTENT, 422, "checksum_mismatch"),
+        (0, right.as_str(), 64, 409, "offset_conflict"),
+        (EXTENT, "00", 64, 400, "invalid_request"),
+        (EXTENT + 1, right.as_str(), 64, 400, "invalid_request"),
+        (EXTENT, right.as_str(), 63, 400, "invalid_request"),
+        (2 * EXTENT, right.as_str(), 64, 400, "invalid_request"),
+    ] {
+        assert_eq!(
+            upload.patch(0, offset, Some(state), &bytes[..size]).await,
+            (status, json!(code)),
+            "{offset} {size}"
+        );
+    }
+    until("the refused extent is deleted", async || upload.cluster.blobs_on_disks().len() == stored).await;
+    assert_eq!(upload.cluster.get(0, "/uploads").await.1["uploads"][0]["offset"], json!(EXTENT));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_line_resumes_in_parallel_and_sends_each_byte_once() {
+    let bytes = noise(4, 1_000_003).repeat(70);
+    let upload = Upload::begin(1, bytes.len()).await;
+    // An earlier run has stopped in the middle of a block of SHA-256.
+    assert_eq!(upload.patch(0, 0, None, &bytes[..1000]).await.0, 204);
+
+    let cluster = &upload.cluster;
+    let [local, back] = ["local", "back"].map(|name| cluster.dir.path().join(name).to_string_lossy().into_owned());
+    std::fs::write(&local, &bytes).expect("written");
+    out(cluster, &["put", &local, "/file"], 0);
+    assert_eq!(cluster.get(0, "/stat?path=/file").await.1["sha256"], json!(sha256(&bytes)));
+    assert_eq!(cluster.metric(0, "ringmaster_received_bytes_total").await, bytes.len() as u64);
+    out(cluster, &["get", "/file", &back], 0);
+    assert!(std::fs::read(back).expect("downloaded") == bytes);
+}
