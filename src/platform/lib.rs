@@ -4,6 +4,7 @@
 //! the simulator can replace it. Start with [`host`].
 
 pub mod clock;
+pub mod crc;
 pub mod hashing;
 pub mod host;
 pub mod local;

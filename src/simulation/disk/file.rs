@@ -81,6 +81,11 @@ impl File {
         self.cached.read(buffer, offset)
     }
 
+    /// Reads past the cache, which shows what a failed sync has lost.
+    pub(super) fn read_direct(&self, buffer: &mut [u8], offset: u64) -> usize {
+        if self.has_forgotten_writes { self.written_back().read(buffer, offset) } else { self.read(buffer, offset) }
+    }
+
     pub(super) fn write(&mut self, bytes: &[u8], offset: u64) {
         self.cached.write(bytes, offset);
         self.unsynced.push(Change::Write { offset, bytes: bytes.into() });

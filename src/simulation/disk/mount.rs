@@ -182,6 +182,17 @@ impl Handle {
         }
         self.mount.device.call(self.mount.user, class, (what, &self.path), operation)
     }
+
+    /// Refuses some direct transfers, as some file systems do. A misaligned one panics: after `EINVAL` the caller would fall
+    /// back to the page cache, and the bug would go unnoticed.
+    fn admit_direct(&self, memory: &[u8], offset: u64) -> Result<()> {
+        let is_aligned = [memory.as_ptr().addr(), memory.len(), offset as usize]
+            .iter()
+            .all(|at| at.is_multiple_of(fs::DIRECT_ALIGNMENT));
+        assert!(is_aligned, "misaligned direct I/O of {} bytes at {offset} of {}", memory.len(), self.path.display());
+        let is_refused = self.mount.user != User::Outside && self.mount.device.state().random.u8(..8) == 0;
+        if is_refused { Err(Errno::INVAL) } else { Ok(()) }
+    }
 }
 
 impl OpenFile for Handle {
@@ -200,6 +211,17 @@ impl OpenFile for Handle {
             }
             self.mount.modify(state, self.ino, |file| file.write(&bytes[..length], offset)).map(|()| length)
         })
+    }
+
+    fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.admit_direct(buffer, offset)?;
+        self.call(Class::Read, format_args!("read"), |state| Ok(state.tree.file(self.ino)?.read_direct(buffer, offset)))
+    }
+
+    /// The bytes wait in the disk's own cache, so a power cut treats them as any other unsynced write.
+    fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
+        self.admit_direct(bytes, offset)?;
+        self.write_at(bytes, offset)
     }
 
     fn metadata(&self) -> io::Result<Metadata> {

@@ -103,6 +103,28 @@ fn a_sync_after_a_failed_sync_does_not_save_the_data() {
     assert!(outcomes(work, || fs::read("/file").unwrap()).contains(&vec![0; 4]));
 }
 
+#[repr(align(4096))]
+struct Page([u8; 4096]);
+
+#[test]
+fn a_direct_write_may_be_refused_and_needs_a_sync() {
+    let work = |_: &Disk| {
+        let written = write_synced("/file", b"")?.write_direct_at(&Page([7; 4096]).0, 0);
+        write_synced("/outcome", if written.is_ok() { b"written" } else { b"refused" })?;
+        sync_root()
+    };
+    let found =
+        outcomes(work, || (fs::read("/outcome").unwrap() == b"written", fs::read("/file").unwrap() == [7; 4096]));
+    assert_eq!(found, [(false, false), (true, false), (true, true)].into());
+}
+
+#[test]
+#[should_panic(expected = "misaligned direct I/O")]
+fn a_misaligned_direct_write_fails_the_run() {
+    let disk = Disk::new("test", Rng::with_seed(1));
+    process(&disk, || drop(File::create("/file").unwrap().write_direct_at(&Page([7; 4096]).0, 512)));
+}
+
 #[test]
 fn a_scheduled_power_cut_closes_the_mount_and_releases_its_locks() {
     let (disk, was_cut) = (Disk::new("test", Rng::with_seed(1)), Arc::new(AtomicBool::new(false)));

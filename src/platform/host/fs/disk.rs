@@ -58,6 +58,12 @@ pub trait OpenFile: Send + Sync {
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize>;
 
+    /// As [`File::read_direct_at`](super::File::read_direct_at).
+    fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
+
+    /// As [`File::write_direct_at`](super::File::write_direct_at).
+    fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize>;
+
     fn metadata(&self) -> io::Result<Metadata>;
 
     fn set_len(&self, length: u64) -> io::Result<()>;

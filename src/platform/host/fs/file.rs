@@ -13,6 +13,9 @@ use super::disk::{Access, Lock, OpenFile, simulated};
 use super::linux;
 use super::metadata::Metadata;
 
+/// Direct I/O needs addresses, lengths and offsets that are multiples of this: the largest sector size in common use.
+pub const DIRECT_ALIGNMENT: usize = 4096;
+
 /// As [`std::fs::OpenOptions`].
 #[derive(Clone, Debug, Default)]
 pub struct OpenOptions {
@@ -164,6 +167,25 @@ impl File {
         match &self.0 {
             Handle::Real(file) => file.write_all_at(bytes, offset),
             Handle::Simulated(open) => Cursor { file: &*open.file, position: &offset.into() }.write_all(bytes),
+        }
+    }
+
+    /// One read that bypasses the page cache, see [`DIRECT_ALIGNMENT`]. No other thread may use this handle meanwhile.
+    ///
+    /// # Errors
+    /// Those of the system calls, including `EINVAL`, `EOPNOTSUPP` and `ENOSYS` where direct I/O is not supported.
+    pub fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        match &self.0 {
+            Handle::Real(file) => linux::directly(file, || file.read_at(buffer, offset)),
+            Handle::Simulated(open) => open.file.read_direct_at(buffer, offset),
+        }
+    }
+
+    /// As [`Self::read_direct_at`], for a write. It still needs a sync.
+    pub fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
+        match &self.0 {
+            Handle::Real(file) => linux::directly(file, || file.write_at(bytes, offset)),
+            Handle::Simulated(open) => open.file.write_direct_at(bytes, offset),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The system calls that only Linux has. Only file servers use them; a client that is built for another system gets errors.
 
-pub(super) use calls::{forget_cached, preallocate, read_cached_at};
+pub(super) use calls::{directly, forget_cached, preallocate, read_cached_at};
 
 #[cfg(target_os = "linux")]
 mod calls {
@@ -10,8 +10,19 @@ mod calls {
     use std::ops::Range;
     use std::path::Path;
 
-    use rustix::fs::{Advice, CWD, FallocateFlags, Mode, OFlags, ResolveFlags, fadvise, fallocate, openat2};
+    use rustix::fs::{
+        Advice, CWD, FallocateFlags, Mode, OFlags, ResolveFlags, fadvise, fallocate, fcntl_getfl, fcntl_setfl, openat2,
+    };
     use rustix::io::{ReadWriteFlags, preadv2};
+
+    /// Sets `O_DIRECT` for one transfer only, because the same descriptor also serves unaligned ones.
+    pub(crate) fn directly(file: &File, transfer: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
+        let flags = fcntl_getfl(file)?;
+        fcntl_setfl(file, flags | OFlags::DIRECT)?;
+        let transferred = transfer();
+        fcntl_setfl(file, flags)?;
+        transferred
+    }
 
     pub(crate) fn preallocate(file: &File, part: Range<u64>) -> io::Result<()> {
         Ok(fallocate(file, FallocateFlags::KEEP_SIZE, part.start, part.end - part.start)?)
@@ -37,6 +48,10 @@ mod calls {
     use std::path::Path;
 
     use rustix::io::Errno;
+
+    pub(crate) fn directly(_: &File, _: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
+        Err(Errno::NOSYS.into())
+    }
 
     pub(crate) fn preallocate(_: &File, _: Range<u64>) -> io::Result<()> {
         Err(Errno::NOSYS.into())

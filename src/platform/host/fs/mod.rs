@@ -18,7 +18,7 @@ use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use self::disk::simulated;
 pub use self::disk::{Access, Disk, Lock, OpenFile, Space};
-pub use self::file::{File, OpenOptions};
+pub use self::file::{DIRECT_ALIGNMENT, File, OpenOptions};
 pub use self::listing::{DirEntry, ReadDir, read_dir};
 pub use self::metadata::Metadata;
 pub use self::secure::{
