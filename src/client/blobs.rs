@@ -6,12 +6,14 @@ pub mod http;
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use futures_util::stream::BoxStream;
+use futures_util::StreamExt;
+use futures_util::future::{BoxFuture, ready};
+use futures_util::stream::{self, BoxStream};
 
 use ringmaster_protocol::batch::BatchedCopy;
 #[cfg(doc)]
 use ringmaster_protocol::batch::MAX_COPY_BYTES;
+use ringmaster_protocol::blob::Digests;
 use ringmaster_protocol::safe_mode::LogPosition;
 use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, ServerUuid, Sha256};
 
@@ -73,6 +75,11 @@ pub enum BlobError {
     BodyBroken(String),
 }
 
+/// The error of a call whose sender withholds the digests.
+fn cancelled() -> BlobError {
+    BlobError::BodyBroken("the upload was cancelled".to_owned())
+}
+
 /// A new copy to be stored.
 #[derive(Clone, Debug)]
 pub struct PutCopy {
@@ -103,6 +110,22 @@ pub struct CopyOrder {
 pub trait Blobs: Send + Sync + 'static {
     /// Streams a new copy; answers once it is durable.
     fn put(&self, to: &ServerAddress, copy: PutCopy, body: Body) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
+
+    /// As [`Blobs::put`], for a sender that hashes the body, so that the server need not. `digests` is awaited after the end of
+    /// the body, and nothing is stored before that; `None` aborts the call. The error is `Corrupt` if the server's CRC differs.
+    ///
+    /// A server of an earlier release computes the SHA-256 itself, so the caller must still compare the receipt.
+    fn put_hashed(
+        &self,
+        to: &ServerAddress,
+        copy: PutCopy,
+        body: Body,
+        digests: BoxFuture<'static, Option<Digests>>,
+    ) -> BoxFuture<'static, Result<StoredCopy, BlobError>> {
+        let abort = stream::once(digests).filter_map(|digests| ready(digests.is_none().then(|| Err(cancelled()))));
+        // Without a length the server waits for the end of the stream.
+        self.put(to, PutCopy { length: None, ..copy }, body.chain(abort).boxed())
+    }
 
     /// Stores a new copy of at most [`MAX_COPY_BYTES`] that is in memory as a whole; answers once it is durable. Copies for one
     /// server that come while others are under way go together. Whoever drops the future leaves open whether it is stored.
@@ -160,6 +183,6 @@ pub trait Blobs: Send + Sync + 'static {
         _at: &ServerAddress,
         _position: LogPosition,
     ) -> BoxFuture<'static, Result<Option<LogPosition>, BlobError>> {
-        Box::pin(std::future::ready(Ok(None)))
+        Box::pin(ready(Ok(None)))
     }
 }

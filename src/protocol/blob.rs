@@ -13,10 +13,14 @@
 //! | `POST /blobs/{blob_id}/verify?copy_id=C`, optional `bytes_per_second` | `Verify` | 200 [`Receipt`], once every chunk was read and found good |
 //! | `POST /scrub` | `Scrub` | 202: everything is being read and checked |
 //! | `GET /blobs?after=B&limit=N` | `Inventory` | 200 [`InventoryPage`] |
+//!
+//! A `PUT` may be chunked and end with [`Digests`] in HTTP trailers, which it announces in the `Trailer` header. The server then
+//! compares the CRC and records the SHA-256 without computing it. An earlier release ignores the trailers and computes the
+//! SHA-256 itself. Either way the sender compares the receipt, so it need not know the server's release.
 
 use serde::{Deserialize, Serialize};
 
-use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256};
+use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256, parse_sha256};
 
 /// Headers of the answers to `GET` and `HEAD`: who answers, and with which copy.
 pub mod headers {
@@ -25,6 +29,10 @@ pub mod headers {
     pub const EPOCH: &str = "ringmaster-epoch";
     pub const COPY_ID: &str = "ringmaster-copy-id";
     pub const SHA256: &str = "ringmaster-sha256";
+    /// A trailer of a `PUT`, beside [`SHA256`]: eight hexadecimal digits.
+    pub const CRC: &str = "ringmaster-crc";
+    /// The size of the body of a `PUT` with trailers, which cannot have a `Content-Length`.
+    pub const LENGTH: &str = "ringmaster-length";
     /// The `code` of an error, for answers that have no body.
     pub const CODE: &str = "ringmaster-code";
     /// Why the server's disk takes no writes, in an answer that failed because of it.
@@ -33,6 +41,27 @@ pub mod headers {
 
 /// The most items of one inventory page.
 pub const MAX_INVENTORY_ITEMS: usize = 1000;
+
+/// What the sender of a blob has computed from its bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Digests {
+    pub sha256: Sha256,
+    /// By [`BlobCrc`](ringmaster_platform::crc::BlobCrc).
+    pub crc: u32,
+}
+
+impl Digests {
+    /// The names and values of the trailers.
+    pub fn trailers(self) -> [(&'static str, String); 2] {
+        [(headers::SHA256, self.sha256.to_string()), (headers::CRC, format!("{:08x}", self.crc))]
+    }
+
+    /// `None` if a trailer is missing or malformed.
+    pub fn from_trailers<'a>(value_of: impl Fn(&'static str) -> Option<&'a str>) -> Option<Self> {
+        let crc = hex::decode(value_of(headers::CRC)?).ok()?.try_into().ok()?;
+        Some(Self { sha256: parse_sha256(value_of(headers::SHA256)?)?, crc: u32::from_be_bytes(crc) })
+    }
+}
 
 /// A file server's word that a copy is durable on its disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

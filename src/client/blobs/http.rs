@@ -2,6 +2,7 @@
 
 mod batches;
 mod position;
+mod put;
 mod response;
 mod streams;
 mod timeouts;
@@ -24,7 +25,7 @@ use crate::request_id;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::REQUEST_ID;
 use ringmaster_protocol::batch::{BACKGROUND, BatchedCopy, MAX_COPY_BYTES, Part};
-use ringmaster_protocol::blob::{CopyRequest, InventoryPage, InventoryQuery, Receipt, VerifyQuery};
+use ringmaster_protocol::blob::{CopyRequest, Digests, InventoryPage, InventoryQuery, Receipt, VerifyQuery};
 use ringmaster_protocol::capability::{Capability, Method};
 use ringmaster_protocol::generation::Stamp;
 use ringmaster_protocol::safe_mode::LogPosition;
@@ -295,33 +296,6 @@ impl HttpBlobs {
         Ok(from_receipt(&receipt))
     }
 
-    async fn do_put(&self, to: ServerAddress, copy: PutCopy, body: Body) -> Result<StoredCopy, BlobError> {
-        let capability = self.mint(&to, Method::Put, Some(copy.blob_id), copy.max_bytes)?;
-        let (body, sent) = streams::outgoing(body, copy.length);
-        let mut request = self
-            .request(&to, HttpMethod::PUT, &blob_url(&to, copy.blob_id), &capability)?
-            .query(&[("copy_id", copy.copy_id.to_string())])
-            .body(body);
-        if let Some(length) = copy.length {
-            request = request.header(header::CONTENT_LENGTH, length);
-        }
-        let answer = request.send().await;
-        // What broke in the body is the cause; what the connection made of it only the consequence.
-        if let Some(error) = sent.failure() {
-            return Err(error);
-        }
-        let response = answer.map_err(|error| unreachable(to.server_id, &error))?;
-        let stored = self.stored(&to, copy.copy_id, response, to.server_id).await?;
-        if let Some(error) = sent.failure() {
-            return Err(error);
-        }
-        if stored.size != sent.bytes() {
-            let cause = format!("its receipt is for {} bytes, but {} were sent", stored.size, sent.bytes());
-            return Err(BlobError::Unreachable { server_id: to.server_id, cause });
-        }
-        Ok(stored)
-    }
-
     async fn do_head(&self, at: ServerAddress, blob_id: BlobId) -> Result<StoredCopy, BlobError> {
         let capability = self.mint(&at, Method::Head, Some(blob_id), 0)?;
         let request = self.request(&at, HttpMethod::HEAD, &blob_url(&at, blob_id), &capability)?;
@@ -384,8 +358,17 @@ impl HttpBlobs {
 
 impl Blobs for HttpBlobs {
     fn put(&self, to: &ServerAddress, copy: PutCopy, body: Body) -> BoxFuture<'static, Result<StoredCopy, BlobError>> {
-        let (this, to) = (self.on_behalf(), to.clone());
-        async move { this.do_put(to, copy, body).await }.boxed()
+        self.on_behalf().do_put(to.clone(), copy, body, None).boxed()
+    }
+
+    fn put_hashed(
+        &self,
+        to: &ServerAddress,
+        copy: PutCopy,
+        body: Body,
+        digests: BoxFuture<'static, Option<Digests>>,
+    ) -> BoxFuture<'static, Result<StoredCopy, BlobError>> {
+        self.on_behalf().do_put(to.clone(), copy, body, Some(digests)).boxed()
     }
 
     fn put_small(&self, to: &ServerAddress, copy: BatchedCopy) -> BoxFuture<'static, Result<StoredCopy, BlobError>> {

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
+use http::HeaderMap;
 use http_body::{Body as _, Frame, SizeHint};
 
 use super::link::{BODY, Fate, Link};
@@ -24,6 +25,8 @@ pub(super) struct Transit {
     source: Option<Body>,
     /// In order. An empty piece stands for the end of the body or for an error.
     in_flight: VecDeque<(Bytes, Fate)>,
+    /// They arrive with the end of the body.
+    trailers: Option<HeaderMap>,
     /// Waits for the first piece in flight.
     crossing: Option<BoxedTask<Result<(), ErrorKind>>>,
     /// Bytes that the receiver has yet to get, if the length is known.
@@ -37,7 +40,15 @@ impl Transit {
     pub(super) fn new(link: Link, source: Body) -> Self {
         let left = source.size_hint().exact();
         let source = (left != Some(0)).then_some(source);
-        let mut this = Self { link, source, in_flight: VecDeque::new(), crossing: None, left, broken_source: None };
+        let mut this = Self {
+            link,
+            source,
+            in_flight: VecDeque::new(),
+            trailers: None,
+            crossing: None,
+            left,
+            broken_source: None,
+        };
         this.take_from_sender(&mut Context::from_waker(Waker::noop()), true);
         this
     }
@@ -56,6 +67,7 @@ impl Transit {
         {
             // A process that has ended may run on until it yields, but nothing that it produces may leave.
             match frame.transpose().ok().filter(|_| !self.link.from.is_closed()) {
+                Some(Some(frame)) if frame.is_trailers() => self.trailers = frame.into_trailers().ok(),
                 Some(Some(frame)) => {
                     if source.is_end_stream() {
                         self.source = None;
@@ -132,7 +144,7 @@ impl http_body::Body for Transit {
         }
         let bytes = this.in_flight.pop_front().map(|(bytes, _)| bytes).filter(|bytes| !bytes.is_empty());
         this.left = bytes.as_ref().map_or(Some(0), |bytes| this.left.map(|left| left - bytes.len() as u64));
-        Poll::Ready(bytes.map(|bytes| Ok(Frame::data(bytes))))
+        Poll::Ready(bytes.map(Frame::data).or_else(|| this.trailers.take().map(Frame::trailers)).map(Ok))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -53,6 +53,7 @@ where
 
 enum Piece {
     Data(Bytes),
+    Trailers(HeaderMap),
     End,
 }
 
@@ -67,7 +68,11 @@ impl Source {
     fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<Option<Piece>> {
         while self.left != Some(0) {
             let mut bytes = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-                Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
+                Some(Ok(frame)) => match frame.into_trailers() {
+                    Ok(trailers) if self.left.is_none() => return Poll::Ready(Some(Piece::Trailers(trailers))),
+                    Ok(_) => continue,
+                    Err(frame) => frame.into_data().unwrap_or_default(),
+                },
                 None if self.left.is_none() => break,
                 None | Some(Err(_)) => return Poll::Ready(None),
             };
@@ -124,6 +129,7 @@ impl Body for Pipe {
                 self.left = self.left.map(|left| left - bytes.len() as u64);
                 Some(Ok(Frame::data(bytes)))
             }
+            Some(Piece::Trailers(trailers)) => Some(Ok(Frame::trailers(trailers))),
             Some(Piece::End) => {
                 self.left = Some(0);
                 None

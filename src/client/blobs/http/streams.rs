@@ -1,16 +1,24 @@
 //! The bytes of a blob on their way out and in. Neither way may end early without an error.
 
 use std::io;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::StreamExt;
-use futures_util::stream;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream};
+use http::{HeaderName, HeaderValue};
+use http_body::Frame;
 use reqwest::Response;
 
 use super::response::unreachable;
 use super::{BlobError, Body};
+use crate::blobs::cancelled;
+use ringmaster_protocol::blob::Digests;
 use ringmaster_types::ServerId;
 
 /// What became of a body that is being sent.
@@ -47,18 +55,24 @@ impl Sent {
 
 /// The body as the HTTP client sends it. An error in it aborts the connection, so that the server never takes a part
 /// for the whole; so does another length than was announced, which the client would otherwise cut off in silence.
-pub(super) fn outgoing(body: Body, length: Option<u64>) -> (reqwest::Body, Sent) {
+pub(super) fn outgoing(
+    body: Body,
+    length: Option<u64>,
+    digests: Option<BoxFuture<'static, Option<Digests>>>,
+) -> (reqwest::Body, Sent) {
     let sent = Sent::default();
-    let stream = stream::unfold(Some((body, sent.clone())), move |state| async move {
-        let (mut body, sent) = state?;
+    let frames = stream::unfold(Some((body, digests, sent.clone())), move |state| async move {
+        let (mut body, digests, sent) = state?;
         let piece = match body.next().await {
             Some(Ok(piece)) => piece,
             Some(Err(error)) => return Some((Err(sent.fail(error)), None)),
             None => {
                 let bytes = sent.bytes();
-                let announced = length.filter(|length| *length != bytes)?;
-                let error = BlobError::BodyBroken(format!("it ended after {bytes} of {announced} bytes"));
-                return Some((Err(sent.fail(error)), None));
+                if let Some(announced) = length.filter(|length| *length != bytes) {
+                    let error = BlobError::BodyBroken(format!("it ended after {bytes} of {announced} bytes"));
+                    return Some((Err(sent.fail(error)), None));
+                }
+                return Some((digests?.await.map(trailers).ok_or_else(|| sent.fail(cancelled())), None));
             }
         };
         let bytes = sent.add(piece.len());
@@ -66,9 +80,28 @@ pub(super) fn outgoing(body: Body, length: Option<u64>) -> (reqwest::Body, Sent)
             let error = BlobError::BodyBroken(format!("it is longer than the declared {length} bytes"));
             return Some((Err(sent.fail(error)), None));
         }
-        Some((Ok(piece), Some((body, sent))))
+        Some((Ok(Frame::data(piece)), Some((body, digests, sent))))
     });
-    (reqwest::Body::wrap_stream(stream), sent)
+    (reqwest::Body::wrap(Frames(Mutex::new(frames.boxed()))), sent)
+}
+
+fn trailers(digests: Digests) -> Frame<Bytes> {
+    let field = |(name, value): (&'static str, String)| {
+        (HeaderName::from_static(name), HeaderValue::try_from(value).expect("it is hexadecimal"))
+    };
+    Frame::trailers(digests.trailers().into_iter().map(field).collect())
+}
+
+/// A body that can end with trailers. The mutex only makes it `Sync`, which reqwest requires.
+struct Frames(Mutex<BoxStream<'static, io::Result<Frame<Bytes>>>>);
+
+impl http_body::Body for Frames {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).poll_next_unpin(context)
+    }
 }
 
 /// The body of an answer. It ends in an error unless it has exactly `length` bytes, and when nothing comes for `stall`.
