@@ -2,8 +2,8 @@
 //!
 //! A body is handed over in pieces of about a mebibyte, each to a blocking thread of its own, with the writer or
 //! reader travelling along: one piece is on its way to or from the disk while the next one is being received or sent.
-//! So a transfer holds two pieces in memory whatever its size, and a slow one holds no thread. Of what somebody reads the first
-//! pieces are smaller, and nothing is read ahead of them (`store/reader.rs`). A thread for each
+//! So a transfer holds two pieces in memory whatever its size, and a slow one holds no thread. Nothing is read ahead of the first
+//! two pieces of a download (`store/reader.rs`). `intake.rs` is the way in. A thread for each
 //! transfer, fed by a channel, was the alternative; 500 slow clients would then have used up the pool.
 
 use std::ops::Range;
@@ -13,22 +13,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{Stream, stream};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::{JoinHandle, block_in_place};
 
-use super::store::{Block, CopyRecord, NewCopy, Reader, Store, StoreError, Stored, Writer};
-use crate::hooks::tuned_count;
+use super::store::{Block, CopyRecord, Reader, Store, StoreError};
 use ringmaster_platform::task;
 use ringmaster_types::{BlobId, Sha256};
-
-/// A piece of many small frames is handed over early, since each frame costs memory beside its bytes.
-const PIECE_FRAMES: usize = 128;
-
-/// See the module's description.
-fn piece_bytes() -> usize {
-    tuned_count("transfer piece bytes", 1024 * 1024, 1_024..=131_072)
-}
 
 /// See [`blocking_here`]. Far fewer than the pool has, which a directory node in the same process shares.
 const FEW_BUSY: usize = 8;
@@ -48,142 +39,10 @@ pub(super) enum IntakeError {
     WrongLength { got: u64, expected: u64 },
     #[error("the request body has the digest {got}, expected {expected}")]
     WrongDigest { got: Sha256, expected: Sha256 },
+    #[error("the request body has the CRC {got:08x}, expected {expected:08x}")]
+    WrongCrc { got: u32, expected: u32 },
     #[error("the operation was interrupted: {0}")]
     Interrupted(String),
-}
-
-/// What a body must be to be kept.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Terms {
-    pub(super) max_bytes: u64,
-    pub(super) sha256: Option<Sha256>,
-    /// The longest that the sender may send nothing.
-    pub(super) stall: Duration,
-}
-
-/// Stores a body and answers once it is durable. Dropped, it leaves nothing behind.
-///
-/// # Errors
-/// See [`IntakeError`].
-pub(super) async fn take_in<E: Into<Box<dyn std::error::Error + Send + Sync>>>(
-    store: Arc<Store>,
-    new: NewCopy,
-    terms: Terms,
-    body: impl Stream<Item = Result<Bytes, E>>,
-) -> Result<Stored, IntakeError> {
-    if new.length.is_some_and(|length| length > terms.max_bytes) {
-        return Err(IntakeError::TooLarge(terms.max_bytes));
-    }
-    if new.length.is_some_and(|length| store.is_packed(length)) {
-        return take_in_at_once(store, new, terms, body).await;
-    }
-    let mut writer = Held(Some(blocking(move || store.begin(new)).await??));
-    let mut body = std::pin::pin!(body);
-    let mut writing: Option<JoinHandle<Result<Writer, StoreError>>> = None;
-    let mut received = 0;
-    loop {
-        let (piece, ended) = next_piece(&mut body, terms.stall).await?;
-        received += piece.iter().map(|frame| frame.len() as u64).sum::<u64>();
-        if received > terms.max_bytes {
-            return Err(IntakeError::TooLarge(terms.max_bytes));
-        }
-        if let Some(writing) = writing.take() {
-            writer = Held(Some(joined(writing).await??));
-        }
-        if ended {
-            writer.write_and_keep(piece).await?;
-            break;
-        }
-        writing = writer.0.take().map(|writer| in_pool(move || write(writer, &piece)));
-    }
-    if let Some(expected) = new.length.filter(|expected| *expected != received) {
-        return Err(IntakeError::WrongLength { got: received, expected });
-    }
-    let writer = writer.0.take().ok_or_else(|| IntakeError::Interrupted("the writer task was lost".to_owned()))?;
-    if let Some(expected) = terms.sha256 {
-        let got = writer.sha256();
-        if got != expected {
-            drop(Held(Some(writer)));
-            return Err(IntakeError::WrongDigest { got, expected });
-        }
-    }
-    Ok(blocking(move || writer.commit()).await??)
-}
-
-/// The same for a body that is in memory as a whole: the disk is gone to once.
-async fn take_in_at_once<E: Into<Box<dyn std::error::Error + Send + Sync>>>(
-    store: Arc<Store>,
-    new: NewCopy,
-    terms: Terms,
-    body: impl Stream<Item = Result<Bytes, E>>,
-) -> Result<Stored, IntakeError> {
-    let mut body = std::pin::pin!(body);
-    let mut whole = Vec::new();
-    loop {
-        let (piece, ended) = next_piece(&mut body, terms.stall).await?;
-        whole.extend(piece);
-        if ended {
-            break;
-        }
-    }
-    let got = whole.iter().map(|frame| frame.len() as u64).sum();
-    if let Some(expected) = new.length.filter(|expected| *expected != got) {
-        return Err(IntakeError::WrongLength { got, expected });
-    }
-    let stored = blocking(move || {
-        let writer = write(store.begin(new)?, &whole)?;
-        match terms.sha256.map(|expected| (writer.sha256(), expected)) {
-            Some((got, expected)) if got != expected => Err(IntakeError::WrongDigest { got, expected }),
-            _ => Ok(writer.commit()?),
-        }
-    });
-    stored.await?
-}
-
-/// A writer that is dropped where blocking is allowed: to remove a large file takes its time.
-struct Held(Option<Writer>);
-
-impl Held {
-    async fn write_and_keep(&mut self, piece: Vec<Bytes>) -> Result<(), IntakeError> {
-        if let Some(writer) = self.0.take() {
-            self.0 = Some(blocking(move || write(writer, &piece)).await??);
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        if let (Some(writer), Ok(_)) = (self.0.take(), Handle::try_current()) {
-            in_pool(move || drop(writer));
-        }
-    }
-}
-
-fn write(mut writer: Writer, piece: &[Bytes]) -> Result<Writer, StoreError> {
-    piece.iter().try_for_each(|frame| writer.write(frame))?;
-    Ok(writer)
-}
-
-/// The next piece of a body, and whether it is the last.
-async fn next_piece<E: Into<Box<dyn std::error::Error + Send + Sync>>>(
-    body: &mut (impl Stream<Item = Result<Bytes, E>> + Unpin),
-    stall: Duration,
-) -> Result<(Vec<Bytes>, bool), IntakeError> {
-    let mut piece = Vec::new();
-    let mut bytes = 0;
-    while bytes < piece_bytes() && piece.len() < PIECE_FRAMES {
-        match tokio::time::timeout(stall, body.next()).await {
-            Err(_) => return Err(IntakeError::Stalled(stall)),
-            Ok(Some(Err(error))) => return Err(IntakeError::Broken(error.into())),
-            Ok(None) => return Ok((piece, true)),
-            Ok(Some(Ok(frame))) => {
-                bytes += frame.len();
-                piece.push(frame);
-            }
-        }
-    }
-    Ok((piece, false))
 }
 
 /// A copy whose first bytes have been read and checked.
@@ -203,10 +62,11 @@ pub(super) struct Opened {
 pub(super) async fn open<E: Send + 'static>(
     store: Arc<Store>,
     blob_id: BlobId,
+    for_repair: bool,
     pick: impl FnOnce(u64) -> Result<Range<u64>, E> + Send + 'static,
 ) -> Result<Result<Opened, E>, IntakeError> {
     let opened = blocking(move || {
-        let reader = store.read(blob_id)?;
+        let reader = store.read(blob_id)?.for_repair(for_repair);
         let record = reader.record();
         let range = match pick(record.size) {
             Ok(range) => range,
@@ -286,7 +146,7 @@ impl Drop for Busy {
     }
 }
 
-fn in_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+pub(super) fn in_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
     let (busy, _) = Busy::begin();
     task::spawn_blocking(move || {
         let _busy = busy;
@@ -340,18 +200,13 @@ pub(super) async fn ask<T: Send + 'static>(
     None
 }
 
-async fn joined<T>(task: JoinHandle<T>) -> Result<T, IntakeError> {
+pub(super) async fn joined<T>(task: JoinHandle<T>) -> Result<T, IntakeError> {
     task.await.map_err(|error| IntakeError::Interrupted(error.to_string()))
 }
 
 #[cfg(test)]
 mod tests {
-    use tempfile::TempDir;
-
     use super::*;
-    use crate::store::Room;
-    use ringmaster_platform::clock::SharedClock;
-    use ringmaster_types::CopyId;
 
     #[test]
     fn work_that_hangs_holds_up_no_other_task_however_much_of_it_there_is() {
@@ -367,23 +222,5 @@ mod tests {
             });
             has_run.recv_timeout(Duration::from_secs(60)).expect("the other task runs");
         }
-    }
-
-    #[tokio::test]
-    async fn a_sender_that_stalls_is_given_up_and_leaves_nothing() {
-        let dir = TempDir::new().expect("a temporary directory");
-        let store =
-            Store::open(dir.path(), Room { capacity: None, pack_below: 0 }, SharedClock::system()).expect("opens");
-        let new = NewCopy { blob_id: BlobId(1), copy_id: CopyId(1), length: None, replaces: None };
-        let terms = Terms { max_bytes: u64::MAX, sha256: None, stall: Duration::from_millis(50) };
-        let begun = stream::iter([Ok::<_, std::io::Error>(Bytes::from(vec![1; 3_000_000]))]);
-        let result = take_in(Arc::clone(&store), new, terms, begun.chain(stream::pending())).await;
-        assert!(matches!(result, Err(IntakeError::Stalled(_))), "{result:?}");
-        let deadline = std::time::Instant::now() + Duration::from_secs(10);
-        while std::fs::read_dir(dir.path().join("tmp")).expect("there").next().is_some() {
-            assert!(std::time::Instant::now() < deadline, "temporary files stay");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        assert!(matches!(store.head(BlobId(1)), Err(StoreError::Missing)));
     }
 }

@@ -1,6 +1,7 @@
 //! The calls that put, read and delete blobs.
 
-use std::sync::Arc;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Json;
@@ -8,20 +9,24 @@ use axum::body::{Body, BodyDataStream, HttpBody};
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::response::Builder;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use futures_util::{StreamExt, TryStreamExt};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 
 use super::Context;
 use super::authorize::{Caller, Granted, authorize};
 use super::error::Failure;
 use super::position::permit_deletion;
 use super::range::{Outside, Wanted};
+use crate::intake::{Terms, take_in_hashed};
 use crate::inventory::item;
 use crate::store::{CopyRecord, NewCopy, Stored};
-use crate::transfer::{IntakeError, Opened, Terms, blocking, open, take_in};
+use crate::transfer::{IntakeError, Opened, blocking, open};
 use ringmaster_platform::task;
-use ringmaster_protocol::blob::{CopyQuery, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, Receipt, headers};
+use ringmaster_protocol::blob::{
+    CopyQuery, Digests, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, Receipt, headers,
+};
 use ringmaster_protocol::capability::Method;
 use ringmaster_protocol::problem::Code;
 use ringmaster_types::BlobId;
@@ -37,18 +42,23 @@ pub(super) async fn put(
     Path(blob_id): Path<String>,
     query: Result<Query<CopyQuery>, QueryRejection>,
     caller: Caller,
-    body: Body,
+    mut body: Body,
 ) -> Result<Response, Failure> {
-    let length = body.size_hint().exact();
-    let mut body = body.into_data_stream();
     let stored = async {
         let blob_id = parse_blob_id(&blob_id)?;
         let granted = authorize(&context, &caller, Method::Put, Some(blob_id)).await?;
         let Query(CopyQuery { copy_id }) = query.map_err(invalid_query)?;
+        let length = declared_length(&caller.headers)?.or(body.size_hint().exact());
         let new = NewCopy { blob_id, copy_id, length, replaces: None };
         let terms = Terms { max_bytes: granted.max_bytes, sha256: None, stall: context.pause };
-        let stored =
-            take_in(Arc::clone(&context.store), new, terms, (&mut body).inspect_ok(context.count_for(&caller))).await?;
+        let digests = OnceLock::new();
+        let data = data_of(&mut body, &digests).inspect_ok(context.count_for(&caller));
+        let digests = announces_digests(&caller.headers).then_some(&digests);
+        let stored = take_in_hashed(Arc::clone(&context.store), new, terms, data, digests).await;
+        if let Err(error @ IntakeError::WrongCrc { .. }) = &stored {
+            tracing::warn!(%blob_id, %error, "an upload was damaged on its way: check the memory of both machines");
+        }
+        let stored = stored?;
         stored_answer(&context, &granted, &stored)
     };
     match stored.await {
@@ -56,10 +66,39 @@ pub(super) async fn put(
         Err(failure) => {
             // Beside the answer: a sender that first had to be rid of its bytes would learn too late that it is to send them
             // elsewhere, or never, where its connection breaks before that.
-            task::spawn(discard(body));
+            task::spawn(discard(body.into_data_stream()));
             Err(failure.closing())
         }
     }
+}
+
+fn declared_length(fields: &HeaderMap) -> Result<Option<u64>, Failure> {
+    let Some(value) = fields.get(headers::LENGTH) else { return Ok(None) };
+    value.to_str().ok().and_then(|text| text.parse().ok()).map(Some).ok_or_else(|| {
+        Failure::new(
+            Code::InvalidRequest,
+            format!("The {} header is invalid: send a number of bytes.", headers::LENGTH),
+        )
+    })
+}
+
+fn announces_digests(fields: &HeaderMap) -> bool {
+    let lists = fields.get_all(header::TRAILER).into_iter().filter_map(|list| list.to_str().ok());
+    lists.flat_map(|list| list.split(',')).any(|name| name.trim().eq_ignore_ascii_case(headers::CRC))
+}
+
+/// The data of a body. Its trailers set `digests`.
+fn data_of(body: &mut Body, digests: &OnceLock<Digests>) -> impl Stream<Item = Result<Bytes, axum::Error>> + Send {
+    stream::poll_fn(move |context| {
+        Pin::new(&mut *body).poll_frame(context).map_ok(|frame| {
+            if let Some(trailers) = frame.trailers_ref()
+                && let Some(sent) = Digests::from_trailers(|name| trailers.get(name)?.to_str().ok())
+            {
+                _ = digests.set(sent);
+            }
+            frame.into_data().unwrap_or_default()
+        })
+    })
 }
 
 /// The receipt of a stored copy.
@@ -100,7 +139,8 @@ pub(super) async fn read(
     let count = context.count_for(&caller);
     let wanted = Wanted::parse(&caller.headers);
     let whole = wanted == Wanted::WHOLE;
-    let opened = open(Arc::clone(&context.store), blob_id, move |size| wanted.within(size)).await?;
+    let opened =
+        open(Arc::clone(&context.store), blob_id, !caller.is_for_user(), move |size| wanted.within(size)).await?;
     let opened = match opened {
         Ok(opened) => opened,
         Err(Outside { size }) => {

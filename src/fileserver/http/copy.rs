@@ -17,9 +17,10 @@ use super::error::Failure;
 use super::{Context, STALL, read_json};
 use crate::check::check;
 use crate::hooks::RarePath;
+use crate::intake::{Terms, take_in};
 use crate::pace::Pace;
 use crate::store::{NewCopy, Store, StoreError, Stored};
-use crate::transfer::{IntakeError, Terms, blocking, take_in};
+use crate::transfer::{IntakeError, blocking};
 use ringmaster_client::blobs::http::HttpBlobs;
 use ringmaster_client::blobs::{BlobError, Body as BlobBody, ServerAddress};
 use ringmaster_protocol::blob::CopyRequest;
@@ -119,9 +120,10 @@ fn copy_failed(error: IntakeError) -> Failure {
             _ => Code::NoReplicaAvailable,
         },
         IntakeError::Stalled(_) => Code::NoReplicaAvailable,
-        IntakeError::TooLarge(_) | IntakeError::WrongLength { .. } | IntakeError::WrongDigest { .. } => {
-            Code::ChecksumMismatch
-        }
+        IntakeError::TooLarge(_)
+        | IntakeError::WrongLength { .. }
+        | IntakeError::WrongDigest { .. }
+        | IntakeError::WrongCrc { .. } => Code::ChecksumMismatch,
         IntakeError::Store(_) | IntakeError::Interrupted(_) => return error.into(),
     };
     Failure::new(code, format!("Cannot read the copy from the source: {error}"))

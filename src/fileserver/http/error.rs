@@ -82,7 +82,7 @@ impl From<IntakeError> for Failure {
             IntakeError::Store(error) => return error.into(),
             IntakeError::Broken(_) | IntakeError::Stalled(_) | IntakeError::WrongLength { .. } => Code::InvalidRequest,
             IntakeError::TooLarge(_) => Code::TooLarge,
-            IntakeError::WrongDigest { .. } => Code::ChecksumMismatch,
+            IntakeError::WrongDigest { .. } | IntakeError::WrongCrc { .. } => Code::ChecksumMismatch,
             IntakeError::Interrupted(_) => Code::Internal,
         };
         Self::new(code, error.to_string())

@@ -1,11 +1,11 @@
 //! A large copy on its way to the disk: a growing file in `tmp/`.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::trailer::{self, CHUNK_BYTES, CopyRecord};
-use super::{NewCopy, Store, StoreError, disk};
+use super::trailer::{self, CopyRecord};
+use super::{Fence, NewCopy, Store, StoreError, direct, disk};
+use ringmaster_platform::crc::BlobCrc;
 use ringmaster_platform::fs::{self, File};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::simulation::tuned;
@@ -27,10 +27,9 @@ fn sync_bytes() -> u64 {
 #[derive(Debug)]
 pub(super) struct Growing {
     file: Temporary,
+    fence: Fence,
     /// They wait here for the end of the bytes: 64 KiB of them for the largest extent.
-    chunk_crcs: Vec<u32>,
-    chunk_crc: u32,
-    chunk_bytes: u64,
+    crcs: BlobCrc,
     written: u64,
     /// Up to here it has space on the disk, as far as that was asked for.
     reserved: u64,
@@ -69,10 +68,6 @@ impl Temporary {
         self.renamed = true;
         Ok(())
     }
-
-    fn append(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
-        self.data.write_all(bytes).map_err(disk::failed("cannot write", &self.path))
-    }
 }
 
 impl Drop for Temporary {
@@ -92,7 +87,7 @@ impl Growing {
         let path = store.layout.temporary(new.blob_id, new.copy_id, nonce);
         let data = fs::private().create_new(true).open(&path).map_err(disk::failed("cannot create", &path))?;
         let file = Temporary { data, path, renamed: false, leftovers: store.leftovers.clone() };
-        Ok(Self { file, chunk_crcs: Vec::new(), chunk_crc: 0, chunk_bytes: 0, written: 0, reserved: 0 })
+        Ok(Self { file, fence: store.layout.fence.clone(), crcs: BlobCrc::default(), written: 0, reserved: 0 })
     }
 
     /// Has space on the disk for the bytes up to `through`, so that they lie together.
@@ -104,47 +99,36 @@ impl Growing {
         Ok(())
     }
 
+    /// Appends `bytes`. They bypass the page cache if they are large and aligned.
     pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
-        self.file.append(bytes)?;
-        self.checksum(bytes);
         let before = self.written;
+        let direct = direct::write(&self.file.data, bytes, direct::writable(bytes, before).len(), before)
+            .map_err(disk::failed("cannot write", &self.file.path))?;
+        // After the write, so that the comparison with the sender's CRC also covers the time that the bytes spent in memory.
+        self.crcs.update(bytes);
         self.written += bytes.len() as u64;
         let filled = |step: u64| before / step * step..self.written / step * step;
         if !filled(sync_bytes()).is_empty() {
-            return disk::sync_data(&self.file.data, &self.file.path);
+            return self.fence.sync_data(&self.file.data, &self.file.path);
         }
-        disk::begin_writing(&self.file.data, filled(WRITE_BEHIND_BYTES));
+        if direct == 0 {
+            disk::begin_writing(&self.file.data, filled(WRITE_BEHIND_BYTES));
+        }
         Ok(())
     }
 
+    /// See [`BlobCrc::finish`].
+    pub(super) fn crc(&self) -> u32 {
+        self.crcs.clone().finish()
+    }
+
     /// Appends the trailer and makes the file durable; it has still to be put in its place.
-    pub(super) fn finish(mut self, record: &CopyRecord) -> Result<Temporary, StoreError> {
-        if self.chunk_bytes > 0 {
-            self.push_chunk();
-        }
-        self.file.append(&trailer::encode(record, &self.chunk_crcs))?;
+    pub(super) fn finish(self, record: &CopyRecord) -> Result<Temporary, StoreError> {
+        let trailer = trailer::encode(record, &self.crcs.into_chunks());
+        self.file.data.write_all_at(&trailer, self.written).map_err(disk::failed("cannot write", &self.file.path))?;
         if !is_injected(InjectedBug::NoBlobSync) {
-            disk::sync_file(&self.file.data, &self.file.path)?;
+            self.fence.sync_file(&self.file.data, &self.file.path)?;
         }
         Ok(self.file)
-    }
-
-    fn checksum(&mut self, mut bytes: &[u8]) {
-        while !bytes.is_empty() {
-            let room = (CHUNK_BYTES - self.chunk_bytes) as usize;
-            let (now, later) = bytes.split_at(room.min(bytes.len()));
-            self.chunk_crc = crc32c::crc32c_append(self.chunk_crc, now);
-            self.chunk_bytes += now.len() as u64;
-            if self.chunk_bytes == CHUNK_BYTES {
-                self.push_chunk();
-            }
-            bytes = later;
-        }
-    }
-
-    fn push_chunk(&mut self) {
-        self.chunk_crcs.push(self.chunk_crc);
-        self.chunk_crc = 0;
-        self.chunk_bytes = 0;
     }
 }

@@ -10,19 +10,18 @@ use bytes::Bytes;
 use super::packs::Packed;
 use super::trailer::{CHUNK_BYTES, CopyRecord, Trailer, TrailerError};
 use super::{Store, StoreError};
+use ringmaster_platform::crc::crc32c;
 use ringmaster_platform::fs::File;
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, Sha256};
-
-/// What the first turn reads, and each one while much was read that nobody has taken yet.
-const FIRST_BYTES: u64 = CHUNK_BYTES;
 
 /// What one turn reads at the most: large enough that handing it over costs nothing beside it.
 fn block_bytes() -> u64 {
     CHUNK_BYTES * tuned("read block chunks", 16, 1..=2)
 }
 
-/// So many bytes are much. Whoever reads a copy and then stops has what was read for him held until his connection ends.
+/// While this many bytes wait for their readers, each turn reads one chunk. A reader that stalls holds its bytes until its
+/// connection ends.
 fn much() -> u64 {
     tuned("unread bytes", 24 * 1024 * 1024, 1..=1_048_576)
 }
@@ -35,10 +34,12 @@ pub(crate) struct Reader {
     from: Source,
     position: u64,
     end: u64,
-    /// What the next turn reads: twice as much as the one before, since only who goes on reading comes to it.
+    /// The most that the next turn reads.
     block: u64,
+    turns: u64,
     /// Whether the bytes are to come from the disk itself, see [`Reader::past_cache`].
     from_disk: bool,
+    for_repair: bool,
 }
 
 /// Where the bytes are.
@@ -102,8 +103,10 @@ impl Store {
             from,
             position: 0,
             end: record.size,
-            block: FIRST_BYTES,
+            block: block_bytes(),
+            turns: 0,
             from_disk: false,
+            for_repair: false,
         }
     }
 
@@ -135,13 +138,20 @@ impl Reader {
         self
     }
 
+    /// Says whether the bytes are for a repair or a move, which leaves the page cache to users.
+    #[must_use]
+    pub(crate) fn for_repair(mut self, for_repair: bool) -> Self {
+        self.for_repair = for_repair;
+        self
+    }
+
     pub(crate) const fn is_done(&self) -> bool {
         self.position >= self.end
     }
 
     /// Whether the next bytes are to be read before somebody asks for them: not for who has not shown yet that he reads on.
     pub(crate) fn reads_ahead(&self) -> bool {
-        self.block == block_bytes() && !self.store.has_much_unread()
+        self.turns > 1 && !self.store.has_much_unread()
     }
 
     /// The next bytes. After a failure there is no use in asking again.
@@ -149,19 +159,27 @@ impl Reader {
         if self.is_done() {
             return Block { bytes: Bytes::new(), failure: None };
         }
-        let block = if self.store.has_much_unread() { FIRST_BYTES } else { self.block };
-        self.block = (self.block * 2).min(block_bytes());
+        let block = if self.store.has_much_unread() { CHUNK_BYTES } else { self.block };
+        self.turns += 1;
         // The whole of a small copy; of a large one the chunks that the next bytes are in.
-        let (start, read) = match &mut self.from {
-            Source::Pack(packed) => {
-                (0, packed.read(self.from_disk).map_err(|what| (Bytes::new(), Failure::Damage(what))))
-            }
-            Source::File(file) => {
+        let Range { start, end: stop } = match &self.from {
+            Source::Pack(_) => 0..self.record.size,
+            Source::File(_) => {
                 let start = self.position - self.position % CHUNK_BYTES;
-                let stop =
-                    self.end.next_multiple_of(CHUNK_BYTES).min(self.record.size).min(start - start % block + block);
-                (start, file.read(start..stop, self.from_disk))
+                start..self.end.next_multiple_of(CHUNK_BYTES).min(self.record.size).min(start + block)
             }
+        };
+        let unread = Unread::reserve(&self.store, stop - start);
+        let read = match &mut self.from {
+            Source::Pack(packed) => packed.read(self.from_disk).map_err(|what| (Bytes::new(), Failure::Damage(what))),
+            Source::File(file) => match file.read(&self.store, start..stop, self.from_disk, self.for_repair) {
+                // An unreadable sector fails the whole read, but the chunks before it may be the only good ones left.
+                Err((good, _)) if good.is_empty() && stop - start > CHUNK_BYTES => {
+                    self.block = CHUNK_BYTES;
+                    return self.next_block();
+                }
+                read => read,
+            },
         };
         let (good, failure) = match read {
             Ok(good) => (good, None),
@@ -170,7 +188,7 @@ impl Reader {
         let through = start + good.len() as u64;
         let from = (self.position - start).min(good.len() as u64) as usize;
         let to = (self.end.min(through).max(self.position) - start).min(good.len() as u64) as usize;
-        let bytes = Unread::of(&self.store, good).slice(from..to);
+        let bytes = unread.holding(good).slice(from..to);
         self.position += bytes.len() as u64;
         Block { bytes, failure: failure.map(|failure| self.failed(failure)) }
     }
@@ -200,14 +218,21 @@ impl Reader {
 /// Bytes that were read and not taken yet.
 struct Unread {
     store: Arc<Store>,
+    reserved: u64,
     bytes: Bytes,
 }
 
 impl Unread {
+    /// Counts bytes before they are read, so that readers that begin at the same time see each other.
+    fn reserve(store: &Arc<Store>, reserved: u64) -> Self {
+        store.unread.fetch_add(reserved, Ordering::Relaxed);
+        Self { store: Arc::clone(store), reserved, bytes: Bytes::new() }
+    }
+
     /// The same bytes, which count until the last part of them is dropped.
-    fn of(store: &Arc<Store>, bytes: Bytes) -> Bytes {
-        store.unread.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        Bytes::from_owner(Self { store: Arc::clone(store), bytes })
+    fn holding(mut self, bytes: Bytes) -> Bytes {
+        self.bytes = bytes;
+        Bytes::from_owner(self)
     }
 }
 
@@ -219,7 +244,7 @@ impl AsRef<[u8]> for Unread {
 
 impl Drop for Unread {
     fn drop(&mut self) {
-        self.store.unread.fetch_sub(self.bytes.len() as u64, Ordering::Relaxed);
+        self.store.unread.fetch_sub(self.reserved, Ordering::Relaxed);
     }
 }
 
@@ -232,30 +257,33 @@ enum Failure {
 impl CopyFile {
     /// Whether all chunks are readable and match their checksums. It holds the whole copy in memory.
     pub(super) fn is_intact(&mut self) -> bool {
-        self.read(0..self.trailer.record.size, false).is_ok()
+        let mut bytes = vec![0; self.trailer.record.size as usize];
+        self.data.read_exact_at(&mut bytes, 0).is_ok() && self.verify(0, &bytes).is_ok()
     }
 
     /// The bytes of whole chunks; or those before the first bad one, and what is wrong with it.
-    fn read(&mut self, range: Range<u64>, from_disk: bool) -> Result<Bytes, (Bytes, Failure)> {
-        let mut buffer = vec![0; (range.end - range.start) as usize];
+    fn read(
+        &mut self,
+        store: &Store,
+        range: Range<u64>,
+        from_disk: bool,
+        for_repair: bool,
+    ) -> Result<Bytes, (Bytes, Failure)> {
         if from_disk {
             self.data.forget_cached(range.start, range.end - range.start);
         }
-        let read = self.data.read_exact_at(&mut buffer, range.start);
+        let read = store.reads.read(&store.clock, &self.data, &range, for_repair);
         if from_disk {
             self.data.forget_cached(range.start, range.end - range.start);
         }
         // A sector that cannot be read is damage as well.
-        read.map_err(|error| match error.kind() {
+        let bytes = read.map(Bytes::from_owner).map_err(|error| match error.kind() {
             ErrorKind::UnexpectedEof => (Bytes::new(), Failure::Damage("its data is truncated".to_owned())),
             _ => (Bytes::new(), Failure::Damage(format!("its data cannot be read: {error}"))),
         })?;
-        match self.verify(range.start, &buffer) {
-            Ok(()) => Ok(Bytes::from(buffer)),
-            Err((good, failure)) => {
-                buffer.truncate(good);
-                Err((Bytes::from(buffer), failure))
-            }
+        match self.verify(range.start, &bytes) {
+            Ok(()) => Ok(bytes),
+            Err((good, failure)) => Err((bytes.slice(..good), failure)),
         }
     }
 
@@ -265,7 +293,7 @@ impl CopyFile {
             let at = number * CHUNK_BYTES as usize;
             let offset = start + at as u64;
             let wanted = self.trailer.chunk_crc(offset / CHUNK_BYTES).map_err(|error| (at, Failure::Trailer(error)))?;
-            if crc32c::crc32c(chunk) != wanted {
+            if crc32c(chunk) != wanted {
                 return Err((at, Failure::Damage(format!("the chunk at byte {offset} fails its checksum"))));
             }
         }

@@ -15,11 +15,12 @@
 use std::io::ErrorKind;
 use std::sync::Arc;
 
+use ringmaster_platform::crc;
 use ringmaster_platform::fs::File;
 use ringmaster_types::{BlobId, CopyId, Sha256};
 
 /// Bytes covered by one checksum: the smallest piece that is read from the disk.
-pub(crate) const CHUNK_BYTES: u64 = 64 * 1024;
+pub(crate) const CHUNK_BYTES: u64 = crc::CHUNK_BYTES as u64;
 pub(super) const RECORD_BYTES: usize = 96;
 const PAGE_CHUNKS: usize = 256;
 const PAGE_BYTES: u64 = (PAGE_CHUNKS as u64 + 1) * 4;

@@ -9,6 +9,7 @@ use super::growing::Growing;
 use super::trailer::CopyRecord;
 use super::{Store, StoreError, Stored};
 use crate::hooks::RarePath;
+use ringmaster_platform::crc::BlobCrc;
 use ringmaster_platform::hashing::Hasher;
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId, Sha256};
@@ -110,6 +111,16 @@ impl Writer {
     /// # Errors
     /// `Full`, `Refused` or `Io`. The copy then can only be dropped.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
+        self.write_unhashed(bytes)?;
+        self.sha256.update(bytes);
+        Ok(())
+    }
+
+    /// As [`Self::write`], for a copy that ends with [`Self::commit_as`].
+    ///
+    /// # Errors
+    /// As [`Self::write`].
+    pub(crate) fn write_unhashed(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
         let store = Arc::clone(&self.store);
         store.writing(|| self.take(bytes))
     }
@@ -130,13 +141,12 @@ impl Writer {
         match &mut self.to {
             To::Memory(before) => before.extend_from_slice(bytes),
             To::File(file) => {
-                if self.new.length.is_some() {
+                if self.new.length.is_some() && self.room.bytes > size {
                     file.reserve(self.room.bytes)?;
                 }
                 file.write(bytes)?;
             }
         }
-        self.sha256.update(bytes);
         self.size = size;
         Ok(())
     }
@@ -157,22 +167,43 @@ impl Writer {
         self.sha256.clone().finish()
     }
 
+    /// The CRC of the bytes taken so far, see [`BlobCrc::finish`].
+    pub(crate) fn crc(&self) -> u32 {
+        match &self.to {
+            To::Memory(bytes) => {
+                let mut crc = BlobCrc::default();
+                crc.update(bytes);
+                crc.finish()
+            }
+            To::File(file) => file.crc(),
+        }
+    }
+
     /// Makes the copy durable and visible, in this order. The same copy of the same bytes that is there already is as
     /// good as this one.
     ///
     /// # Errors
     /// `Conflict` where another copy of the blob is there, `Full`, `Refused` or `Io`.
     pub(crate) fn commit(self) -> Result<Stored, StoreError> {
-        let store = Arc::clone(&self.store);
-        store.writing(|| self.finish())
+        let sha256 = self.sha256();
+        self.commit_as(sha256)
     }
 
-    fn finish(self) -> Result<Stored, StoreError> {
+    /// As [`Self::commit`], with a digest that the caller has reason to trust.
+    ///
+    /// # Errors
+    /// As [`Self::commit`].
+    pub(crate) fn commit_as(self, sha256: Sha256) -> Result<Stored, StoreError> {
+        let store = Arc::clone(&self.store);
+        store.writing(|| self.finish(sha256))
+    }
+
+    fn finish(self, sha256: Sha256) -> Result<Stored, StoreError> {
         let record = CopyRecord {
             blob_id: self.new.blob_id,
             copy_id: self.new.copy_id,
             size: self.size,
-            sha256: self.sha256.finish(),
+            sha256,
             stored_at_wall_ms: self.store.clock.agreed_ms(),
         };
         match self.to {

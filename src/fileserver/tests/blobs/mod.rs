@@ -1,6 +1,7 @@
 //! The blob calls of a file server, with the real client against the real server.
 
 mod authorized;
+mod digests;
 mod small;
 
 use crate::support::*;

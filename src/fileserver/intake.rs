@@ -1,0 +1,237 @@
+//! Receiving a copy. The body is gathered in aligned buffers, and one is written while the next one is filled.
+
+use std::error::Error;
+use std::mem;
+use std::pin::pin;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::buffer::{Buffer, POOLED_BYTES};
+use super::store::{NewCopy, Store, StoreError, Stored, Writer};
+use super::transfer::{IntakeError, blocking, in_pool, joined};
+use crate::hooks::{RarePath, tuned_count};
+use ringmaster_platform::fs::DIRECT_ALIGNMENT;
+use ringmaster_protocol::blob::Digests;
+use ringmaster_types::Sha256;
+
+/// How much is written at once.
+fn piece_bytes() -> usize {
+    DIRECT_ALIGNMENT * tuned_count("transfer piece pages", POOLED_BYTES / DIRECT_ALIGNMENT, 1..=8)
+}
+
+/// The conditions under which a body is kept.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Terms {
+    pub(super) max_bytes: u64,
+    pub(super) sha256: Option<Sha256>,
+    /// The longest that the sender may send nothing.
+    pub(super) stall: Duration,
+}
+
+/// Where the digest of a copy comes from.
+#[derive(Clone, Copy, Debug)]
+enum Proof {
+    /// This server computes it, and compares it with the expected one if there is one.
+    Computed(Option<Sha256>),
+    /// The sender has computed it. The CRC shows that both have seen the same bytes.
+    Sent(Digests),
+}
+
+/// Stores a body and returns once it is durable. If the future is dropped, nothing is left behind.
+///
+/// # Errors
+/// See [`IntakeError`].
+pub(super) async fn take_in<E: Into<Box<dyn Error + Send + Sync>>>(
+    store: Arc<Store>,
+    new: NewCopy,
+    terms: Terms,
+    body: impl Stream<Item = Result<Bytes, E>>,
+) -> Result<Stored, IntakeError> {
+    take_in_hashed(store, new, terms, body, None).await
+}
+
+/// As [`take_in`]. With `digests`, which must be set by the end of the body, no SHA-256 is computed or compared.
+///
+/// # Errors
+/// See [`IntakeError`].
+pub(super) async fn take_in_hashed<E: Into<Box<dyn Error + Send + Sync>>>(
+    store: Arc<Store>,
+    new: NewCopy,
+    terms: Terms,
+    body: impl Stream<Item = Result<Bytes, E>>,
+    digests: Option<&OnceLock<Digests>>,
+) -> Result<Stored, IntakeError> {
+    if new.length.is_some_and(|length| length > terms.max_bytes) {
+        return Err(IntakeError::TooLarge(terms.max_bytes));
+    }
+    let capacity = new.length.map_or(piece_bytes(), |length| length.min(piece_bytes() as u64) as usize);
+    let mut output = Output { store, new, is_hashing: digests.is_none(), writer: None, writing: None };
+    // A disk that is full says so before the body is sent. A copy for a pack is not worth that change of threads.
+    if !new.length.is_some_and(|length| output.store.is_packed(length)) {
+        let store = Arc::clone(&output.store);
+        output.writer = Some(blocking(move || store.begin(new)).await??);
+    }
+    let (mut body, mut piece, mut received) = (pin!(body), Buffer::with_capacity(capacity), 0);
+    loop {
+        let frame = match timeout(terms.stall, body.next()).await {
+            Err(_) => return Err(IntakeError::Stalled(terms.stall)),
+            Ok(Some(Err(error))) => return Err(IntakeError::Broken(error.into())),
+            Ok(Some(Ok(frame))) => frame,
+            Ok(None) => break,
+        };
+        received += frame.len() as u64;
+        if received > terms.max_bytes {
+            return Err(IntakeError::TooLarge(terms.max_bytes));
+        }
+        if let Some(expected) = new.length.filter(|expected| *expected < received) {
+            return Err(IntakeError::WrongLength { got: received, expected });
+        }
+        // A full piece waits for the next byte, so that the last one is written and committed in one step.
+        let mut rest = piece.fill(&frame);
+        while !rest.is_empty() {
+            output.wait().await?;
+            output.start_writing(mem::replace(&mut piece, Buffer::with_capacity(capacity)));
+            rest = piece.fill(rest);
+        }
+    }
+    if let Some(expected) = new.length.filter(|expected| *expected != received) {
+        return Err(IntakeError::WrongLength { got: received, expected });
+    }
+    let proof = match digests.map(OnceLock::get) {
+        None => Proof::Computed(terms.sha256),
+        Some(Some(digests)) => Proof::Sent(*digests),
+        Some(None) => return Err(IntakeError::Broken("its announced trailers are missing or malformed".into())),
+    };
+    output.wait().await?;
+    let write = output.write(piece);
+    blocking(move || commit(write()?, proof)).await?
+}
+
+/// The copy that is being written. It is removed on a blocking thread, because removing a large file takes time.
+struct Output {
+    store: Arc<Store>,
+    new: NewCopy,
+    is_hashing: bool,
+    /// `None` while a piece is being written, and before the copy has begun.
+    writer: Option<Writer>,
+    writing: Option<JoinHandle<Result<Writer, StoreError>>>,
+}
+
+impl Output {
+    /// Waits for the piece that is being written.
+    async fn wait(&mut self) -> Result<(), IntakeError> {
+        if let Some(writing) = self.writing.take() {
+            self.writer = Some(joined(writing).await??);
+        }
+        Ok(())
+    }
+
+    fn start_writing(&mut self, piece: Buffer) {
+        self.writing = Some(in_pool(self.write(piece)));
+    }
+
+    /// The blocking work of writing `piece`. Call [`Self::wait`] first.
+    fn write(&mut self, piece: Buffer) -> impl FnOnce() -> Result<Writer, StoreError> + Send + use<> {
+        let (store, new, is_hashing, writer) = (Arc::clone(&self.store), self.new, self.is_hashing, self.writer.take());
+        move || {
+            let mut writer = writer.map_or_else(|| store.begin(new), Ok)?;
+            if is_hashing { writer.write(&piece) } else { writer.write_unhashed(&piece) }?;
+            Ok(writer)
+        }
+    }
+}
+
+impl Drop for Output {
+    fn drop(&mut self) {
+        let unfinished = (self.writer.take(), self.writing.take());
+        if !matches!(unfinished, (None, None)) && Handle::try_current().is_ok() {
+            in_pool(move || drop(unfinished));
+        }
+    }
+}
+
+/// Makes the copy durable if its bytes are the right ones.
+fn commit(writer: Writer, proof: Proof) -> Result<Stored, IntakeError> {
+    let sha256 = match proof {
+        Proof::Computed(expected) => {
+            let got = writer.sha256();
+            if let Some(expected) = expected.filter(|expected| *expected != got) {
+                return Err(IntakeError::WrongDigest { got, expected });
+            }
+            got
+        }
+        Proof::Sent(Digests { sha256, crc: expected }) => {
+            let got = writer.crc();
+            if got != expected {
+                return Err(IntakeError::WrongCrc { got, expected });
+            }
+            RarePath::DigestsAccepted.reached();
+            sha256
+        }
+    };
+    Ok(writer.commit_as(sha256)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::stream;
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::store::Room;
+    use ringmaster_platform::clock::SharedClock;
+    use ringmaster_platform::crc::BlobCrc;
+    use ringmaster_platform::hashing::sha256;
+    use ringmaster_types::{BlobId, CopyId};
+
+    #[test]
+    fn a_bit_that_flips_in_the_buffer_before_the_write_is_refused() {
+        let dir = TempDir::new().expect("a temporary directory");
+        let room = Room { capacity: None, pack_below: 1000 };
+        let store = Store::open(dir.path(), room, SharedClock::system()).expect("opens");
+        let new = NewCopy { blob_id: BlobId(1), copy_id: CopyId(1), length: None, replaces: None };
+        // In a pack, in the part that is written directly, and in the unaligned end.
+        for (size, at) in [(1000, 999), (900_000, 0), (900_000, 899_999)] {
+            let (bytes, mut crc) = (vec![7; size], BlobCrc::default());
+            crc.update(&bytes);
+            let digests = Digests { sha256: sha256(&bytes), crc: crc.finish() };
+            for (proof, is_hashing) in [(Proof::Sent(digests), false), (Proof::Computed(Some(digests.sha256)), true)] {
+                let mut piece = Buffer::with_capacity(size);
+                piece.fill(&bytes);
+                piece[at] ^= 1;
+                let mut output = Output { store: Arc::clone(&store), new, is_hashing, writer: None, writing: None };
+                let result = commit(output.write(piece)().expect("written"), proof);
+                assert!(
+                    matches!(result, Err(IntakeError::WrongCrc { .. } | IntakeError::WrongDigest { .. })),
+                    "{result:?}"
+                );
+                assert!(matches!(store.head(new.blob_id), Err(StoreError::Missing)));
+                assert!(std::fs::read_dir(dir.path().join("tmp")).expect("there").next().is_none());
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_sender_that_stalls_is_given_up_and_leaves_nothing() {
+        let dir = TempDir::new().expect("a temporary directory");
+        let store =
+            Store::open(dir.path(), Room { capacity: None, pack_below: 0 }, SharedClock::system()).expect("opens");
+        let new = NewCopy { blob_id: BlobId(1), copy_id: CopyId(1), length: None, replaces: None };
+        let terms = Terms { max_bytes: u64::MAX, sha256: None, stall: Duration::from_millis(50) };
+        let begun = stream::iter([Ok::<_, std::io::Error>(Bytes::from(vec![1; 3_000_000]))]);
+        let result = take_in(Arc::clone(&store), new, terms, begun.chain(stream::pending())).await;
+        assert!(matches!(result, Err(IntakeError::Stalled(_))), "{result:?}");
+        let deadline = std::time::Instant::now() + Duration::from_secs(10);
+        while std::fs::read_dir(dir.path().join("tmp")).expect("there").next().is_some() {
+            assert!(std::time::Instant::now() < deadline, "temporary files stay");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        assert!(matches!(store.head(BlobId(1)), Err(StoreError::Missing)));
+    }
+}
