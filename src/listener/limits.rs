@@ -54,6 +54,15 @@ impl Limits {
         Self::new(Purpose::Blobs, &config.connections)
     }
 
+    /// The limits for one of `servers` that share these, so that none can take the connections of the others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn share(&self, servers: usize) -> Self {
+        let Self { total, strangers, per_address, per_user, reserved, .. } =
+            Self::of_total((self.total / servers.max(1)).max(64).min(self.total));
+        Self { total, strangers, per_address, per_user, reserved, ..self.clone() }
+    }
+
     /// Those of the listener for metrics.
     pub(crate) fn of_monitoring() -> Self {
         Self::for_descriptors(Purpose::Monitoring, descriptors::allowed())

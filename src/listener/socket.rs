@@ -3,11 +3,14 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
 use ringmaster_platform::host;
 use ringmaster_platform::network::Incoming;
+
+/// How many connections wait for a server behind a switch, as in a listen queue. Further ones are closed.
+const BACKLOG: usize = 512;
 
 /// A bound port. Connections queue up until it is served.
 #[derive(Debug)]
@@ -15,13 +18,58 @@ pub struct Socket(pub(super) Bound);
 
 #[derive(Debug)]
 pub(super) enum Bound {
-    Tcp(TcpListener),
+    Tcp(Source),
     Simulated { port: u16, requests: mpsc::UnboundedReceiver<Incoming> },
+}
+
+/// Not registered with a runtime, because its server may run on another one.
+type Handed = (std::net::TcpStream, SocketAddr);
+
+#[derive(Debug)]
+pub(super) enum Source {
+    Listener(TcpListener),
+    Switch { port: u16, connections: mpsc::Receiver<Handed> },
+}
+
+impl Source {
+    pub(super) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        match self {
+            Self::Listener(listener) => listener.accept().await,
+            Self::Switch { connections, .. } => match connections.recv().await {
+                Some((stream, from)) => Ok((TcpStream::from_std(stream)?, from)),
+                None => std::future::pending().await,
+            },
+        }
+    }
+}
+
+/// Where a switch puts the connections for one server. See [`Socket::behind_switch`].
+#[derive(Clone, Debug)]
+pub struct Inlet(Queue);
+
+#[derive(Clone, Debug)]
+enum Queue {
+    Tcp(mpsc::Sender<Handed>),
+    Simulated(mpsc::UnboundedSender<Incoming>),
+}
+
+impl Inlet {
+    pub(super) fn hand(&self, stream: std::net::TcpStream, from: SocketAddr) {
+        if let Queue::Tcp(queue) = &self.0 {
+            drop(queue.try_send((stream, from)));
+        }
+    }
+
+    pub(super) fn hand_simulated(&self, incoming: Incoming) {
+        if let Queue::Simulated(queue) = &self.0 {
+            drop(queue.send(incoming));
+        }
+    }
 }
 
 impl From<TcpListener> for Socket {
     fn from(listener: TcpListener) -> Self {
-        Self(Bound::Tcp(listener))
+        Self(Bound::Tcp(Source::Listener(listener)))
     }
 }
 
@@ -44,14 +92,24 @@ impl Socket {
         Ok(Self(Bound::Simulated { port, requests: host.network().listen(port) }))
     }
 
+    /// The socket of one of the servers that share `port`. It gets the connections that are put into the inlet.
+    pub fn behind_switch(port: u16) -> (Inlet, Self) {
+        if host::is_simulated() {
+            let (queue, requests) = mpsc::unbounded_channel();
+            return (Inlet(Queue::Simulated(queue)), Self(Bound::Simulated { port, requests }));
+        }
+        let (queue, connections) = mpsc::channel(BACKLOG);
+        (Inlet(Queue::Tcp(queue)), Self(Bound::Tcp(Source::Switch { port, connections })))
+    }
+
     /// Moves the socket to the current runtime, so that it no longer depends on the one that created it.
     ///
     /// # Errors
     /// As [`Self::from_std`].
     pub fn on_this_runtime(self) -> io::Result<Self> {
         match self.0 {
-            Bound::Tcp(listener) => Self::from_std(listener.into_std()?),
-            simulated @ Bound::Simulated { .. } => Ok(Self(simulated)),
+            Bound::Tcp(Source::Listener(listener)) => Self::from_std(listener.into_std()?),
+            unregistered => Ok(Self(unregistered)),
         }
     }
 
@@ -59,8 +117,10 @@ impl Socket {
     /// As [`TcpListener::local_addr`].
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
-            Bound::Tcp(listener) => listener.local_addr(),
-            Bound::Simulated { port, .. } => Ok((Ipv4Addr::UNSPECIFIED, *port).into()),
+            Bound::Tcp(Source::Listener(listener)) => listener.local_addr(),
+            Bound::Tcp(Source::Switch { port, .. }) | Bound::Simulated { port, .. } => {
+                Ok((Ipv4Addr::UNSPECIFIED, *port).into())
+            }
         }
     }
 }

@@ -21,6 +21,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use super::ca::{CertificateAuthority, EARLY_MS, LIFETIME_MS, private_key, roots};
 use super::crypto::provider;
 use super::identity::{Expected, Identity, Proven};
+use super::route::route_name;
 use super::users::certificate_expiry_ms;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::signature::SigningKey;
@@ -230,6 +231,9 @@ impl Credentials {
         config.resumption = Resumption::disabled();
         // The name would tell who listens to the network which member is meant.
         config.enable_sni = false;
+        if let Expected::Member(Identity::FileServer(uuid)) = expected {
+            config.alpn_protocols = vec![b"http/1.1".to_vec(), route_name(uuid)];
+        }
         Ok(config)
     }
 }

@@ -16,6 +16,7 @@ mod members;
 pub mod pem;
 mod pool;
 mod reason;
+mod route;
 pub mod simulated;
 mod users;
 mod users_ca;
@@ -31,6 +32,7 @@ pub use self::members::Members;
 pub use self::pool::{Pool, Post, PostError};
 pub use self::reason::causes;
 pub use self::reason::why;
+pub use self::route::{is_route_name, route_name};
 pub use self::users::{CertificateFaults, Pair, certificate_expiry_ms, distrust, for_users};
 pub use self::users_ca::{Issued, USERS_LIFETIME_MS, UsersCa};
 

@@ -20,6 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 pub use self::bodies::{Received, transmit};
 use super::credentials::Credentials;
 use super::identity::{Expected, Identity, Proven};
+use super::route::route_name;
 use ringmaster_platform::{host, network, task};
 
 /// How long a request's body waits for a server that does not read: reqwest's `TCP_USER_TIMEOUT`.
@@ -36,6 +37,14 @@ pub struct Caller {
 impl Caller {
     pub fn new(credentials: &Credentials, expected: Expected) -> Self {
         Self { credentials: credentials.clone(), expected }
+    }
+
+    /// The route name that its ClientHello would carry.
+    pub fn route_name(&self) -> Option<Vec<u8>> {
+        match self.expected {
+            Expected::Member(Identity::FileServer(uuid)) => Some(route_name(uuid)),
+            _ => None,
+        }
     }
 
     /// Whether the caller has the certificate of a directory node or a file server.

@@ -1,0 +1,131 @@
+//! One port for several servers. Each connection is handed, unread, to the server that its TLS ClientHello names, and that
+//! server completes the handshake with its own certificate and its own connection limits.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::server::Acceptor;
+use tokio::net::TcpStream;
+use tokio_util::sync::CancellationToken;
+
+use super::admission::Gate;
+use super::socket::{Bound, Inlet, Socket};
+use super::{let_in, unless, until_cut};
+use ringmaster_platform::task;
+use ringmaster_trust::is_route_name;
+use ringmaster_trust::simulated::Caller;
+
+/// A member's ClientHello has a few hundred bytes.
+const MAX_HELLO_BYTES: usize = 4096;
+/// Peeking leaves the socket readable, so the rest of a split ClientHello is polled for, at growing intervals.
+const FIRST_POLL: Duration = Duration::from_millis(2);
+const MAX_POLL: Duration = Duration::from_millis(500);
+
+/// Finds the server for a route name, or for a caller that has sent none. Without a server the connection is closed.
+pub type Routes = Arc<dyn Fn(Option<&[u8]>) -> Option<Inlet> + Send + Sync>;
+
+/// Hands on connections until `stop`. `gate` bounds those whose ClientHello has not arrived yet.
+pub async fn switch(socket: Socket, gate: Gate, routes: Routes, stop: CancellationToken) {
+    match socket.0 {
+        Bound::Tcp(mut source) => {
+            while let Some(accepted) = unless(&stop, source.accept()).await {
+                let from = accepted.as_ref().ok().map(|(_, from)| *from);
+                let (Some((stream, held)), Some(from)) = (let_in(&gate, accepted).await, from) else { continue };
+                let (routes, stop) = (Arc::clone(&routes), stop.clone());
+                task::spawn(async move {
+                    let lease = held.lease();
+                    let routing = pin!(async {
+                        let routed = tokio::time::timeout(lease.limits().head, route(stream, from, &routes)).await;
+                        if !matches!(routed, Ok(Ok(()))) {
+                            lease.gives_up("handshake");
+                        }
+                    });
+                    until_cut(lease, &stop, routing).await;
+                });
+            }
+        }
+        Bound::Simulated { mut requests, .. } => {
+            while let Some(Some(incoming)) = unless(&stop, requests.recv()).await {
+                let name = incoming.request.extensions().get::<Caller>().and_then(Caller::route_name);
+                if let Some(inlet) = routes(name.as_deref()) {
+                    inlet.hand_simulated(incoming);
+                }
+            }
+        }
+    }
+}
+
+async fn route(stream: TcpStream, from: SocketAddr, routes: &Routes) -> io::Result<()> {
+    let name = peek_route_name(&stream).await?;
+    if let Some(inlet) = routes(name.as_deref()) {
+        inlet.hand(stream.into_std()?, from);
+    }
+    Ok(())
+}
+
+/// `None` also for anything other than a valid ClientHello, so that a server sends the usual refusal.
+async fn peek_route_name(stream: &TcpStream) -> io::Result<Option<Vec<u8>>> {
+    let (mut buffer, mut poll) = (vec![0; MAX_HELLO_BYTES], FIRST_POLL);
+    loop {
+        let length = stream.peek(&mut buffer).await?;
+        if length == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let mut acceptor = Acceptor::default();
+        acceptor.read_tls(&mut &buffer[..length])?;
+        match acceptor.accept() {
+            Ok(Some(accepted)) => {
+                let hello = accepted.client_hello();
+                let name = hello.alpn().into_iter().flatten().find(|protocol| is_route_name(protocol));
+                return Ok(name.map(<[u8]>::to_vec));
+            }
+            Ok(None) if length < MAX_HELLO_BYTES => {}
+            _ => return Ok(None),
+        }
+        tokio::time::sleep(poll).await;
+        poll = MAX_POLL.min(poll * 2);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::ClientConnection;
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use ringmaster_platform::clock::SharedClock;
+    use ringmaster_trust::{Credentials, Expected, Identity, route_name};
+    use ringmaster_types::{PublicKey, ServerUuid};
+
+    fn hello(expected: Expected) -> Vec<u8> {
+        let config = Credentials::new(PublicKey([1; 32]), SharedClock::system()).client(expected).unwrap();
+        let mut client = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap();
+        let mut bytes = Vec::new();
+        client.write_tls(&mut bytes).unwrap();
+        bytes
+    }
+
+    /// The bytes arrive in two parts, the second one after the first has been looked at.
+    async fn name_in(bytes: &[u8]) -> Option<Vec<u8>> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (server, _) = listener.accept().await.unwrap();
+        client.write_all(&bytes[..9]).await.unwrap();
+        server.readable().await.unwrap();
+        let (name, sent) = tokio::join!(biased; peek_route_name(&server), client.write_all(&bytes[9..]));
+        sent.unwrap();
+        name.unwrap()
+    }
+
+    #[tokio::test]
+    async fn finds_the_route_name_in_a_split_client_hello() {
+        let named = hello(Expected::Member(Identity::FileServer(ServerUuid(7))));
+        assert_eq!(name_in(&named).await, Some(route_name(ServerUuid(7))));
+        assert_eq!(name_in(&hello(Expected::AnyDirectory)).await, None);
+        assert_eq!(name_in(b"GET /healthz HTTP/1.1\r\n\r\n").await, None);
+    }
+}
