@@ -6,7 +6,7 @@
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -36,6 +36,45 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 /// How often the age of the certificate is looked at. A machine that slept notices soon.
 const LOOK: Duration = Duration::from_secs(60);
+/// How long a new disk waits while another one of its process joins. That one may hang.
+const MAX_TURN_WAIT: Duration = Duration::from_secs(10);
+
+/// The disks of one process. The first to join uses up the join token; the directory accepts that token for the others if the
+/// request carries the certificate of the first.
+#[derive(Default)]
+pub(super) struct Siblings {
+    members: Mutex<Vec<Weak<Joining>>>,
+    /// Held during a first join, so that the next disk finds the certificate that it needs.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Siblings {
+    pub(super) fn add(&self, joining: &Arc<Joining>) {
+        let mut members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        members.retain(|member| member.strong_count() > 0);
+        members.push(Arc::downgrade(joining));
+    }
+
+    /// Sends `request` with the certificate of each other disk in turn, until the node grants it.
+    async fn sponsor(&self, new: &Joining, node: &str, request: &JoinRequest) -> Option<Result<JoinAnswer, CallError>> {
+        let sponsors: Vec<Credentials> = {
+            let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+            let others = members.iter().filter_map(Weak::upgrade).filter(|other| other.seed != new.seed);
+            others.filter(|other| other.capabilities().is_some()).map(|other| other.credentials.clone()).collect()
+        };
+        let mut unavailable = None;
+        for credentials in sponsors {
+            match Calls::new(credentials).join(node, request).await {
+                Ok(answer) => return Some(Ok(answer)),
+                Err(error @ CallError::Refused { status, .. }) if status.is_server_error() => {
+                    unavailable = Some(Err(error));
+                }
+                Err(_) => {}
+            }
+        }
+        unavailable
+    }
+}
 
 /// What is kept on the disk.
 #[derive(Clone, Serialize, Deserialize)]
@@ -202,10 +241,11 @@ impl Joining {
     /// # Errors
     /// When the cluster refuses this server, which trying again would not mend.
     pub(super) async fn run(
-        self: std::sync::Arc<Self>,
+        self: Arc<Self>,
         uuid: ServerUuid,
         calls: Calls,
         mut view: watch::Receiver<View>,
+        siblings: Arc<Siblings>,
     ) -> anyhow::Result<()> {
         let mut backoff = FIRST_BACKOFF;
         loop {
@@ -226,13 +266,18 @@ impl Joining {
                     continue;
                 }
             };
-            match self.ask(uuid, &calls, &nodes).await {
+            let turn = match self.capabilities() {
+                None => tokio::time::timeout(MAX_TURN_WAIT, siblings.turn.lock()).await.ok(),
+                Some(_) => None,
+            };
+            match self.ask(uuid, &calls, &nodes, &siblings).await {
                 Ok(answer) => {
                     if let Some(now_ms) = answer.now_ms {
                         self.clock.agreed_is(now_ms, "the directory nodes");
                     }
                     let this = self.clone();
                     blocking(move || this.take(answer)).await??;
+                    drop(turn);
                     tracing::info!("the cluster has issued a certificate for this file server's key");
                     backoff = FIRST_BACKOFF;
                     // Until the next word of the leader it may look as if there were another one to get.
@@ -242,6 +287,7 @@ impl Joining {
                     bail!("{}. {}", detail.trim_end_matches('.'), lost_key_advice(&self.path))
                 }
                 Err(refusal) => {
+                    drop(turn);
                     if let Some(detail) = refusal {
                         tracing::warn!(detail, "cannot renew the certificate");
                     }
@@ -254,7 +300,13 @@ impl Joining {
 
     /// One round at all nodes. An error is the refusal of one, where no other has granted it (the clock of one may be wrong),
     /// or nothing where none could be asked.
-    async fn ask(&self, uuid: ServerUuid, calls: &Calls, nodes: &[String]) -> Result<JoinAnswer, Option<String>> {
+    async fn ask(
+        &self,
+        uuid: ServerUuid,
+        calls: &Calls,
+        nodes: &[String],
+        siblings: &Siblings,
+    ) -> Result<JoinAnswer, Option<String>> {
         let key = SigningKey::from_seed(&self.seed).public();
         let request = JoinRequest { uuid, key, token: self.token.clone() };
         let mut refusal = None;
@@ -264,6 +316,10 @@ impl Joining {
                 // An expired certificate fails the TLS handshake. `/join` needs none: it certifies only an admitted key, and the
                 // certificate is useless without the private half of that key.
                 response = self.without_certificate().ok_or(None)?.join(node, &request).await;
+            }
+            if matches!(response, Err(CallError::Refused { status: StatusCode::FORBIDDEN, .. })) && self.token.is_some()
+            {
+                response = siblings.sponsor(self, node, &request).await.unwrap_or(response);
             }
             match response {
                 Ok(answer) => return Ok(answer),

@@ -32,6 +32,7 @@ use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, Invent
 use ringmaster_protocol::join::{JoinAnswer, JoinRequest, MAX_JOIN_BYTES};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
+use ringmaster_trust::Proven;
 
 /// Described in `docs/openapi.json` and `docs/use/http-api.md`, as the users' calls are.
 fn routes() -> Vec<Route> {
@@ -76,10 +77,11 @@ async fn join(State(node): State<App>, request: Request) -> HttpResult<Body<Join
             ApiError::new(Code::Overloaded, "too many machines are joining at once: try again in a moment").into()
         );
     };
+    let caller = request.extensions().get::<Proven>().cloned();
     let body = body::read(request.into_body(), MAX_JOIN_BYTES).await?;
     let asked: JoinRequest = serde_json::from_slice(&body)
         .map_err(|error| ApiError::invalid(format!("the body is not valid JSON for this endpoint: {error}")))?;
-    Ok(Body(membership::join(&node, asked).await?))
+    Ok(Body(membership::join(&node, asked, caller).await?))
 }
 
 async fn register(

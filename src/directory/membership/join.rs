@@ -5,17 +5,21 @@ use base64::prelude::BASE64_STANDARD;
 
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
-use ringmaster_domain::{command, query};
+use ringmaster_domain::{ServerUuid, TokenId, command, query};
+use ringmaster_platform::hashing;
 use ringmaster_protocol::join::{JoinAnswer, JoinRequest, TokenError};
 use ringmaster_protocol::problem::Code;
-use ringmaster_trust::Identity;
+use ringmaster_trust::{Identity, Proven};
 
 /// A certificate for a key that is known, and with a token for one that is not. The certificate is no secret: only who has
 /// the key can show it. So a server whose certificate has ended gets another one by the same call, whatever its clock says.
 ///
+/// One token admits all disks of a process: until it expires, the file server that has used it may bring further ones with it, by
+/// making this call with its own certificate (`caller`). For anybody else the token stays used up.
+///
 /// # Errors
 /// When the key is not known, and the token is none that opens the cluster to it.
-pub async fn join(node: &App, asked: JoinRequest) -> ApiResult<JoinAnswer> {
+pub async fn join(node: &App, asked: JoinRequest, caller: Option<Proven>) -> ApiResult<JoinAnswer> {
     // What it is to check capabilities by follows from the data key.
     node.secrets.is_open()?;
     let (uuid, kept) = (asked.uuid, node.secrets.kept());
@@ -33,13 +37,22 @@ pub async fn join(node: &App, asked: JoinRequest) -> ApiResult<JoinAnswer> {
             let detail = "this join token replaces the key of a different file server: create a token for this server";
             return Err(ApiError::new(Code::Forbidden, detail));
         }
-        let command = command::AdmitKey {
+        let mut command = command::AdmitKey {
             token: token.id,
             ttl_ms: token.ends_ms.saturating_sub(node.clock.agreed_ms()).max(1),
             uuid,
             key: asked.key,
             replaces: token.replaces.is_some(),
         };
+        if let Some(Proven { identity: Identity::FileServer(sponsor), key, .. }) = caller
+            && sponsor != uuid
+            && token.replaces.is_none()
+            && node.handle().read(move |store| query::member_key(store, sponsor)).await? == Some(key)
+        {
+            // A repetition for the server that has used the token, and refused for any other.
+            node.command(command::AdmitKey { uuid: sponsor, key, ..command.clone() }.into()).await?;
+            command.token = token_for_disk(token.id, uuid);
+        }
         node.command(command.into()).await?;
         tracing::info!(%uuid, key = %asked.key, token = %token.id, "a file server has joined");
     }
@@ -52,6 +65,12 @@ pub async fn join(node: &App, asked: JoinRequest) -> ApiResult<JoinAnswer> {
         capabilities: node.secrets.capabilities().public(),
         now_ms: node.clock.told_ms(),
     })
+}
+
+/// The index records one user for each token, so each further disk uses a token id of its own.
+fn token_for_disk(token: TokenId, disk: ServerUuid) -> TokenId {
+    let digest = hashing::sha256([token.0.to_be_bytes(), disk.0.to_be_bytes()].concat());
+    TokenId(u128::from_be_bytes(std::array::from_fn(|at| digest.0[at])))
 }
 
 fn refused(error: TokenError) -> ApiError {

@@ -10,7 +10,7 @@ use crate::service::status;
 use ringmaster_domain::command::MAX_AWAITED_MS;
 use ringmaster_domain::query;
 use ringmaster_domain::rows::Server;
-use ringmaster_domain::{Command, Epoch, Outcome, Proposal, ServerUuid, command};
+use ringmaster_domain::{Command, Epoch, Outcome, Proposal, Schema, ServerUuid, command};
 use ringmaster_protocol::api;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
@@ -41,6 +41,7 @@ impl FileServer {
         })?;
         is_there(node, &asked).await?;
         is_alone(node, &asked).await?;
+        is_reachable_by_all(node, &asked).await?;
         let command = Command::RegisterServer(command::RegisterServer {
             uuid: asked.uuid,
             url: asked.url.clone(),
@@ -105,6 +106,7 @@ impl FileServer {
             }
             let vouches = !heartbeat.doubts;
             node.servers.heard(heartbeat);
+            node.servers.note_path(server_id, self.disk.as_deref());
             node.record_machine(&server, &self.machine).await;
             if vouches && server.doubt.is_some() && node.handle().leader() == Some(node.node_id) {
                 self.confirm(&server).await;
@@ -201,6 +203,25 @@ async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
                 known.server_id, known.url, asked.url
             ),
         ));
+    }
+    Ok(())
+}
+
+/// A node that knows only the first schema reaches one disk at each URL, so further disks wait until the upgrade is complete.
+async fn is_reachable_by_all(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
+    if node.handle().schema() >= Schema::SECOND {
+        return Ok(());
+    }
+    let servers = node.handle().read(|store| query::servers(store)).await?;
+    if servers.iter().any(|server| server.uuid == asked.uuid) {
+        return Ok(());
+    }
+    for other in servers.iter().filter(|server| server.url == asked.url) {
+        if answers(node, other.uuid, &other.url, RECORDED_DEADLINE).await.is_ok() {
+            let detail =
+                "a second disk can join only when the cluster's upgrade is complete: see docs/operate/upgrading.md";
+            return Err(ApiError::new(Code::Forbidden, detail));
+        }
     }
     Ok(())
 }
