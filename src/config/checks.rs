@@ -4,11 +4,12 @@ mod edge;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tracing_subscriber::EnvFilter;
 
-use super::{ConfigError, Connections, DirectoryConfig, FileServerConfig, Log};
+use super::{ConfigError, Connections, DirectoryConfig, FileServerConfig, Log, Server};
 
 /// The least log between two snapshots, in bytes.
 const SMALLEST_LOG: u64 = 1 << 20;
@@ -26,6 +27,9 @@ const MOST_PACKED: u64 = 1 << 20;
 const MIN_CAPACITY: u64 = 1 << 20;
 /// In bytes per second. The scrubber reads no slower while there is anything to read.
 const MIN_SCRUB_RATE: u64 = 1 << 20;
+
+/// Each disk has its own threads, memory and share of the connections.
+const MAX_DISKS: usize = 64;
 
 /// With less the parts that strangers, users and members have are of a few connections each.
 const MIN_CONNECTIONS: u64 = 16;
@@ -45,6 +49,37 @@ impl Problems {
 
     fn finish(self) -> Result<(), ConfigError> {
         if self.0.is_empty() { Ok(()) } else { Err(ConfigError(self.0)) }
+    }
+
+    /// What the paths alone show. Links and file systems are examined when a disk is opened, because that can hang.
+    fn disks(&mut self, server: &Server) {
+        let (has_one, count) = (!server.data_dir.as_os_str().is_empty(), server.data_dirs.len());
+        self.require(!has_one || count == 0, || {
+            "`server.data_dir` and `server.data_dirs` are both set: move the first into the list".into()
+        });
+        self.require(has_one || (1..=MAX_DISKS).contains(&count), || {
+            format!("`server.data_dirs` has {count} entries: list 1 to {MAX_DISKS} folders, one for each disk")
+        });
+        let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
+        let paths: Vec<PathBuf> = server.data_dirs.iter().take(MAX_DISKS).map(absolute).collect();
+        for (at, path) in paths.iter().enumerate() {
+            // Behind `..`, a path that starts with another one may still lead elsewhere.
+            let is_inside = |inner: &PathBuf, outer: &PathBuf| {
+                inner.strip_prefix(outer).is_ok_and(|rest| rest.iter().all(|part| part != ".."))
+            };
+            match paths[..at].iter().find(|other| is_inside(path, other) || is_inside(other, path)) {
+                Some(other) if other == path => {
+                    self.0.push(format!("`server.data_dirs` lists {} twice: list each disk only once", path.display()));
+                }
+                Some(other) => self.0.push(format!(
+                    "`server.data_dirs` lists {} and {}, which are nested: list one folder for each disk, none inside \
+                     another",
+                    other.display(),
+                    path.display()
+                )),
+                None => {}
+            }
+        }
     }
 
     fn listen(&mut self, key: &str, address: SocketAddr) {
@@ -284,6 +319,7 @@ fn members(config: &DirectoryConfig, problems: &mut Problems) {
 pub(super) fn file_server(config: &FileServerConfig) -> Result<(), ConfigError> {
     let mut problems = Problems::default();
     let server = &config.server;
+    problems.disks(server);
     problems.listen("server.listen", server.listen);
     let taken = [("server.listen", server.listen)];
     edge::metrics(config.metrics_listen(), config.metrics_token_file(), &taken, &mut problems);

@@ -324,12 +324,14 @@ const DIRECTORY: &[Key] = &[
 ];
 
 const FILE_SERVER: &[Key] = &[
-    key("server.data_dir", Path, Required, "folder for file data"),
+    key("server.data_dir", Path, Required, "folder for file data, unless `server.data_dirs` is set"),
+    key("server.data_dirs", Takes::Texts, Absent("none"), "one folder per disk, up to 64; reread on SIGHUP"),
+    key("server.allow_shared_file_system", Boolean, Value("false"), "for trials: disks may share a file system"),
     key("server.listen", Address, Required, "listen address for cluster members"),
     key("server.advertise", Url, Absent("`https://` and `server.listen`"), "URL at which members reach this server"),
     key("server.zone", Text, Value(""), "rack or data centre, used for placement"),
     maintenance::SERVER_MACHINE,
-    key("server.capacity", Size, Absent("the disk size"), "maximum bytes stored"),
+    key("server.capacity", Size, Absent("the disk size"), "maximum bytes stored per disk"),
     key("store.pack_below", Size, Value("128KiB"), "blobs up to this size share pack files; 0 disables packing"),
     key("cluster.directory", Urls, Required, "each directory node's `node.peer_advertise`"),
     key(
@@ -373,6 +375,7 @@ const FILE_SERVER: &[Key] = &[
 pub fn reference() -> String {
     let mut text = String::new();
     for role in [Role::Directory, Role::FileServer] {
+        let mut shared = Vec::new();
         let noun = role.noun();
         let title = format!("{}{}", noun[..1].to_uppercase(), &noun[1..]);
         let _ = write!(
@@ -387,7 +390,15 @@ pub fn reference() -> String {
                 Value("") => "`\"\"`".to_owned(),
                 Value(value) => format!("`{value}`"),
             };
-            let _ = writeln!(text, "| `{}` | {} | {default} | {} |", key.name, key.takes.word(), key.about);
+            let row = format!("| `{}` | {} | {default} | {} |\n", key.name, key.takes.word(), key.about);
+            if text.contains(&row) {
+                shared.push(format!("`{}`", key.name));
+            } else {
+                text.push_str(&row);
+            }
+        }
+        if !shared.is_empty() {
+            let _ = writeln!(text, "\nAs for a directory node: {}.", shared.join(", "));
         }
         text.push('\n');
     }

@@ -413,8 +413,14 @@ pub struct FileServerConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Server {
-    #[serde(deserialize_with = "values::path")]
+    /// Empty if `data_dirs` is set.
+    #[serde(default, deserialize_with = "values::path")]
     pub data_dir: PathBuf,
+    /// One folder for each disk; empty if `data_dir` is set.
+    #[serde(default, deserialize_with = "values::paths")]
+    pub data_dirs: Vec<PathBuf>,
+    #[serde(default)]
+    pub allow_shared_file_system: bool,
     pub listen: SocketAddr,
     #[serde(default)]
     advertise: Option<MemberUrl>,
@@ -427,6 +433,11 @@ pub struct Server {
 }
 
 impl Server {
+    /// `data_dirs`, or else `data_dir`.
+    pub fn folders(&self) -> &[PathBuf] {
+        if self.data_dirs.is_empty() { std::slice::from_ref(&self.data_dir) } else { &self.data_dirs }
+    }
+
     /// The url at which directory nodes and other file servers reach this one.
     pub fn advertise(&self) -> MemberUrl {
         self.advertise.clone().unwrap_or_else(|| MemberUrl::of(self.listen))

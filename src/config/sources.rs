@@ -120,7 +120,8 @@ pub(super) fn load<T: DeserializeOwned>(
     }
 
     for key in role.keys().iter().filter(|key| key.default == keys::DefaultValue::Required) {
-        if !figment.contains(key.name) {
+        let is_replaced = key.name == "server.data_dir" && figment.contains("server.data_dirs");
+        if !figment.contains(key.name) && !is_replaced {
             let (section, name) = key.name.split_once('.').unwrap_or(("", key.name));
             problems.push(format!(
                 "`{}` is missing: set `{name}` under [{section}] in {shown} to {}, or set the environment variable {}",

@@ -91,6 +91,19 @@ pub fn stamp_of(dir: &Path) -> anyhow::Result<Option<Stamp>> {
     Ok(read(dir)?.map(|record| Stamp::new(record.cluster_id, record.generation)))
 }
 
+/// Fails if `dir` certainly no longer leads to the data directory of `uuid`, as after a lazy unmount.
+pub(super) fn check_in_place(dir: &Path, uuid: ServerUuid) -> anyhow::Result<()> {
+    let is_elsewhere = match read(dir) {
+        Ok(Some(record)) => record.uuid != uuid,
+        Ok(None) => matches!(fs::try_exists(dir.join(LOCK)), Ok(false)),
+        Err(_) => false,
+    };
+    if is_elsewhere {
+        bail!("the disk at {} was unmounted or exchanged while it was in use", dir.display());
+    }
+    Ok(())
+}
+
 /// A panic leaves the record as it is on disk, because memory is changed after the write.
 pub(super) fn held(identity: &Mutex<Identity>) -> MutexGuard<'_, Identity> {
     identity.lock().unwrap_or_else(PoisonError::into_inner)
@@ -242,6 +255,15 @@ impl Identity {
         incarnation.is_some() && !closed && (before.is_none() || *before != boot())
     }
 
+    /// Makes the next registration one after a crash of the machine.
+    ///
+    /// # Errors
+    /// When that cannot be written.
+    pub(super) fn distrust(&mut self) -> anyhow::Result<()> {
+        tracing::warn!("a sync has failed on this disk, which is now treated as after a crash of the machine");
+        self.save(Record { boot: None, closed: false, ..self.record.clone() })
+    }
+
     /// What it does not vouch for yet.
     pub(super) const fn doubt(&self) -> Option<Doubt> {
         self.record.doubt
@@ -322,6 +344,8 @@ impl Identity {
     }
 
     fn save(&mut self, record: Record) -> anyhow::Result<()> {
+        // An empty mount point, or another disk, must not get this identity.
+        check_in_place(&self.dir, self.record.uuid)?;
         write(&self.dir, &record)?;
         observe(|| FileReliedOn(self.dir.join(IDENTITY)));
         self.record = record;

@@ -5,17 +5,20 @@
 
 #![cfg_attr(test, allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests use the real machine"))]
 
+mod buffer;
 mod calls;
 mod check;
 mod compaction;
 mod crash_verification;
 mod damage;
 mod disk_watch;
+mod disks;
 mod generation;
 mod hooks;
 mod http;
 mod identity;
 mod idleness;
+mod intake;
 mod inventory;
 mod joining;
 mod log_position;
@@ -47,11 +50,12 @@ use tokio_util::sync::CancellationToken;
 use self::calls::Calls;
 use self::crash_verification::CrashVerification;
 use self::damage::report_damage;
+pub use self::disks::{Custodian, DiskList, Disks, check_folders, start_disks};
 use self::generation::GenerationGuard;
 use self::identity::Identity;
 pub use self::identity::{stamp_of, uuid_of};
 use self::inventory::Inventory;
-use self::joining::Joining;
+use self::joining::{Joining, Siblings};
 use self::membership::Membership;
 use self::metrics::Metrics;
 use self::report::Reporter;
@@ -59,7 +63,7 @@ use self::scrub::Scrubber;
 pub use self::scrub::Scrubbing;
 use self::settings::Settings;
 pub use self::store::release_segment;
-use self::store::{Room, Store};
+use self::store::{Fence, Room, Store};
 use self::view::View;
 use ringmaster_client::blobs::http::HttpBlobs;
 use ringmaster_listener::monitoring::{Monitoring, Page};
@@ -67,7 +71,7 @@ use ringmaster_listener::{Counts, Gate, Limits, Socket};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::task;
 use ringmaster_protocol::join::SignedToken;
-use ringmaster_types::{Epoch, ServerId};
+use ringmaster_types::{Epoch, ServerId, ServerUuid};
 
 /// What is under way at a shutdown may take that long to finish.
 const GRACE: Duration = Duration::from_secs(10);
@@ -105,6 +109,8 @@ pub struct FileServer {
     outcome: watch::Receiver<Option<Result<(), Arc<anyhow::Error>>>>,
     monitored_at: SocketAddr,
     store: Weak<Store>,
+    uuid: ServerUuid,
+    context: Weak<http::Context>,
 }
 
 /// Starts a file server. It serves at once what it holds, and asks in the background to be admitted.
@@ -113,39 +119,59 @@ pub struct FileServer {
 /// When the data directory is in use, belongs to somebody else, or cannot be read or written; when the options name
 /// no directory node.
 pub async fn start(options: Options) -> anyhow::Result<FileServer> {
-    let Options {
-        listener,
-        data_dir,
-        advertise,
-        zone,
-        machine,
-        directory,
-        join_token,
-        clock,
-        capacity,
-        pack_below,
-        scrub,
-        limits,
-        monitoring,
-    } = options;
-    let settings = Settings {
-        port: listener.local_addr()?.port(),
-        data_dir,
-        advertise,
-        zone,
-        machine,
-        directory,
-        join_token,
-        clock,
-        capacity,
-        pack_below,
-        scrub,
-        limits,
-    };
-    launch(settings, listener.into(), Some(monitoring)).await
+    let (settings, socket, monitoring) = options.split()?;
+    launch(settings, socket, Some(monitoring), Process::default()).await
 }
 
-async fn launch(settings: Settings, socket: Socket, monitoring: Option<Monitoring>) -> anyhow::Result<FileServer> {
+impl Options {
+    fn split(self) -> std::io::Result<(Settings, Socket, Monitoring)> {
+        let Options {
+            listener,
+            data_dir,
+            advertise,
+            zone,
+            machine,
+            directory,
+            join_token,
+            clock,
+            capacity,
+            pack_below,
+            scrub,
+            limits,
+            monitoring,
+        } = self;
+        let settings = Settings {
+            port: listener.local_addr()?.port(),
+            data_dir,
+            advertise,
+            zone,
+            machine,
+            directory,
+            join_token,
+            clock,
+            capacity,
+            pack_below,
+            scrub,
+            limits,
+        };
+        Ok((settings, listener.into(), monitoring))
+    }
+}
+
+/// What outlives one run of a file server in a process with several disks.
+#[derive(Default)]
+struct Process {
+    fence: Fence,
+    siblings: Arc<Siblings>,
+}
+
+async fn launch(
+    settings: Settings,
+    socket: Socket,
+    monitoring: Option<Monitoring>,
+    process: Process,
+) -> anyhow::Result<FileServer> {
+    let Process { fence, siblings } = process;
     let Settings {
         port,
         data_dir,
@@ -163,18 +189,20 @@ async fn launch(settings: Settings, socket: Socket, monitoring: Option<Monitorin
     if directory.is_empty() {
         bail!("no directory node is configured: set `cluster.directory` to the URL of at least one");
     }
+    let fence = fence.renewed(&data_dir);
     let advertise = advertise.trim_end_matches('/').to_owned();
     let metrics = Arc::new(Metrics::default());
     let positions = Arc::new(log_position::PositionFile::new(&data_dir, metrics.damaged_positions.clone()));
     let opening = {
-        let clock = clock.clone();
+        let (clock, data_dir, fence) = (clock.clone(), data_dir.clone(), fence.clone());
         let metrics = Arc::clone(&metrics);
         move || -> anyhow::Result<(Identity, Joining, Arc<Store>, Scrubber)> {
             let mut identity = Identity::open(&data_dir, &clock)?;
             Store::room_to_start(&data_dir)?;
+            fence.hand_over(|| identity.distrust())?;
             let joining = Joining::open(&data_dir, identity.uuid(), identity.bound().is_some(), join_token, &clock)?;
             identity.migrate(|dir| Ok(Store::migrate_layout(dir)?))?;
-            let store = Store::open(&data_dir, Room { capacity, pack_below }, clock.clone())
+            let store = Store::open_behind(fence, &data_dir, Room { capacity, pack_below }, clock.clone())
                 .with_context(|| format!("cannot open the blob store in {}", data_dir.display()))?;
             let scrubber = Scrubber::open(&data_dir, Arc::clone(&store), metrics, clock, scrub);
             Ok((identity, joining, store, scrubber))
@@ -185,7 +213,8 @@ async fn launch(settings: Settings, socket: Socket, monitoring: Option<Monitorin
     let joining = Arc::new(joining);
     let identity = Arc::new(Mutex::new(identity));
     let generation = GenerationGuard::new(&identity, Arc::clone(&store));
-    let calls = Calls::new(joining.credentials.clone()).on_machine(machine).guarded_by(Arc::clone(&generation));
+    let calls = Calls::new(joining.credentials.clone()).on_machine(machine).on_disk(&data_dir);
+    let calls = calls.guarded_by(Arc::clone(&generation));
     let identity = (identity, joining.readmission(uuid));
     let known = (calls.clone(), clock.clone());
     let member = (advertise.clone(), zone);
@@ -237,11 +266,26 @@ async fn launch(settings: Settings, socket: Socket, monitoring: Option<Monitorin
         None => SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)),
     };
     let (report, outcome) = watch::channel(None);
-    let certified = Arc::clone(&joining).run(uuid, calls, view.clone());
-    let background =
-        Background { joining, certified: Box::pin(certified), membership, scrubber, reporting: Box::pin(reporting) };
-    task::spawn(supervise((socket, gate), context, background, Arc::clone(&store), stop.clone(), report));
-    Ok(FileServer { view, stop, outcome, monitored_at, store: Arc::downgrade(&store) })
+    siblings.add(&joining);
+    let certified = Arc::clone(&joining).run(uuid, calls, view.clone(), siblings);
+    let background = Background {
+        joining,
+        fence,
+        certified: Box::pin(certified),
+        membership,
+        scrubber,
+        reporting: Box::pin(reporting),
+    };
+    task::spawn(supervise((socket, gate), Arc::clone(&context), background, Arc::clone(&store), stop.clone(), report));
+    Ok(FileServer {
+        view,
+        stop,
+        outcome,
+        monitored_at,
+        store: Arc::downgrade(&store),
+        uuid,
+        context: Arc::downgrade(&context),
+    })
 }
 
 /// Serves the metrics and the readiness until `stop`, and returns their address.
@@ -265,6 +309,7 @@ fn monitor(
 /// What goes on beside the serving of requests.
 struct Background {
     joining: Arc<Joining>,
+    fence: Fence,
     /// Ends only by a refusal.
     certified: BoxFuture<'static, anyhow::Result<()>>,
     membership: Membership,
@@ -283,7 +328,7 @@ async fn supervise(
     report: watch::Sender<Option<Result<(), Arc<anyhow::Error>>>>,
 ) {
     let _stop_when_dropped = stop.clone().drop_guard();
-    let Background { joining, certified, membership, scrubber, reporting } = background;
+    let Background { joining, fence, certified, membership, scrubber, reporting } = background;
     let identity = membership.identity();
     let counting = stock::take(Arc::clone(&store), context.view.clone(), stop.clone());
     let service = TowerToHyperService::new(http::router(context));
@@ -307,6 +352,8 @@ async fn supervise(
         let joined = tokio::select! {
             joined = member => joined,
             refused = certified => refused,
+            // Without the announcement of a clean stop, which would postpone the repairs.
+            failure = fence.closed() => Err(failure),
         };
         stop.cancel();
         joined
@@ -322,7 +369,7 @@ async fn supervise(
     // Somebody may still hold the store, and it has a lock of its own.
     let closing = move || {
         store.close();
-        membership::held(&identity).end_in_order()
+        if fence.is_closed() { Ok(()) } else { membership::held(&identity).end_in_order() }
     };
     let error = match task::spawn_blocking(closing).await {
         Ok(Ok(())) => None,

@@ -91,13 +91,7 @@ impl Metrics {
     }
 
     pub(super) fn registry(&self, store: &Store, connections: &Counts) -> Registry {
-        let mut all = Registry::default();
-        let (open, cut, refused) = (Counts::OPEN, Counts::CUT, Counts::REFUSED);
-        // The encoder adds the ending of a counter's name by itself, and the full stop of what it says.
-        let plain = |name: &'static str| name.trim_end_matches("_total");
-        all.register(open.0, open.1, connections.open());
-        all.register(plain(cut.0), cut.1, connections.cut());
-        all.register(plain(refused.0), refused.1, connections.refused());
+        let mut all = connection_registry(connections);
         let registry = all.sub_registry_with_prefix("ringmaster_fileserver");
         registry.register("stored", "Copies stored", self.stored.clone());
         registry.register("stored_bytes", "Bytes of copies stored", self.stored_bytes.clone());
@@ -202,6 +196,18 @@ impl Metrics {
         self.epoch.set(epoch);
         Ok(())
     }
+}
+
+/// A registry with only the metrics of the listeners.
+pub(super) fn connection_registry(connections: &Counts) -> Registry {
+    let mut all = Registry::default();
+    let (open, cut, refused) = (Counts::OPEN, Counts::CUT, Counts::REFUSED);
+    // The encoder adds the ending of a counter's name by itself, and the full stop of what it says.
+    let plain = |name: &'static str| name.trim_end_matches("_total");
+    all.register(open.0, open.1, connections.open());
+    all.register(plain(cut.0), cut.1, connections.cut());
+    all.register(plain(refused.0), refused.1, connections.refused());
+    all
 }
 
 /// The text format.

@@ -1,7 +1,7 @@
 //! The interface for the simulator (`src/simulation`): starting a file server, its hooks, and inspecting its disk.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,9 +12,10 @@ pub use super::hooks::{
 pub use super::settings::Settings;
 pub use super::store::{Contents, CopyOnDisk, SegmentOnDisk};
 use super::store::{Room, Store};
-use super::{FileServer, launch};
+use super::{Custodian, DiskList, Disks, FileServer, Process, launch};
 use ringmaster_listener::Socket;
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::join::SignedToken;
 use ringmaster_types::{BlobId, CopyId};
 
 /// As [`start`](super::start), on a port of the calling simulated process and without monitoring.
@@ -23,7 +24,27 @@ use ringmaster_types::{BlobId, CopyId};
 /// As [`start`](super::start).
 pub async fn start(settings: Settings) -> anyhow::Result<FileServer> {
     let socket = Socket::simulated(settings.port)?;
-    launch(settings, socket, None).await
+    launch(settings, socket, None, Process::default()).await
+}
+
+/// As [`start_disks`](super::start_disks), on a port of the calling simulated process and without monitoring. All disks join
+/// with `settings.join_token`; `settings.data_dir` is not used.
+///
+/// # Errors
+/// As [`start_disks`](super::start_disks).
+pub async fn start_disks(settings: Settings, folders: Vec<PathBuf>) -> anyhow::Result<Disks> {
+    let (socket, custodian) = (Socket::simulated(settings.port)?, Arc::new(OneToken(settings.join_token.clone())));
+    Disks::launch(settings, socket, None, DiskList { folders, may_share_file_system: true }, custodian).await
+}
+
+struct OneToken(Option<SignedToken>);
+
+impl Custodian for OneToken {
+    fn before_opening(&self, _: &Path) -> anyhow::Result<Option<SignedToken>> {
+        Ok(self.0.clone())
+    }
+
+    fn opened(&self, _: &Path) {}
 }
 
 /// The bytes and the number of the copies that a server believes it holds; `None` once it has ended.

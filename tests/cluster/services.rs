@@ -62,10 +62,8 @@ async fn a_unit_is_started_reloaded_and_stopped_also_while_the_other_machines_ar
         process.start();
         assert_eq!(heard(&socket), "READY=1", "{}", process.name);
         // It has no certificate that could be another one, and goes on all the same.
-        if process.serves_users() {
-            signal(process, "HUP");
-            assert_eq!([heard(&socket), heard(&socket)], ["RELOADING=1", "READY=1"]);
-        }
+        signal(process, "HUP");
+        assert_eq!([heard(&socket), heard(&socket)], ["RELOADING=1", "READY=1"]);
         signal(process, "TERM");
         assert_eq!(heard(&socket), "STOPPING=1", "{}", process.name);
         assert_eq!(process.wait_exit().await, Some(0), "{}", process.name);

@@ -17,7 +17,7 @@ use ringmaster_trust::CertificateAuthority;
 ///
 /// An admin requests it from the cluster. On a directory node, --config or --secret-file creates it offline. Save it
 /// in a file that only the file server's user can read, and set `cluster.join_token_file` to that file. The file can
-/// be deleted once the server has joined.
+/// be deleted once the server has joined. Until it expires, the token also admits further disks of that server.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]

@@ -32,6 +32,15 @@ pub(crate) struct ServeArgs {
     /// The data folder; created if it does not exist
     #[arg(value_name = "DIR")]
     pub(super) folder: PathBuf,
+    /// Store files on this disk: an empty folder on a file system of its own; may be repeated
+    ///
+    /// It is saved in DIR/fileserver.toml as server.data_dirs. Edit that list and send SIGHUP to add or remove a disk while
+    /// the others serve.
+    #[arg(long = "disk", value_name = "FOLDER")]
+    pub(super) disks: Vec<PathBuf>,
+    /// Accept disks that share a file system, or are on the root file system
+    #[arg(long, requires = "disks")]
+    pub(super) allow_shared_file_system: bool,
     /// The client port, 7400 by default; set at the first start
     ///
     /// The next three ports are for S3, other directory nodes and the file server. PORT+100 and PORT+103 serve metrics.

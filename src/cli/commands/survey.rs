@@ -89,11 +89,11 @@ pub(super) fn credentials(ring: &KeyRing, identity: Identity) -> anyhow::Result<
 /// the file server has stopped with the node, so its generation is read from its data directory.
 pub(super) async fn file_servers(config: &Path, ring: &KeyRing, servers: &[Server]) -> Result<Vec<Surveyed>, CliError> {
     let responses = survey(credentials(ring, Identity::Operator)?, servers).await;
-    let local = local_file_server(config);
+    let local = local_file_servers(config);
     let surveyed = servers.iter().zip(responses).map(|(server, response)| {
         let nodes = response.iter().flatten().flat_map(|allegiance| allegiance.nodes.clone()).collect();
         let response = response.map(|found| found.map(|allegiance| allegiance.stamp));
-        let found = match (response, local.filter(|(uuid, _)| *uuid == server.uuid)) {
+        let found = match (response, local.iter().copied().find(|(uuid, _)| *uuid == server.uuid)) {
             (Ok(Some(stamp)), _) | (Err(_), Some((_, stamp))) => Ok(stamp),
             (Ok(None), _) => Err("its release cannot refuse the old directory nodes: upgrade it".to_owned()),
             (Err(why), None) => Err(format!("unreachable ({why})")),
@@ -103,12 +103,14 @@ pub(super) async fn file_servers(config: &Path, ring: &KeyRing, servers: &[Serve
     Ok(surveyed.collect())
 }
 
-/// The file server whose configuration lies beside the node's, if its data directory is readable.
-pub(super) fn local_file_server(config: &Path) -> Option<(ringmaster_domain::ServerUuid, Stamp)> {
+/// The readable data directories of the file server whose configuration lies beside the node's.
+pub(super) fn local_file_servers(config: &Path) -> Vec<(ringmaster_domain::ServerUuid, Stamp)> {
     let path = config.with_file_name("fileserver.toml");
-    let config = FileServerConfig::load(&path, ringmaster_config::environment_of(Role::FileServer), &[]).ok()?;
-    let dir = &config.server.data_dir;
-    ringmaster_fileserver::uuid_of(dir).ok()?.zip(ringmaster_fileserver::stamp_of(dir).ok()?)
+    let config = FileServerConfig::load(&path, ringmaster_config::environment_of(Role::FileServer), &[]);
+    let folders = config.iter().flat_map(|config| config.server.folders());
+    folders
+        .filter_map(|dir| ringmaster_fileserver::uuid_of(dir).ok()?.zip(ringmaster_fileserver::stamp_of(dir).ok()?))
+        .collect()
 }
 
 /// Refuses a recovery while a node that one of `servers` knows, or one at `peers`, has a leader: the recovery would take

@@ -114,6 +114,24 @@ fn the_files_of_the_design_load() {
 }
 
 #[test]
+fn data_dirs_lists_distinct_folders_in_place_of_data_dir() {
+    let with = |keys: &str| File::new(&FILE_SERVER.replacen("data_dir = \"data/fileserver-1\"", keys, 1));
+    let file = with(r#"data_dirs = ["a", "/b"]"#);
+    let folders = |env| file.file_server(env, &[]).expect("valid").server.folders().to_vec();
+    assert_eq!(folders(&[]), [file.dir.path().join("a"), "/b".into()], "relative to the file");
+    assert_eq!(folders(&[("RINGMASTER__SERVER__DATA_DIRS", "/c, /d")]), [Path::new("/c"), Path::new("/d")]);
+    for (keys, message) in [
+        ("data_dirs = []", "1 to 64 folders"),
+        (r#"data_dirs = ["a", ""]"#, "empty"),
+        (r#"data_dirs = ["a", "./a/"]"#, "twice"),
+        (r#"data_dirs = ["/a/b", "/a"]"#, "nested"),
+        ("data_dirs = [\"a\"]\ndata_dir = \"b\"", "both set"),
+    ] {
+        says(&with(keys).file_server(&[], &[]).expect_err(keys), &["`server.data_dirs`", message]);
+    }
+}
+
+#[test]
 fn every_source_takes_the_same_sizes_durations_and_paths() {
     let file = File::new(&DIRECTORY.replacen("\"30s\"", "\"1H\"", 1).replacen("data/directory-1", "~/data", 1));
     let env = [("RINGMASTER__LIMITS__MAX_FILE_BYTES", "1.5TB")];

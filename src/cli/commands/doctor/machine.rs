@@ -45,7 +45,9 @@ pub(super) async fn check(servers: &Servers, ca_file: Option<&Path>, report: &mu
         let sockets = [("server.listen", config.server.listen), ("metrics.listen", config.metrics_listen())];
         ports("the file server", server.is_running, &sockets, &mut taken, report);
         let fix = "free space on that disk, or add a file server";
-        disk(&config.server.data_dir, |total| (total / 100).min(GIB), fix, report);
+        for folder in config.server.folders() {
+            disk(folder, |total| (total / 100).min(GIB), fix, report);
+        }
     }
 }
 

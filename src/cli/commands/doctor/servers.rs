@@ -100,7 +100,7 @@ impl Servers {
         if let Err(error) = crate::commands::serve::check_file_server_data(path, &config) {
             report.error(Check::Config, &error, "write a token from `ringmaster join-token` there, with mode 600");
         }
-        let is_running = is_locked(&config.server.data_dir.join("lock"));
+        let is_running = config.server.folders().iter().any(|folder| is_locked(&folder.join("lock")));
         self.file_servers.push(FileServer { config, is_running });
     }
 }

@@ -142,7 +142,7 @@ async fn restore(
     }
     let rewrapped = data_key(index, ring, old)?;
     let surveyed = survey::file_servers(path, ring, servers).await?;
-    let local = survey::local_file_server(path).and_then(|(_, stamp)| stamp.cluster_id);
+    let local = survey::local_file_servers(path).into_iter().filter_map(|(_, stamp)| stamp.cluster_id);
     let mut owners = surveyed.iter().filter_map(|server| server.cluster_id).chain(local);
     if let Some(other) = owners.find(|owner| *owner != cluster_id) {
         return Err(foreign(&format!("it is from {cluster_id}, but a file server belongs to {other}")));

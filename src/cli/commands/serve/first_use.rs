@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::mounts::is_there;
+use super::mounts::{is_there, missing_disk};
 use crate::error::CliError;
 use ringmaster_config::{DirectoryConfig, FileServerConfig};
 use ringmaster_platform::{hashing, local};
@@ -56,22 +56,27 @@ impl FirstUse {
     }
 
     pub(super) fn of_file_server(path: &Path, config: &FileServerConfig, token: Option<&SignedToken>) -> Self {
-        let (data_dir, token_file) = (absolute(&config.server.data_dir), config.cluster.join_token_file.as_deref());
+        let join_token = token.and_then(|token| token.read().ok()).map(|token| token.id.to_string());
+        Self { join_token, ..Self::of_disk(path, config, &config.server.data_dir) }
+    }
+
+    /// For an entry of `server.data_dirs`. A new join token does not say that it was replaced: it may be for another disk.
+    pub(super) fn of_disk(path: &Path, config: &FileServerConfig, folder: &Path) -> Self {
+        let (data_dir, token_file) = (absolute(folder), config.cluster.join_token_file.as_deref());
         Self {
             markers: markers(path, "fileserver", &data_dir, token_file, state_directories()),
             data_dir,
             own_entries: &["server.json", "blobs"],
-            join_token: token.and_then(|token| token.read().ok()).map(|token| token.id.to_string()),
+            join_token: None,
             remedy: "give this machine a new token from `ringmaster join-token`, and it joins as a new file server"
                 .to_owned(),
         }
     }
 
-    /// # Errors
-    /// When the folder has been used and holds nothing of this server now.
-    pub(super) fn check(&self) -> Result<(), CliError> {
+    /// The markers that forbid a start, for a message; `None` unless the folder has been used and is empty now.
+    fn obstacles(&self) -> Option<String> {
         if self.own_entries.iter().any(|name| is_there(&self.data_dir.join(name))) {
-            return Ok(());
+            return None;
         }
         // A folder that cannot be searched cannot have been written either.
         let found: Vec<&PathBuf> = self.markers.iter().filter(|marker| marker.exists()).collect();
@@ -79,13 +84,24 @@ impl FirstUse {
         let had_other_token =
             |marker: &&PathBuf| read(marker).is_some_and(|record| record.join_token != self.join_token);
         if found.is_empty() || (self.join_token.is_some() && found.iter().all(had_other_token)) {
-            return Ok(());
+            return None;
         }
-        let found: Vec<String> = found.iter().map(|marker| marker.display().to_string()).collect();
+        Some(found.iter().map(|marker| marker.display().to_string()).collect::<Vec<_>>().join(" and "))
+    }
+
+    /// As [`Self::check`], for one of several disks.
+    pub(super) fn check_disk(&self) -> anyhow::Result<()> {
+        self.obstacles().map_or(Ok(()), |markers| Err(missing_disk(&self.data_dir, &markers)))
+    }
+
+    /// # Errors
+    /// When the folder has been used and holds nothing of this server now.
+    pub(super) fn check(&self) -> Result<(), CliError> {
+        let Some(markers) = self.obstacles() else { return Ok(()) };
         Err(CliError::refused(format!("{} has been used before, but is missing or empty now", self.data_dir.display()))
             .hint("mount its disk or put the folder back, then start again; nothing was changed in it")
             .hint(format!("if it is permanently lost, {}", self.remedy))
-            .hint(format!("to start a new cluster with an empty folder, move {} aside", found.join(" and "))))
+            .hint(format!("to start a new cluster with an empty folder, move {markers} aside")))
     }
 
     /// Records that the folder is in use. A failure is only logged, because a server has to start on a full disk.

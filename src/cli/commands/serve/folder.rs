@@ -19,6 +19,7 @@ use super::wrong;
 pub(super) const SECRET: &str = "cluster.secret";
 const DIRECTORY: &str = "directory.toml";
 const FILE_SERVER: &str = "fileserver.toml";
+const FILES: &str = "files";
 /// There until the first account is made.
 const UNCLAIMED: &str = "unclaimed";
 /// There until the cluster has taken this node in.
@@ -93,6 +94,11 @@ impl Folder {
 
     pub(super) fn file_server(&self) -> PathBuf {
         self.0.join(FILE_SERVER)
+    }
+
+    /// The data directory that a new configuration names.
+    pub(super) fn files(&self) -> PathBuf {
+        self.0.join(FILES)
     }
 
     pub(super) fn unclaimed(&self) -> PathBuf {
@@ -310,7 +316,7 @@ fn configuration(place: &Place, purpose: Purpose) -> (String, String) {
         if joins { "" } else { copies },
     );
     let file_server = format!(
-        "{HEADER}[server]\ndata_dir = \"files\"\nlisten = \"{}\"\n\n\
+        "{HEADER}[server]\ndata_dir = \"{FILES}\"\nlisten = \"{}\"\n\n\
          [cluster]\ndirectory = [{}]\n",
         place.at(3),
         peers.join(", "),

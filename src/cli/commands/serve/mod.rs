@@ -2,6 +2,8 @@
 
 mod address;
 mod certificate;
+mod disk_option;
+mod disks;
 mod first_start;
 mod first_use;
 mod folder;
@@ -27,12 +29,18 @@ use crate::error::CliError;
 use crate::{listening, one};
 use ringmaster_config::{ConfigError, DirectoryConfig, FileServerConfig, Log, LogFormat, Test};
 use ringmaster_directory::node::App;
+use ringmaster_domain::{ServerUuid, TokenId};
 use ringmaster_listener::monitoring::Monitoring;
 use ringmaster_listener::{Limits, descriptors};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::join::SignedToken;
+use ringmaster_protocol::join::{JoinToken, SignedToken};
+use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_telemetry::{LogLines, start_logging};
+use ringmaster_trust::CertificateAuthority;
 use ringmaster_types::injected_bug;
+
+/// How long `serve` may take to admit its own file server.
+const OWN_TOKEN_MS: u64 = 60 * 60 * 1000;
 
 /// A server that runs.
 struct Running {
@@ -42,6 +50,8 @@ struct Running {
     stop: BoxFuture<'static, anyhow::Result<()>>,
     /// What SIGHUP has it read again, where it has that.
     reload: Option<ringmaster_directory::Reload>,
+    /// Has SIGHUP apply `server.data_dirs`, if the server was started with that key.
+    reload_disks: Option<Box<dyn Fn() + Send + Sync>>,
 }
 
 impl Running {
@@ -54,6 +64,7 @@ impl Running {
                 other.stop.await.and(ended)
             }),
             reload: self.reload.or(other.reload),
+            reload_disks: self.reload_disks.or(other.reload_disks),
         }
     }
 }
@@ -75,12 +86,17 @@ pub(super) async fn file_server(args: ConfigArgs) -> Result<(), CliError> {
     let config = FileServerConfig::load(&args.config, ringmaster_config::environment(), &args.flags)
         .map_err(|error| wrong(&args.config, &error))?;
     prepare(&config.log, &config.test)?;
+    let hang_up = Some(hear(SignalKind::hangup())?);
+    if !config.server.data_dirs.is_empty() {
+        return serve(disks::start(&args.config, config, disks::Host::FileServer { flags: args.flags }).await, hang_up)
+            .await;
+    }
     mounts::DataFolder::of_file_server(&args.config, &config.server.data_dir).check()?;
     let join_token = config.cluster.join_token_file.as_deref().map(read_token).transpose();
     let join_token = join_token.map_err(|error| failed(&error))?.flatten();
     let first_use = FirstUse::of_file_server(&args.config, &config, join_token.as_ref());
     first_use.check()?;
-    serve(start_file_server(config, join_token).await.inspect(|_| first_use.mark()), None).await
+    serve(start_file_server(config, join_token).await.inspect(|_| first_use.mark()), hang_up).await
 }
 
 /// For `doctor`: fails if the node would refuse to start because its used data directory is empty.
@@ -91,8 +107,11 @@ pub(super) fn check_directory_data(path: &Path, config: &DirectoryConfig) -> Res
 
 /// The same for a file server. Also fails if its join token is unusable.
 pub(super) fn check_file_server_data(path: &Path, config: &FileServerConfig) -> Result<(), CliError> {
-    mounts::DataFolder::of_file_server(path, &config.server.data_dir).check()?;
     let join_token = config.cluster.join_token_file.as_deref().map(read_token).transpose()?.flatten();
+    if !config.server.data_dirs.is_empty() {
+        return disks::check(path, config);
+    }
+    mounts::DataFolder::of_file_server(path, &config.server.data_dir).check()?;
     FirstUse::of_file_server(path, config, join_token.as_ref()).check()
 }
 
@@ -124,6 +143,7 @@ async fn start_directory(config: DirectoryConfig) -> anyhow::Result<(Running, Ap
     let (mut stopped, reload, state) = (node.stopped(), Some(node.reload()), node.node());
     let running = Running {
         reload,
+        reload_disks: None,
         stopped: Box::pin(async move {
             let message = stopped.wait_for(Option::is_some).await.ok().and_then(|message| message.clone());
             anyhow::anyhow!(message.unwrap_or_else(|| "the node stopped unexpectedly: see its log".to_owned()))
@@ -136,8 +156,11 @@ async fn start_directory(config: DirectoryConfig) -> anyhow::Result<(Running, Ap
     Ok((running, state))
 }
 
-async fn start_file_server(config: FileServerConfig, join_token: Option<SignedToken>) -> anyhow::Result<Running> {
-    let options = ringmaster_fileserver::Options {
+async fn file_server_options(
+    config: &FileServerConfig,
+    join_token: Option<SignedToken>,
+) -> anyhow::Result<ringmaster_fileserver::Options> {
+    Ok(ringmaster_fileserver::Options {
         listener: bind(config.server.listen, "server.listen").await?,
         data_dir: config.server.data_dir.clone(),
         advertise: config.server.advertise().as_str().to_owned(),
@@ -148,10 +171,14 @@ async fn start_file_server(config: FileServerConfig, join_token: Option<SignedTo
         clock: SharedClock::system(),
         capacity: config.server.capacity,
         pack_below: config.store.pack_below,
-        limits: Limits::of_file_server(&config),
+        limits: Limits::of_file_server(config),
         scrub: ringmaster_fileserver::Scrubbing { interval: config.scrub.interval, max_rate: config.scrub.max_rate },
         monitoring: watched(config.metrics_listen(), config.metrics_token_file()).await?,
-    };
+    })
+}
+
+async fn start_file_server(config: FileServerConfig, join_token: Option<SignedToken>) -> anyhow::Result<Running> {
+    let options = file_server_options(&config, join_token).await?;
     let server = std::sync::Arc::new(ringmaster_fileserver::start(options).await?);
     let watched = server.clone();
     Ok(Running {
@@ -161,7 +188,16 @@ async fn start_file_server(config: FileServerConfig, join_token: Option<SignedTo
         }),
         stop: Box::pin(async move { server.shutdown().await }),
         reload: None,
+        reload_disks: None,
     })
+}
+
+/// The token with which a file server of `serve` joins.
+fn own_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> anyhow::Result<SignedToken> {
+    let clock = SharedClock::system();
+    let ends_ms = clock.wall_ms().saturating_add(OWN_TOKEN_MS);
+    let authority = CertificateAuthority::new(secret)?.public();
+    Ok(JoinToken { authority, id: TokenId(clock.random_u128()), ends_ms, replaces }.sign(secret))
 }
 
 /// A token that is used up may be deleted: the file server is known then.
@@ -198,7 +234,7 @@ fn cannot_listen(address: SocketAddr, key: &str, error: &std::io::Error) -> anyh
 /// systemd is told that a directory node is ready once it listens, and not once it can serve: for that it needs a majority,
 /// and a unit must not fail because another machine is down. Whether it can serve is asked at `/readyz`.
 async fn serve(started: anyhow::Result<Running>, mut hang_up: Option<Signal>) -> Result<(), CliError> {
-    let Running { mut stopped, stop, reload } = started.map_err(|error| failed(&error))?;
+    let Running { mut stopped, stop, reload, reload_disks } = started.map_err(|error| failed(&error))?;
     let mut terminate = hear(SignalKind::terminate())?;
     let mut interrupt = hear(SignalKind::interrupt())?;
     systemd::tell("READY=1");
@@ -213,6 +249,11 @@ async fn serve(started: anyhow::Result<Running>, mut hang_up: Option<Signal>) ->
                 systemd::tell("RELOADING=1");
                 if let Some(reload) = &reload {
                     reload.now().await;
+                }
+                match &reload_disks {
+                    Some(reload_disks) => reload_disks(),
+                    None if reload.is_none() => tracing::warn!("nothing to reload: a change of `server.data_dir` needs a restart"),
+                    None => {}
                 }
                 systemd::tell("READY=1");
             }

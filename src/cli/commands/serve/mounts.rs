@@ -49,6 +49,11 @@ impl<'a> DataFolder<'a> {
             )))
     }
 
+    /// As [`Self::check`], for a folder that has become one of several disks.
+    pub(super) fn check_disk(&self) -> anyhow::Result<()> {
+        self.check().map_err(|_| missing_disk(self.path, &self.marker.display().to_string()))
+    }
+
     /// Records that the folder is in use.
     pub(super) fn mark(&self) {
         create_marker(&self.marker);
@@ -59,15 +64,9 @@ impl<'a> DataFolder<'a> {
     }
 }
 
-/// Checks both data directories of `serve`. `has_completed_setup` says that a first start has run to its end.
-///
-/// # Errors
-/// As [`DataFolder::check`].
-pub(super) fn check_both(
-    directory: &DataFolder<'_>,
-    files: &DataFolder<'_>,
-    has_completed_setup: bool,
-) -> Result<(), CliError> {
+/// Creates the markers of a `serve` folder that an earlier release has used. `has_completed_setup` says that a first start has
+/// run to its end.
+pub(super) fn mark_earlier_use(directory: &DataFolder<'_>, files: &DataFolder<'_>, has_completed_setup: bool) {
     let has_markers = directory.marker.with_file_name(HAS_MARKERS);
     if !is_there(&has_markers) {
         // Earlier releases left no markers. The file server is started after the node, and a mount point exists even when it
@@ -79,8 +78,15 @@ pub(super) fn check_both(
         }
         create_marker(&has_markers);
     }
-    directory.check()?;
-    files.check()
+}
+
+/// The error for a listed disk that has been used and is empty now.
+pub(super) fn missing_disk(folder: &Path, markers: &str) -> anyhow::Error {
+    anyhow::anyhow!(
+        "{} has been used before, but is missing or empty now: mount its disk. If the disk was replaced with an empty \
+         one, remove {markers}",
+        folder.display()
+    )
 }
 
 /// A failure is only logged, because a server has to start on a full disk.

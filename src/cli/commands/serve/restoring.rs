@@ -12,7 +12,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::folder::Folder;
-use super::{failed, start_directory, start_file_server};
+use super::{disks, failed, start_directory};
 use crate::commands::server_args::ServeArgs;
 use crate::commands::{restore, secret};
 use crate::error::CliError;
@@ -20,7 +20,6 @@ use crate::output::Output;
 use crate::session::Session;
 use ringmaster_config::{DirectoryConfig, FileServerConfig};
 use ringmaster_platform::local;
-use ringmaster_protocol::join::SignedToken;
 use ringmaster_protocol::key_ring::KeyRing;
 
 /// Exists while a restore is unfinished, and holds the path of its backup.
@@ -67,7 +66,7 @@ pub(super) async fn run(
     backup: &Path,
     args: &ServeArgs,
     folder: &Folder,
-    (mut config, file_server, pass): (DirectoryConfig, FileServerConfig, SignedToken),
+    (mut config, file_server): (DirectoryConfig, FileServerConfig),
     session: &Session,
 ) -> Result<Infallible, CliError> {
     let cannot = |error| CliError::local(format!("cannot write to {}", folder.path().display()), &error);
@@ -76,8 +75,9 @@ pub(super) async fn run(
     let directory = session.operator(vec![peer], &ring)?;
     config.node.listen_elsewhere(([127, 0, 0, 1], 0).into());
     config.s3.listen = None;
-    let node = start_directory(config).await.map_err(|error| failed(&error))?.0;
-    let servers = node.with(start_file_server(file_server, Some(pass)).await.map_err(|error| failed(&error))?);
+    let secret_file = config.cluster.secret_file.clone();
+    let (running, node) = start_directory(config).await.map_err(|error| failed(&error))?;
+    let servers = running.with(disks::start_in(folder, file_server, &secret_file, &node).await?);
     let (restoring, next) = (folder.path().join(RESTORING), folder.path().join("restoring.next"));
     drop(fs::remove_file(&next));
     secret::write(&next, backup.to_string_lossy().as_bytes())?;

@@ -11,20 +11,14 @@ use super::certificate::OwnCertificate;
 use super::first_start::FirstStart;
 use super::folder::{Folder, Place, Purpose};
 use super::mounts::{self, DataFolder};
-use super::{failed, hear, joining, prepare, restoring, serve, start_directory, start_file_server, welcome};
+use super::{disk_option, disks, failed, hear, joining, prepare, restoring, serve, start_directory, systemd, welcome};
 use crate::commands::server_args::{DEFAULT_PORT, ServeArgs};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::session::Session;
-use ringmaster_domain::{ServerUuid, TokenId};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::join::{JoinToken, SignedToken};
 use ringmaster_protocol::key_ring::KeyRing;
-use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_trust::CertificateAuthority;
 
-/// How long the process may take to let itself in.
-const TOKEN_MS: u64 = 60 * 60 * 1000;
 /// How long the file server of a first start waits for its directory node. A third of systemd's default start timeout.
 const FIRST_START_WAIT: Duration = Duration::from_secs(30);
 
@@ -39,22 +33,29 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
     } else {
         set_up(&folder, &args, session).await?;
     }
+    disk_option::save(&folder, &args)?;
     let (config, file_server) = folder.read()?;
     prepare(&config.log, &config.test)?;
-    let files_path = file_server.server.data_dir.clone();
+    let has_disks = !file_server.server.data_dirs.is_empty();
+    let files_path = if has_disks { folder.files() } else { file_server.server.data_dir.clone() };
     let index = DataFolder::of_directory(&folder.directory(), &config.node.data_dir);
     let files = DataFolder::of_file_server(&folder.file_server(), &files_path);
     let is_first_start = folder.unclaimed().exists() || folder.joining().exists();
-    mounts::check_both(&index, &files, !is_first_start)?;
+    mounts::mark_earlier_use(&index, &files, !is_first_start);
+    index.check()?;
+    // Each of several disks is checked when it is opened.
+    if !has_disks {
+        files.check()?;
+    }
     let ring = KeyRing::read(&config.cluster.secret_file)?;
     let secret = ring.first();
     let own = OwnCertificate::of(folder.path(), &config);
     let issued_by = own.as_ref().map(OwnCertificate::issue).transpose()?;
-    // Without a certificate it is that of a terminal which is closed, and ends this.
-    let hang_up = config.tls().map(|_| hear(SignalKind::hangup())).transpose()?;
+    // With nothing to reload, SIGHUP comes from a terminal that was closed, and ends the process.
+    let reloads = config.tls().is_some() || has_disks || systemd::is_listening();
+    let hang_up = reloads.then(|| hear(SignalKind::hangup())).transpose()?;
     if let Some(backup) = backup {
-        let pass = pass(secret, ringmaster_fileserver::uuid_of(&file_server.server.data_dir)?)?;
-        match restoring::run(&backup, &args, &folder, (config, file_server, pass), session).await? {}
+        match restoring::run(&backup, &args, &folder, (config, file_server), session).await? {}
     }
     let (running, node) = start_directory(config.clone()).await.map_err(|error| failed(&error))?;
     // The client port is open before the policy requires invitations.
@@ -74,8 +75,6 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
     // A file server that starts before the cluster has formed, or knows the new address, logs failed calls.
     let waits = is_first_start || welcome::has_moved(&config, &node);
     let formed = if waits { tokio::time::timeout(FIRST_START_WAIT, &mut forming).await.ok() } else { None };
-    // Whoever has the secret may tell the cluster of another key: after a theft this server believes the one before.
-    let pass = pass(secret, ringmaster_fileserver::uuid_of(&file_server.server.data_dir)?)?;
     let welcoming = async {
         let formed = match formed {
             Some(formed) => formed,
@@ -94,7 +93,10 @@ pub(crate) async fn run(args: ServeArgs, session: &Session) -> Result<(), CliErr
         }
         std::future::pending::<Infallible>().await
     };
-    let both = start_file_server(file_server, Some(pass)).await.inspect(|_| files.mark());
+    let both = disks::start_in(&folder, file_server, &config.cluster.secret_file, &node).await;
+    if both.is_ok() && !has_disks {
+        files.mark();
+    }
     tokio::select! {
         biased;
         ended = serve(both.map(|server| running.with(server)), hang_up) => ended,
@@ -120,6 +122,7 @@ async fn update(folder: &Folder, args: &ServeArgs) -> Result<(), CliError> {
 /// mistaken command leaves nothing behind.
 async fn set_up(folder: &Folder, args: &ServeArgs, session: &Session) -> Result<(), CliError> {
     folder.check_is_empty()?;
+    disk_option::check_new(folder, args)?;
     let address = match &args.at {
         Some(host) => Address::resolve(host).await?,
         None => Address::LOOPBACK,
@@ -139,12 +142,4 @@ async fn set_up(folder: &Folder, args: &ServeArgs, session: &Session) -> Result<
     let text = ringmaster_platform::local::read_secret(file)
         .map_err(|error| CliError::local(format!("cannot read {}", file.display()), &error))?;
     folder.set_up(&place, &text, Purpose::Joining { id: found.free_id, members: found.members })
-}
-
-/// What the file server joins with, where it has not yet.
-fn pass(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> Result<SignedToken, CliError> {
-    let clock = SharedClock::system();
-    let ends_ms = clock.wall_ms().saturating_add(TOKEN_MS);
-    let authority = CertificateAuthority::new(secret)?.public();
-    Ok(JoinToken { authority, id: TokenId(clock.random_u128()), ends_ms, replaces }.sign(secret))
 }

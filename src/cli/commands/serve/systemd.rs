@@ -5,6 +5,11 @@ use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
+/// Whether the process runs in such a unit.
+pub(super) fn is_listening() -> bool {
+    env::var_os("NOTIFY_SOCKET").is_some()
+}
+
 /// `READY=1`, `RELOADING=1` or `STOPPING=1`. Says nothing where nobody listens.
 pub(super) fn tell(state: &str) {
     let Some(socket) = env::var_os("NOTIFY_SOCKET") else { return };

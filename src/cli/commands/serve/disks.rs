@@ -1,0 +1,134 @@
+//! `server.data_dirs`: what is checked before a disk is opened, where its join token comes from, and how the list is reread.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use anyhow::ensure;
+use futures_util::FutureExt as _;
+
+use super::first_use::FirstUse;
+use super::folder::Folder;
+use super::mounts::DataFolder;
+use super::{Running, file_server_options, own_token, read_token, start_file_server};
+use crate::error::CliError;
+use ringmaster_config::{FileServerConfig, Role};
+use ringmaster_directory::node::App;
+use ringmaster_fileserver::{Custodian, DiskList, check_folders, stamp_of, start_disks, uuid_of};
+use ringmaster_protocol::join::SignedToken;
+use ringmaster_protocol::key_ring::KeyRing;
+
+/// The command that runs the disks.
+pub(super) enum Host {
+    /// `fileserver`, with its `--set` flags.
+    FileServer { flags: Vec<String> },
+    /// `serve`, which has the cluster secret and so creates its own tokens.
+    Serve { secret_file: PathBuf, node: App, default_folder: PathBuf },
+}
+
+struct Keeper {
+    host: Host,
+    config_file: PathBuf,
+    /// As of the latest reload.
+    config: Mutex<FileServerConfig>,
+}
+
+/// Starts the file server of `serve`, with one disk or several.
+pub(super) async fn start_in(
+    folder: &Folder,
+    config: FileServerConfig,
+    secret_file: &Path,
+    node: &App,
+) -> anyhow::Result<Running> {
+    if config.server.data_dirs.is_empty() {
+        // Whoever has the secret may tell the cluster of another key: after a theft this server believes the one before.
+        let token = own_token(KeyRing::read(secret_file)?.first(), uuid_of(&config.server.data_dir)?)?;
+        return start_file_server(config, Some(token)).await;
+    }
+    let host =
+        Host::Serve { secret_file: secret_file.to_owned(), node: Arc::clone(node), default_folder: folder.files() };
+    start(&folder.file_server(), config, host).await
+}
+
+pub(super) async fn start(config_file: &Path, config: FileServerConfig, host: Host) -> anyhow::Result<Running> {
+    let (options, list) = (file_server_options(&config, None).await?, list_of(&config));
+    let keeper = Arc::new(Keeper { host, config_file: config_file.to_owned(), config: Mutex::new(config) });
+    let disks = Arc::new(start_disks(options, list, keeper.clone()).await?);
+    let reloaded = Arc::clone(&disks);
+    Ok(Running {
+        stopped: std::future::pending().boxed(),
+        stop: Box::pin(async move { disks.shutdown().await }),
+        reload: None,
+        reload_disks: Some(Box::new(move || match keeper.reload() {
+            Ok(list) => reloaded.set(list),
+            Err(error) => {
+                tracing::error!(
+                    error = format!("{error:#}"),
+                    "the configuration was not reloaded: no disk has changed"
+                );
+            }
+        })),
+    })
+}
+
+/// For `doctor`: fails if a listed disk would not be opened.
+pub(super) fn check(config_file: &Path, config: &FileServerConfig) -> Result<(), CliError> {
+    let server = &config.server;
+    let mut errors = Vec::new();
+    let mut present = server.data_dirs.clone();
+    present.retain(|folder| {
+        FirstUse::of_disk(config_file, config, folder).check_disk().map_err(|error| errors.push(error)).is_ok()
+    });
+    errors.extend(check_folders(&present, server.allow_shared_file_system));
+    let reasons: Vec<String> = errors.iter().map(|error| format!("{error:#}")).collect();
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    Err(CliError::refused(reasons.join("; ")).hint("mount the disks, or correct `server.data_dirs`"))
+}
+
+fn list_of(config: &FileServerConfig) -> DiskList {
+    DiskList { folders: config.server.data_dirs.clone(), may_share_file_system: config.server.allow_shared_file_system }
+}
+
+impl Keeper {
+    fn config(&self) -> FileServerConfig {
+        self.config.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn reload(&self) -> anyhow::Result<DiskList> {
+        let config = match &self.host {
+            Host::FileServer { flags } => {
+                FileServerConfig::load(&self.config_file, ringmaster_config::environment(), flags)
+            }
+            Host::Serve { .. } => {
+                FileServerConfig::load(&self.config_file, ringmaster_config::environment_of(Role::FileServer), &[])
+            }
+        }?;
+        ensure!(!config.server.data_dirs.is_empty(), "going back to `server.data_dir` needs a restart");
+        let list = list_of(&config);
+        tracing::info!(disks = list.folders.len(), "reloaded the list of disks; other keys apply after a restart");
+        *self.config.lock().unwrap_or_else(PoisonError::into_inner) = config;
+        Ok(list)
+    }
+}
+
+impl Custodian for Keeper {
+    fn before_opening(&self, folder: &Path) -> anyhow::Result<Option<SignedToken>> {
+        let config = self.config();
+        FirstUse::of_disk(&self.config_file, &config, folder).check_disk()?;
+        let Host::Serve { secret_file, node, default_folder } = &self.host else {
+            return Ok(config.cluster.join_token_file.as_deref().map(read_token).transpose()?.flatten());
+        };
+        if folder == default_folder {
+            DataFolder::of_file_server(&self.config_file, folder).check_disk()?;
+        }
+        // A token that replaces a key makes its disk trust this cluster instead of the one that it belongs to.
+        let owner = stamp_of(folder)?.and_then(|stamp| stamp.cluster_id);
+        let is_own = owner.is_none() || owner == node.stamp().cluster_id;
+        own_token(KeyRing::read(secret_file)?.first(), uuid_of(folder)?.filter(|_| is_own)).map(Some)
+    }
+
+    fn opened(&self, folder: &Path) {
+        FirstUse::of_disk(&self.config_file, &self.config(), folder).mark();
+    }
+}

@@ -1,0 +1,205 @@
+//! The task of one listed folder: it opens the folder, runs its file server, and tries again whenever that ends.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow};
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::folder::Folder;
+use super::table::{Entry, Open, PageRequest, Slot, Table};
+use crate::joining::Siblings;
+use crate::settings::Settings;
+use crate::{FileServer, Process, http, identity, launch};
+use ringmaster_listener::Socket;
+use ringmaster_platform::task;
+use ringmaster_protocol::join::SignedToken;
+use ringmaster_trust::route_name;
+
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+/// Between two looks at a folder that could not be claimed, which costs almost nothing.
+const MAX_LOOK: Duration = Duration::from_secs(5);
+/// Between two starts of a disk that keeps failing; each may verify copies and begin an epoch. One that has run for as long
+/// is retried quickly again.
+const MAX_RETRY: Duration = Duration::from_secs(300);
+/// How long a new disk waits for the others, one of which may hang.
+const MAX_TURN_WAIT: Duration = Duration::from_secs(10);
+/// The same for a disk that holds copies, which waits only until the others have been looked at.
+const MAX_PROBE_WAIT: Duration = Duration::from_secs(2);
+/// How often an open disk is checked to be still at its path.
+const MOUNT_CHECK: Duration = Duration::from_secs(1);
+
+/// What the program knows about a folder from outside it. The methods may block; they run on the disk's own threads.
+pub trait Custodian: Send + Sync {
+    /// Called before each attempt to open `folder`. Returns the token with which the disk may join the cluster.
+    ///
+    /// # Errors
+    /// When the folder must not be opened now, as when it is the empty mount point of a known disk.
+    fn before_opening(&self, folder: &Path) -> anyhow::Result<Option<SignedToken>>;
+
+    /// Called once `folder` has an identity.
+    fn opened(&self, folder: &Path);
+}
+
+/// What all disks of a process have in common.
+pub(super) struct Shared {
+    pub(super) settings: Settings,
+    pub(super) custodian: Arc<dyn Custodian>,
+    pub(super) siblings: Arc<Siblings>,
+    pub(super) table: watch::Sender<Table>,
+}
+
+#[derive(Clone)]
+pub(super) struct Disk {
+    pub(super) shared: Arc<Shared>,
+    pub(super) slot: Slot,
+    pub(super) path: PathBuf,
+    pub(super) stop: CancellationToken,
+}
+
+impl Disk {
+    /// Runs until `stop`, and then removes its entry.
+    pub(super) async fn supervise(self, retry: Arc<Notify>) {
+        let (name, mut delay) = (self.path.display().to_string(), FIRST_RETRY);
+        while !self.stop.is_cancelled() {
+            let (this, started) = (self.clone(), Instant::now());
+            let ended = task::isolated(&name, move || async move { this.attempt().await }).await;
+            let Err(error) = ended.context("cannot run the disk's threads").and_then(|ended| ended) else { break };
+            let (reason, mut was_claimed) = (format!("{error:#}"), false);
+            self.update(|entry| {
+                if entry.failure.as_ref() != Some(&reason) {
+                    tracing::error!(disk = name, reason, "a disk is out of service; retrying");
+                }
+                was_claimed = std::mem::take(&mut entry.is_claimed);
+                (entry.open, entry.failure) = (None, Some(reason));
+            });
+            if started.elapsed() > MAX_RETRY {
+                delay = FIRST_RETRY;
+            }
+            delay = delay.min(if was_claimed { MAX_RETRY } else { MAX_LOOK });
+            tokio::select! {
+                () = self.stop.cancelled() => {}
+                () = retry.notified() => delay = FIRST_RETRY,
+                () = tokio::time::sleep(delay) => delay *= 2,
+            }
+        }
+        tracing::info!(disk = name, "a disk is closed");
+        self.shared.table.send_modify(|table| drop(table.entries.remove(&self.slot)));
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Entry)) {
+        self.shared.table.send_modify(|table| table.entries.get_mut(&self.slot).map_or((), change));
+    }
+
+    /// Opens the folder and serves it. Succeeds only if it was asked to stop.
+    async fn attempt(&self) -> anyhow::Result<()> {
+        let Some(claimed) = self.stop.run_until_cancelled(self.claim()).await else { return Ok(()) };
+        let (folder, join_token) = claimed?;
+        let (fence, disks) = {
+            let table = self.shared.table.borrow();
+            let fence = folder.uuid.and_then(|uuid| table.fences.get(&uuid).cloned());
+            (fence.unwrap_or_default(), table.listed().count())
+        };
+        let common = &self.shared.settings;
+        let settings =
+            Settings { data_dir: self.path.clone(), join_token, limits: common.limits.share(disks), ..common.clone() };
+        let (inlet, socket) = Socket::behind_switch(settings.port);
+        if let Some(uuid) = folder.uuid {
+            self.shared.table.send_modify(|table| drop(table.fences.insert(uuid, fence.clone())));
+        }
+        let process = Process { fence: fence.clone(), siblings: Arc::clone(&self.shared.siblings) };
+        let server = Arc::new(launch(settings, socket, None, process).await?);
+        self.shared.table.send_modify(|table| drop(table.fences.insert(server.uuid, fence)));
+
+        let (pages, requests) = mpsc::channel(1);
+        let open = Open { server: Arc::clone(&server), route_name: route_name(server.uuid), inlet, pages };
+        let serving = async {
+            let (custodian, path) = (Arc::clone(&self.shared.custodian), self.path.clone());
+            task::spawn_blocking(move || custodian.opened(&path)).await?;
+            self.update(|entry| (entry.open, entry.failure, entry.last_opened) = (Some(open), None, Some(server.uuid)));
+            tracing::info!(disk = %self.path.display(), uuid = %server.uuid, "a disk is open");
+            tokio::select! {
+                error = self.watch_cluster(&server, &folder) => Err(error),
+                error = self.watch_mount(&server) => Err(error),
+                () = send_pages(&server, requests) => Ok(()),
+            }
+        };
+        let ended = tokio::select! {
+            biased;
+            () = self.stop.cancelled() => Ok(()),
+            ended = server.stopped() => ended.and(Err(anyhow!("its file server has stopped"))),
+            ended = serving => ended,
+        };
+        self.update(|entry| entry.open = None);
+        ended.and(server.shutdown().await)
+    }
+
+    /// Decides whether the folder may be opened. Nothing is written to it until then.
+    async fn claim(&self) -> anyhow::Result<(Folder, Option<SignedToken>)> {
+        let (custodian, path) = (Arc::clone(&self.shared.custodian), self.path.clone());
+        let may_share_file_system = self.shared.table.borrow().may_share_file_system;
+        let probe = move || {
+            let token = custodian.before_opening(&path)?;
+            let folder = Folder::probe(&path)?;
+            let usable = folder.check_new(may_share_file_system);
+            anyhow::Ok((folder, token, usable))
+        };
+        self.update(|entry| entry.folder = None);
+        let (folder, token, usable) = task::spawn_blocking(probe).await??;
+        self.update(|entry| (entry.folder, entry.last_seen) = (Some(folder.clone()), folder.uuid));
+        let (is_new, mut table) = (folder.uuid.is_none(), self.shared.table.subscribe());
+        let is_turn = |table: &Table| if is_new { table.is_turn_of(self.slot) } else { table.is_probed() };
+        let turn = async { table.wait_for(is_turn).await.is_ok() };
+        _ = tokio::time::timeout(if is_new { MAX_TURN_WAIT } else { MAX_PROBE_WAIT }, turn).await;
+        let mut claimed = Ok(());
+        self.shared.table.send_modify(|table| claimed = table.claim(self.slot, &folder, usable));
+        claimed.map(|()| (folder, token))
+    }
+
+    /// Tells the other disks which cluster has admitted this one, or ends once one of them shows that this one is foreign.
+    /// A foreign disk does not trust the directory nodes, so it never gets a refusal from them.
+    async fn watch_cluster(&self, server: &FileServer, folder: &Folder) -> anyhow::Error {
+        let (mut view, mut table) = (server.view.clone(), self.shared.table.subscribe());
+        loop {
+            let admitted_by = {
+                let view = view.borrow_and_update();
+                view.epoch.and(view.bound).map(|(cluster_id, _)| cluster_id)
+            };
+            if admitted_by.is_some() {
+                self.shared.table.send_modify(|table| table.cluster_id = admitted_by);
+                return std::future::pending().await;
+            }
+            let own = table.borrow_and_update().cluster_id;
+            if let Some(error) = own.and_then(|own| folder.foreign_to(own)) {
+                return error;
+            }
+            tokio::select! {
+                Ok(()) = view.changed() => {}
+                _ = table.changed() => {}
+            }
+        }
+    }
+
+    /// Ends when the path no longer leads to this disk, as after a lazy unmount.
+    async fn watch_mount(&self, server: &FileServer) -> anyhow::Error {
+        loop {
+            tokio::time::sleep(MOUNT_CHECK).await;
+            let (path, uuid) = (self.path.clone(), server.uuid);
+            if let Ok(Err(error)) = task::spawn_blocking(move || identity::check_in_place(&path, uuid)).await {
+                return error;
+            }
+        }
+    }
+}
+
+/// One page at a time and on the disk's own threads, so that scrapes of a hung disk use up nothing else.
+async fn send_pages(server: &FileServer, mut requests: mpsc::Receiver<PageRequest>) {
+    while let Some(request) = requests.recv().await {
+        if let Some(context) = server.context.upgrade() {
+            _ = request.send(http::metrics_page(&context).await);
+        }
+    }
+}

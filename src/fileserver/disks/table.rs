@@ -1,0 +1,149 @@
+//! The state of all disks of a process, which their tasks, the port and the monitoring share. Nothing here touches a disk.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::ensure;
+use bytes::Bytes;
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::folder::Folder;
+use crate::FileServer;
+use crate::store::Fence;
+use ringmaster_listener::Inlet;
+use ringmaster_types::{ClusterId, ServerUuid};
+
+/// Counts up, so that entries are in the order in which they were listed.
+pub(super) type Slot = u64;
+
+/// Where a disk sends its page of metrics.
+pub(super) type PageRequest = oneshot::Sender<Result<Bytes, String>>;
+
+#[derive(Default)]
+pub(super) struct Table {
+    /// An entry stays until its task has ended.
+    pub(super) entries: BTreeMap<Slot, Entry>,
+    pub(super) next_slot: Slot,
+    pub(super) may_share_file_system: bool,
+    /// Known once the directory has admitted a disk.
+    pub(super) cluster_id: Option<ClusterId>,
+    /// By UUID, because a disk may come back at another path.
+    pub(super) fences: BTreeMap<ServerUuid, Fence>,
+}
+
+pub(super) struct Entry {
+    pub(super) path: PathBuf,
+    /// Cancelled when the disk is no longer listed, or the process stops.
+    pub(super) stop: CancellationToken,
+    /// Ends the wait before the next attempt.
+    pub(super) retry: Arc<Notify>,
+    /// What the latest attempt has found.
+    pub(super) folder: Option<Folder>,
+    /// The UUID that was last found here. It is kept while the folder is unreadable, so that a copy does not take over.
+    pub(super) last_seen: Option<ServerUuid>,
+    /// The UUID that was last opened here, which wins against a copy.
+    pub(super) last_opened: Option<ServerUuid>,
+    /// The folder is being opened, is open, or is being closed.
+    pub(super) is_claimed: bool,
+    pub(super) open: Option<Open>,
+    /// Why the latest attempt has ended; cleared when the disk opens.
+    pub(super) failure: Option<String>,
+}
+
+pub(super) struct Open {
+    pub(super) server: Arc<FileServer>,
+    pub(super) route_name: Vec<u8>,
+    pub(super) inlet: Inlet,
+    pub(super) pages: mpsc::Sender<PageRequest>,
+}
+
+impl Entry {
+    pub(super) fn new(path: PathBuf, stop: CancellationToken, retry: Arc<Notify>) -> Self {
+        Self {
+            path,
+            stop,
+            retry,
+            folder: None,
+            last_seen: None,
+            last_opened: None,
+            is_claimed: false,
+            open: None,
+            failure: None,
+        }
+    }
+
+    fn is_used(&self) -> bool {
+        self.folder.as_ref().is_some_and(|folder| folder.uuid.is_some())
+    }
+
+    const fn is_settled(&self) -> bool {
+        self.open.is_some() || self.failure.is_some()
+    }
+}
+
+impl Table {
+    pub(super) fn listed(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values().filter(|entry| !entry.stop.is_cancelled())
+    }
+
+    /// A caller of an earlier release names no disk. It gets the oldest one, which is the former `server.data_dir`.
+    pub(super) fn route(&self, name: Option<&[u8]>) -> Option<Inlet> {
+        let mut open = self.entries.values().filter_map(|entry| entry.open.as_ref());
+        let found = match name {
+            Some(name) => open.find(|open| open.route_name == name),
+            None => open.min_by_key(|open| open.server.server_id().map_or(u64::MAX, |id| id.0)),
+        };
+        found.map(|open| open.inlet.clone())
+    }
+
+    /// Whether every folder has been looked at, so that a disk can tell whether it is listed together with a copy.
+    pub(super) fn is_probed(&self) -> bool {
+        self.listed().all(|entry| entry.folder.is_some() || entry.failure.is_some())
+    }
+
+    /// Whether the new disk in `slot` has waited for those that win a conflict with it: used disks, and those listed before it.
+    pub(super) fn is_turn_of(&self, slot: Slot) -> bool {
+        let comes_later = |other: Slot, entry: &Entry| other > slot && entry.folder.is_some() && !entry.is_used();
+        self.entries.iter().all(|(other, entry)| *other == slot || entry.is_settled() || comes_later(*other, entry))
+    }
+
+    /// Reserves `folder` for the disk in `slot`, unless it conflicts with another disk. `usable` is the result of
+    /// [`Folder::check_new`]; a conflict is reported first, because it is the more precise reason.
+    pub(super) fn claim(&mut self, slot: Slot, folder: &Folder, usable: anyhow::Result<()>) -> anyhow::Result<()> {
+        if let Some(error) = self.cluster_id.and_then(|own| folder.foreign_to(own)) {
+            return Err(error);
+        }
+        // Of two folders with one identity, nothing shows which is newer, so neither is opened unless it was open before.
+        let is_unproven =
+            folder.uuid.is_some() && self.entries.get(&slot).is_none_or(|own| own.last_opened != folder.uuid);
+        for entry in self.entries.iter().filter(|(other, _)| **other != slot).map(|(_, entry)| entry) {
+            let wins = entry.is_claimed || (entry.is_used() && folder.uuid.is_none());
+            if let Some(other) = entry.folder.as_ref().filter(|_| wins) {
+                let beside = folder.check_beside(other, self.may_share_file_system);
+                ensure!(
+                    beside.is_ok() || !entry.stop.is_cancelled(),
+                    "the disk at {} is still being closed: if it hangs, use another path or restart this process",
+                    entry.path.display()
+                );
+                beside?;
+            }
+            let is_elsewhere = entry.folder.as_ref().is_none_or(|other| !other.is_same_as(folder));
+            if is_unproven && entry.last_seen == folder.uuid && is_elsewhere && !entry.stop.is_cancelled() {
+                return Err(folder.duplicate_of(&entry.path));
+            }
+        }
+        usable?;
+        self.entries.entry(slot).and_modify(|entry| entry.is_claimed = true);
+        Ok(())
+    }
+
+    /// For `/readyz`: another machine should not be stopped while any disk here is missing.
+    pub(super) fn not_ready(&self) -> Option<&'static str> {
+        self.listed().find_map(|entry| match &entry.open {
+            Some(open) => open.server.view.borrow().not_ready(),
+            None => Some("a disk is out of service; see the log"),
+        })
+    }
+}
