@@ -3,10 +3,13 @@
 
 #[cfg(feature = "simulation")]
 pub mod model;
+mod threads;
 
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options, WriteOptions, properties,
 };
+
+pub use self::threads::BackgroundThreads;
 
 /// Where nobody names another size. The cache holds blocks of both stores, their indexes and filters included. Sized so
 /// that a node with a million files stays far below 500 MiB while its hot rows are in memory; what does not fit is in the

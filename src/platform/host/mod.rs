@@ -48,7 +48,10 @@ pub trait Host: Send + Sync + 'static {
     /// Changes whenever the machine loses power.
     fn boot_id(&self) -> String;
 
-    /// Ends the process at once.
+    /// The part of this process that serves the data directory `disk`. See [`task::isolated`].
+    fn isolate(self: Arc<Self>, disk: &str) -> Arc<dyn Host>;
+
+    /// Ends the tasks of this process, or of this part of it, at once.
     fn exit(&self);
 }
 
@@ -92,13 +95,6 @@ pub fn within<T>(host: &Arc<dyn Host>, work: impl FnOnce() -> T) -> T {
     }
     let _restore = Restore(CURRENT.replace(Some(Arc::clone(host))));
     work()
-}
-
-/// Ends this process without cleaning up. In the simulator it ends the simulated process and unwinds the calling task.
-pub fn exit(code: i32) -> ! {
-    let Some(host) = current() else { std::process::exit(code) };
-    host.exit();
-    std::panic::resume_unwind(Box::new("the simulated process has exited"))
 }
 
 /// An id that changes when the machine restarts; `None` if the system has none.

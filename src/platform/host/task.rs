@@ -3,6 +3,8 @@
 
 #![allow(clippy::disallowed_methods, reason = "this module replaces them")]
 
+mod isolation;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -10,6 +12,7 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+pub use self::isolation::isolated;
 use crate::host::{self, Host};
 use ringmaster_types::simulation::IS_POSSIBLE;
 

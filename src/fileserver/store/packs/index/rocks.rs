@@ -10,12 +10,15 @@ use rocksdb::{
 use rustix::io::Errno;
 
 use super::database::{Access, Batch, Caching, Database, DatabaseError, Visitor};
-use ringmaster_rocks::{Backlog, Shared};
+use ringmaster_rocks::{BackgroundThreads, Backlog, Shared};
 
 const CACHE_BYTES: usize = 16 << 20;
 const WRITE_BUFFERS: usize = 8 << 20;
 
-struct Rocks(DB);
+struct Rocks {
+    db: DB,
+    _threads: BackgroundThreads,
+}
 
 pub(super) fn open(dir: &Path, access: Access) -> Result<Box<dyn Database>, DatabaseError> {
     let shared = Shared::with_cache(CACHE_BYTES);
@@ -27,25 +30,25 @@ pub(super) fn open(dir: &Path, access: Access) -> Result<Box<dyn Database>, Data
         Access::Writable => DB::open_cf_descriptors(&options, dir, [family]),
         Access::ReadOnly => DB::open_cf_descriptors_read_only(&options, dir, [family], false),
     };
-    Ok(Box::new(Rocks(db.map_err(classify)?)))
+    Ok(Box::new(Rocks { db: db.map_err(classify)?, _threads: BackgroundThreads::add().map_err(classify)? }))
 }
 
 impl Database for Rocks {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DatabaseError> {
-        self.0.get(key).map_err(classify)
+        self.db.get(key).map_err(classify)
     }
 
     fn get_cached(&self, key: &[u8]) -> Option<Vec<u8>> {
         let mut options = ReadOptions::default();
         options.set_read_tier(ReadTier::BlockCache);
-        self.0.get_opt(key, &options).ok()?
+        self.db.get_opt(key, &options).ok()?
     }
 
     fn scan(&self, start: &[u8], end: &[u8], caching: Caching, visit: &mut Visitor<'_>) -> Result<(), DatabaseError> {
         let mut options = ReadOptions::default();
         options.fill_cache(caching == Caching::Fill);
         options.set_iterate_upper_bound(end);
-        let mut rows = self.0.raw_iterator_opt(options);
+        let mut rows = self.db.raw_iterator_opt(options);
         rows.seek(start);
         while let Some((key, value)) = rows.item() {
             visit(key, value)?;
@@ -62,15 +65,15 @@ impl Database for Rocks {
                 None => changes.delete(key),
             }
         }
-        self.0.write_opt(changes, &ringmaster_rocks::unsynced()).map_err(classify)
+        self.db.write_opt(changes, &ringmaster_rocks::unsynced()).map_err(classify)
     }
 
     fn sync(&self) -> Result<(), DatabaseError> {
-        self.0.flush_wal(true).map_err(classify)
+        self.db.flush_wal(true).map_err(classify)
     }
 
     fn backlog(&self) -> Backlog {
-        ringmaster_rocks::backlog(&self.0, [DEFAULT_COLUMN_FAMILY_NAME].into_iter())
+        ringmaster_rocks::backlog(&self.db, [DEFAULT_COLUMN_FAMILY_NAME].into_iter())
     }
 }
 

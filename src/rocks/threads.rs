@@ -1,0 +1,41 @@
+//! RocksDB's flush and compaction threads, which all databases of a process share.
+
+use std::sync::{Mutex, PoisonError};
+
+use rocksdb::Env;
+
+use super::BACKGROUND_JOBS;
+
+/// How RocksDB divides [`BACKGROUND_JOBS`].
+const FLUSHES: i32 = BACKGROUND_JOBS / 4;
+const COMPACTIONS: i32 = BACKGROUND_JOBS - FLUSHES;
+
+/// The number of [`BackgroundThreads`] now, and the highest so far. The pools never shrink.
+static HOLDERS: Mutex<(i32, i32)> = Mutex::new((0, 0));
+
+/// One more thread of each kind for a database on a disk of its own. Otherwise one disk that hangs during a flush would stop
+/// the flushes, and soon the writes, of all other databases.
+#[derive(Debug)]
+pub struct BackgroundThreads(());
+
+impl BackgroundThreads {
+    /// # Errors
+    /// When RocksDB has no environment.
+    pub fn add() -> Result<Self, rocksdb::Error> {
+        let mut env = Env::new()?;
+        let (now, most) = &mut *HOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
+        *now += 1;
+        if *now > *most {
+            *most = *now;
+            env.set_high_priority_background_threads(FLUSHES + *most);
+            env.set_low_priority_background_threads(COMPACTIONS + *most);
+        }
+        Ok(Self(()))
+    }
+}
+
+impl Drop for BackgroundThreads {
+    fn drop(&mut self) {
+        HOLDERS.lock().unwrap_or_else(PoisonError::into_inner).0 -= 1;
+    }
+}
