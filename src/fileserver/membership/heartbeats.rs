@@ -44,7 +44,8 @@ impl Membership {
 
     pub(super) fn measured(&mut self, measured: Option<Measured>) {
         self.measuring = None;
-        if self.hangs(false) {
+        // A disk that cannot be measured fails the probes as well. Otherwise they would keep it up, and nothing would be repaired.
+        if self.hangs(measured.is_none()) && measured.is_some() {
             tracing::info!("the disk responds again");
         }
         let Some(Measured { usage, damaged, doubts }) = measured else {

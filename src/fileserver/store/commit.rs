@@ -79,7 +79,7 @@ impl Store {
         };
         self.ensure_leaves(&mut shard, shard_number)?;
         let leaf = self.layout.leaf(shard_number, leaf_number);
-        let names = disk::Names::of(&leaf)?;
+        let names = self.layout.fence.names(&leaf)?;
         if is_replacing && self.has_sidecar(blob_id) {
             // One rename cannot replace the two files of an earlier format.
             self.remove_file(&mut shard, blob_id)?;
@@ -195,7 +195,7 @@ impl Store {
     fn sync_name(&self, blob_id: BlobId) -> Result<(), StoreError> {
         if disk::exists(&self.layout.data(blob_id))? {
             let (shard_number, leaf_number) = position(blob_id);
-            disk::Names::of(&self.layout.leaf(shard_number, leaf_number))?.sync_if_writable();
+            self.layout.fence.names(&self.layout.leaf(shard_number, leaf_number))?.sync_if_writable()?;
         }
         Ok(())
     }
@@ -322,7 +322,7 @@ impl Store {
         if !disk::exists(&leaf)? {
             return Ok(());
         }
-        let names = disk::Names::of(&leaf)?;
+        let names = self.layout.fence.names(&leaf)?;
         let bytes = self.data_bytes(blob_id).unwrap_or(0);
         if disk::remove(&data)? && shard.counted[usize::from(leaf_number)] {
             lower(&self.used, bytes);

@@ -7,9 +7,7 @@ use std::path::Path;
 use rustix::io::Errno;
 
 use super::StoreError;
-use crate::hooks::RarePath;
 use ringmaster_platform::fs::{self, File};
-use ringmaster_platform::host;
 
 /// Bytes of a file system.
 #[derive(Clone, Copy, Debug)]
@@ -39,70 +37,6 @@ pub(super) fn preallocate(file: &File, path: &Path, part: Range<u64>) -> Result<
         }
         result => result.map_err(failed("cannot reserve space for", path)),
     }
-}
-
-/// Makes what was written durable.
-///
-/// A failed sync leaves it unknown which pages reached the disk, and the kernel forgets the failure: a second try would
-/// report success for lost data. So the process ends. A disk that is full, or was made read-only, is another matter: the
-/// file is thrown away, and nobody was told of it.
-#[track_caller]
-pub(super) fn sync_file(file: &File, path: &Path) -> Result<(), StoreError> {
-    match file.sync_all() {
-        Ok(()) => Ok(()),
-        Err(error) if is_full(&error) => Err(StoreError::Full),
-        Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => Err(failed("cannot sync", path)(error)),
-        Err(error) => die(path, &error),
-    }
-}
-
-/// As [`sync_file`], without the metadata that reading does not need: for a file that is still growing.
-#[track_caller]
-pub(super) fn sync_data(file: &File, path: &Path) -> Result<(), StoreError> {
-    match file.sync_data() {
-        Ok(()) => Ok(()),
-        Err(error) if is_full(&error) => Err(StoreError::Full),
-        Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => Err(failed("cannot sync", path)(error)),
-        Err(error) => die(path, &error),
-    }
-}
-
-/// A directory whose names are about to change. It is opened before: with the change made and no descriptor left to sync it
-/// with, whoever asks again would find the change and take it for durable.
-pub(super) struct Names<'a> {
-    dir: File,
-    path: &'a Path,
-}
-
-impl<'a> Names<'a> {
-    pub(super) fn of(path: &'a Path) -> Result<Self, StoreError> {
-        Ok(Self { dir: File::open(path).map_err(failed("cannot open", path))?, path })
-    }
-
-    /// Makes the names durable.
-    #[track_caller]
-    pub(super) fn sync(&self) -> Result<(), StoreError> {
-        #[cfg(test)]
-        SYNCED.with_borrow_mut(|synced| synced.push(self.path.to_owned()));
-        self.dir.sync_all().map_err(|error| die(self.path, &error))
-    }
-
-    /// As [`Self::sync`], for a caller that has changed nothing. A disk that has become read-only still serves it.
-    #[track_caller]
-    pub(super) fn sync_if_writable(&self) {
-        #[cfg(test)]
-        SYNCED.with_borrow_mut(|synced| synced.push(self.path.to_owned()));
-        match self.dir.sync_all() {
-            Err(error) if error.kind() != ErrorKind::ReadOnlyFilesystem => die(self.path, &error),
-            _ => {}
-        }
-    }
-}
-
-#[cfg(test)]
-thread_local! {
-    /// The directories that this thread has synced.
-    pub(super) static SYNCED: std::cell::RefCell<Vec<std::path::PathBuf>> = const { std::cell::RefCell::new(Vec::new()) };
 }
 
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), StoreError> {
@@ -147,15 +81,4 @@ pub(super) fn begin_writing(file: &File, part: Range<u64>) {
 
 pub(super) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
-}
-
-fn die(path: &Path, error: &io::Error) -> ! {
-    tracing::error!(
-        path = %path.display(),
-        %error,
-        "the disk failed to persist written data, so durability cannot be guaranteed and the file server is stopping: \
-         check the disk"
-    );
-    RarePath::SyncFailed.reached();
-    host::exit(1)
 }

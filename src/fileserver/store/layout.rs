@@ -6,6 +6,7 @@
 //! packs/SALT/00000001         small blobs, see `packs/`
 //! packs/index/, packs/newest
 //! blobs.used, packs.used      empty files that say that the folder has been used, see `mounts.rs`
+//! sync-failed                 an empty file after a failed sync, see `fence.rs`
 //! ```
 //!
 //! Two levels, of 256 and 16, keep a directory at about 2,500 blobs where a server has ten million, and are made with a few
@@ -14,7 +15,7 @@
 use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 
-use super::{StoreError, disk};
+use super::{Fence, StoreError, disk};
 use ringmaster_platform::fs::{self, DirEntry};
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId};
@@ -51,11 +52,12 @@ pub(super) struct Layout {
     pub(super) blobs: PathBuf,
     pub(super) tmp: PathBuf,
     pub(super) packs: PathBuf,
+    pub(super) fence: Fence,
 }
 
 impl Layout {
     pub(super) fn new(root: &Path) -> Self {
-        Self { blobs: root.join("blobs"), tmp: root.join("tmp"), packs: root.join("packs") }
+        Self { blobs: root.join("blobs"), tmp: root.join("tmp"), packs: root.join("packs"), fence: Fence::default() }
     }
 
     pub(super) fn shard(&self, shard: u8) -> PathBuf {
@@ -71,8 +73,8 @@ impl Layout {
         for leaf in leaves().map(|leaf| self.leaf(shard, leaf)) {
             fs::create_dir_all(&leaf).map_err(disk::failed("cannot create the directory", &leaf))?;
         }
-        disk::Names::of(&self.shard(shard))?.sync()?;
-        disk::Names::of(&self.blobs)?.sync()
+        self.fence.names(&self.shard(shard))?.sync()?;
+        self.fence.names(&self.blobs)?.sync()
     }
 
     pub(super) fn data(&self, blob_id: BlobId) -> PathBuf {

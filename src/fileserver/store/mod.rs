@@ -17,7 +17,9 @@ mod batch;
 mod commit;
 mod contents;
 mod damage;
+mod direct;
 mod disk;
+mod fence;
 mod growing;
 mod inventory;
 mod layout;
@@ -58,6 +60,7 @@ use ringmaster_types::{BlobId, CopyId};
 pub(super) use self::commit::Stored;
 pub use self::contents::Contents;
 pub(super) use self::damage::Damage;
+pub(super) use self::fence::Fence;
 pub(super) use self::inventory::Listed;
 pub(super) use self::packs::Swept;
 pub use self::packs::{CopyOnDisk, SegmentOnDisk, release_segment};
@@ -151,6 +154,7 @@ pub(super) struct Store {
     in_flight: AtomicU64,
     /// Bytes that were read for others, who have not taken them yet.
     unread: AtomicU64,
+    reads: direct::Reads,
     /// Copies that went from files of their own into packs, counted while they are in both.
     repacked: AtomicU64,
     damaged: AtomicU64,
@@ -189,16 +193,26 @@ impl Store {
     /// # Errors
     /// When the directories cannot be made or read, or one that held copies is missing.
     pub(super) fn open(root: &Path, room: Room, clock: SharedClock) -> Result<Arc<Self>, StoreError> {
-        let layout = Layout::new(root);
+        Self::open_behind(Fence::default(), root, room, clock)
+    }
+
+    /// As [`Self::open`], for a caller that watches for failed syncs.
+    pub(super) fn open_behind(
+        fence: Fence,
+        root: &Path,
+        room: Room,
+        clock: SharedClock,
+    ) -> Result<Arc<Self>, StoreError> {
+        let layout = Layout { fence, ..Layout::new(root) };
         layout.check_mounted()?;
         for dir in [&layout.blobs, &layout.tmp, &layout.packs] {
             fs::create_dir_all(dir).map_err(disk::failed("cannot create the directory", dir))?;
         }
-        disk::Names::of(root)?.sync()?;
-        let packs = Packs::open(&layout.packs, clock.random())?;
+        layout.fence.names(root)?.sync()?;
+        let packs = Packs::open(&layout.packs, clock.random(), &layout.fence)?;
         // At every start, because a process that was killed may have created their subfolders without a sync.
-        disk::Names::of(&layout.packs)?.sync()?;
-        disk::Names::of(&layout.blobs)?.sync()?;
+        layout.fence.names(&layout.packs)?.sync()?;
+        layout.fence.names(&layout.blobs)?.sync()?;
         layout.mark_used_folders()?;
         let used_before = match packs.take_file_bytes() {
             Some(bytes) => bytes,
@@ -222,6 +236,7 @@ impl Store {
             blobs: AtomicU64::new(0),
             in_flight: AtomicU64::new(0),
             unread: AtomicU64::new(0),
+            reads: direct::Reads::default(),
             repacked: AtomicU64::new(0),
             damaged: AtomicU64::new(0),
             damage: DamageQueue::default(),

@@ -30,10 +30,10 @@ impl Store {
                     }
                 }
             }
-            leaves().try_for_each(|leaf| disk::Names::of(&layout.leaf(shard, leaf))?.sync())?;
+            leaves().try_for_each(|leaf| layout.fence.names(&layout.leaf(shard, leaf))?.sync())?;
             // One in which somebody has put files of his own stays.
             old.iter().for_each(|leaf| _ = fs::remove_dir(leaf));
-            disk::Names::of(&dir)?.sync()?;
+            layout.fence.names(&dir)?.sync()?;
         }
         Ok(())
     }

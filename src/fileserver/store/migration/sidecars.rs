@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::store::fence::Names;
 use crate::store::layout::{MAX_LEAVES, position, shards};
 use crate::store::reader::CopyFile;
 use crate::store::trailer::{self, RECORD_BYTES, Trailer, TrailerError};
@@ -73,7 +74,7 @@ impl Store {
     }
 
     /// Removes a blob's sidecar from the directory `names`, durably. The caller holds the shard's lock.
-    pub(in crate::store) fn clear_old(&self, blob_id: BlobId, names: &disk::Names<'_>) -> Result<(), StoreError> {
+    pub(in crate::store) fn clear_old(&self, blob_id: BlobId, names: &Names<'_>) -> Result<(), StoreError> {
         if self.old.contains(position(blob_id)) && disk::remove(&self.sidecar(blob_id))? {
             names.sync()?;
         }

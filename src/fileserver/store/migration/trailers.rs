@@ -87,13 +87,13 @@ impl Store {
             data.write_all_at(&part, at).map_err(disk::failed("cannot write", &path))?;
             at += part.len() as u64;
         }
-        disk::sync_file(data, &path)
+        self.layout.fence.sync_file(data, &path)
     }
 
     fn remove_sidecar(&self, blob_id: BlobId) -> Result<(), StoreError> {
         let (shard, leaf) = position(blob_id);
         let _shard = self.shard(shard);
-        self.writing_anew(|| self.clear_old(blob_id, &disk::Names::of(&self.layout.leaf(shard, leaf))?))
+        self.writing_anew(|| self.clear_old(blob_id, &self.layout.fence.names(&self.layout.leaf(shard, leaf))?))
     }
 }
 

@@ -52,7 +52,7 @@ use self::queue::Queue;
 use self::record::{HEAD, Head, Kind, Salt};
 use self::reserve::Reserve;
 use self::segments::Segments;
-use super::{CopyRecord, StoreError, disk};
+use super::{CopyRecord, Fence, StoreError, disk};
 use ringmaster_platform::fs::File;
 use ringmaster_rocks::Backlog;
 use ringmaster_types::{BlobId, CopyId};
@@ -90,8 +90,8 @@ pub(super) struct Packed {
 impl Packs {
     /// Opens or makes them in `dir`. Where the index was lost and much is stored, nothing is to be had of it before
     /// [`Self::clear_up`] has made it anew.
-    pub(super) fn open(dir: &Path, fresh: Salt) -> Result<Self, StoreError> {
-        let segments = Segments::open(dir, fresh)?;
+    pub(super) fn open(dir: &Path, fresh: Salt, fence: &Fence) -> Result<Self, StoreError> {
+        let segments = Segments::open(dir, fresh, fence.clone())?;
         let changed_lately = segments.changed_lately(UNSURE_SECONDS)?;
         let index = Index::open(dir.join("index"), &segments)?;
         // Also behind those that somebody has taken away: what lies before the last known place is taken for finished.
@@ -103,7 +103,7 @@ impl Packs {
             queue: Mutex::new(Queue::behind(newest)),
             settled: Condvar::new(),
             sync_seconds: Histogram::new(exponential_buckets(0.000_25, 4.0, 9)),
-            reserve: Reserve::of(dir),
+            reserve: Reserve::of(dir, fence.clone()),
             changed_lately,
             stuck: Mutex::default(),
             findings: Mutex::default(),
@@ -123,7 +123,7 @@ impl Packs {
 
     /// See [`Reserve::room_to_start`].
     pub(super) fn room_to_start(dir: &Path) -> Result<(), StoreError> {
-        Reserve::of(dir).room_to_start()
+        Reserve::of(dir, Fence::default()).room_to_start()
     }
 
     /// Writes a copy, which is there from [`Self::settle`] on. It replaces any packed copy of the blob. The caller sees to it

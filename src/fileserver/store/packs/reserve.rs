@@ -8,7 +8,7 @@ use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use super::super::disk::Space;
-use super::super::{StoreError, disk};
+use super::super::{Fence, StoreError, disk};
 use crate::hooks::RarePath;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs::{self, File, Metadata};
@@ -31,6 +31,7 @@ fn most_bytes() -> u64 {
 
 pub(super) struct Reserve {
     path: PathBuf,
+    fence: Fence,
 }
 
 /// How much is held on such a disk.
@@ -47,8 +48,8 @@ fn occupies(metadata: &Metadata, bytes: u64) -> bool {
 
 impl Reserve {
     /// That of the packs in `dir`.
-    pub(super) fn of(dir: &Path) -> Self {
-        Self { path: dir.join("reserve") }
+    pub(super) fn of(dir: &Path, fence: Fence) -> Self {
+        Self { path: dir.join("reserve"), fence }
     }
 
     /// Gives the room up where a server that starts might find none.
@@ -100,7 +101,7 @@ impl Reserve {
         for _ in 0..bytes.div_ceil(FILL_BYTES as u64) {
             file.write_all(&clock.random::<FILL_BYTES>()).map_err(disk::failed("cannot fill", &self.path))?;
         }
-        disk::sync_file(file, &self.path)
+        self.fence.sync_file(file, &self.path)
     }
 
     /// Gives the room up; whether it was held.
@@ -123,7 +124,7 @@ mod tests {
     #[test]
     fn fills_the_reserve_where_fallocate_allocates_nothing() {
         let dir = tempfile::tempdir().expect("a directory");
-        let reserve = Reserve::of(dir.path());
+        let reserve = Reserve::of(dir.path(), Fence::default());
         let bytes = share(&disk::space(dir.path()).expect("the disk's size"));
         // An earlier release leaves an empty file on such a file system.
         for has_empty_file in [false, true] {

@@ -4,7 +4,7 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use super::super::{CopyRecord, StoreError, disk};
+use super::super::{CopyRecord, Fence, StoreError, disk};
 use super::record::{HEAD, Head, Kind, Place, Salt};
 use ringmaster_platform::fs::{self, DirEntry, File};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
@@ -49,11 +49,12 @@ pub(super) struct Scan {
 pub(super) struct Segments {
     dir: PathBuf,
     pub(super) salt: Salt,
+    fence: Fence,
 }
 
 impl Segments {
     /// Those in `packs`, which is made where it is not there.
-    pub(super) fn open(packs: &Path, fresh: Salt) -> Result<Self, StoreError> {
+    pub(super) fn open(packs: &Path, fresh: Salt, fence: Fence) -> Result<Self, StoreError> {
         let mut found = Self::all_in(packs)?;
         if found.len() > 1 {
             let used: Vec<bool> =
@@ -67,16 +68,18 @@ impl Segments {
             found.swap(0, used.iter().position(|is_used| *is_used).unwrap_or(0));
         }
         if let Some(segments) = found.into_iter().next() {
-            return Ok(segments);
+            return Ok(Self { fence, ..segments });
         }
         let dir = packs.join(hex::encode(fresh));
         fs::create_dir_all(&dir).map_err(disk::failed("cannot create the directory", &dir))?;
-        Ok(Self { dir, salt: fresh })
+        Ok(Self { dir, salt: fresh, fence })
     }
 
     /// The folders of segments in `packs`. A store has one.
     pub(super) fn all_in(packs: &Path) -> Result<Vec<Self>, StoreError> {
-        let of = |entry: &DirEntry| Some(Self { dir: entry.path(), salt: parse_salt(entry.file_name().to_str()?)? });
+        let of = |entry: &DirEntry| {
+            Some(Self { dir: entry.path(), salt: parse_salt(entry.file_name().to_str()?)?, fence: Fence::default() })
+        };
         Ok(super::super::recovery::files_of(packs)?.iter().filter_map(of).collect())
     }
 
@@ -153,7 +156,7 @@ impl Segments {
 
     /// Makes an empty one, with its name durable.
     pub(super) fn create(&self, segment: u32) -> Result<File, StoreError> {
-        let names = disk::Names::of(&self.dir)?;
+        let names = self.fence.names(&self.dir)?;
         let path = self.path(segment);
         let file = fs::private().create_new(true).open(&path).map_err(disk::failed("cannot create", &path))?;
         names.sync()?;
@@ -183,7 +186,7 @@ impl Segments {
         if is_injected(InjectedBug::NoPackSync) {
             return Ok(());
         }
-        disk::sync_data(file, &self.path(segment))
+        self.fence.sync_data(file, &self.path(segment))
     }
 
     /// Nothing where it is not there any more.
@@ -209,7 +212,7 @@ impl Segments {
 
     /// Unlinks one durably. If it came back after the index has forgotten it, its deleted copies would be recovered.
     pub(super) fn remove(&self, segment: u32) -> Result<(), StoreError> {
-        let names = disk::Names::of(&self.dir)?;
+        let names = self.fence.names(&self.dir)?;
         disk::remove(&self.path(segment))?;
         names.sync()
     }

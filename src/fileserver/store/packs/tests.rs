@@ -17,7 +17,7 @@ use ringmaster_types::CopyId;
 type Copies = BTreeMap<u32, Vec<u8>>;
 
 fn open(dir: &Path) -> Packs {
-    Packs::open(dir, [7; 16]).expect("they open")
+    Packs::open(dir, [7; 16], &crate::store::Fence::default()).expect("they open")
 }
 
 fn blob(number: u32) -> BlobId {
@@ -432,7 +432,8 @@ fn a_segment_of_a_newer_format_is_refused_and_nothing_is_lost() {
     let copies = some(&open(dir.path()), 0..10);
     let newer = segments(dir.path())[0].with_file_name("00000002.2");
     std::fs::write(&newer, "whatever it has").expect("written");
-    let refused = Packs::open(dir.path(), [0; 16]).err().expect("it is refused").to_string();
+    let refused =
+        Packs::open(dir.path(), [0; 16], &crate::store::Fence::default()).err().expect("it is refused").to_string();
     assert!(refused.contains("00000002.2") && refused.contains("start the release that wrote it"), "{refused}");
     std::fs::remove_file(newer).expect("it is still there");
     holds(&open(dir.path()), &copies);

@@ -114,8 +114,8 @@ fn a_used_folder_that_is_missing_or_empty_stops_the_start() {
 #[test]
 fn a_start_syncs_the_folders_that_a_killed_process_may_have_created() {
     let (dir, store) = packing(1);
-    drop((store, disk::SYNCED.take()));
-    let (store, synced) = (open_packing(dir.path(), 1), disk::SYNCED.take());
+    drop((store, crate::store::fence::SYNCED.take()));
+    let (store, synced) = (open_packing(dir.path(), 1), crate::store::fence::SYNCED.take());
     assert!(synced.contains(&store.layout.packs) && synced.contains(&store.layout.blobs), "{synced:?}");
 }
 
@@ -125,10 +125,10 @@ fn a_copy_that_was_found_in_place_is_synced_before_its_receipt() {
     put(&store, BLOB, COPY, b"bytes").expect("stored");
     drop(store);
     let store = open(dir.path());
-    disk::SYNCED.take();
+    crate::store::fence::SYNCED.take();
     assert_eq!(store.confirm(BLOB).expect("it is there").copy_id, COPY);
     let (shard, leaf) = position(BLOB);
-    assert_eq!(disk::SYNCED.take(), [store.layout.leaf(shard, leaf)]);
+    assert_eq!(crate::store::fence::SYNCED.take(), [store.layout.leaf(shard, leaf)]);
 }
 
 #[test]

@@ -194,7 +194,8 @@ fn two_folders_of_segments_are_refused() {
     fs::create_dir(&other).expect("made");
     assert!(read(&open(&packs_in(&root)), 1).is_some_and(|read| read.is_ok()), "an empty one is ignored");
     fs::copy(segment, other.join("00000001")).expect("copied");
-    let error = Packs::open(&packs_in(&root), [0; 16]).err().expect("refused").to_string();
+    let error =
+        Packs::open(&packs_in(&root), [0; 16], &crate::store::Fence::default()).err().expect("refused").to_string();
     assert!(error.contains("several segment folders"), "{error}");
 }
 
@@ -224,9 +225,9 @@ fn an_empty_segment_is_unlinked_durably() {
     let (root, segment, first, _) = two_segments();
     let packs = open(&packs_in(&root));
     first.keys().for_each(|number| assert!(delete(&packs, *number)));
-    disk::SYNCED.take();
+    crate::store::fence::SYNCED.take();
     assert!(packs.remove_empty(&[1]).expect("unlinked") && !segment.exists());
-    assert_eq!(disk::SYNCED.take(), [segment.parent().expect("its folder")]);
+    assert_eq!(crate::store::fence::SYNCED.take(), [segment.parent().expect("its folder")]);
 }
 
 #[test]

@@ -1,0 +1,210 @@
+//! Takes a disk out of service after a failed sync.
+//!
+//! A failed sync leaves it unknown which pages reached the disk, and the kernel reports the failure only once: a second
+//! attempt would succeed for lost data. So every later sync of that store fails, which prevents any further receipt, and its
+//! file server stops. The next one on that disk verifies its copies as after a crash.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio_util::sync::CancellationToken;
+
+use super::{StoreError, disk};
+use crate::hooks::RarePath;
+use ringmaster_platform::fs::{self, File};
+
+/// An empty file in the data directory, from a failed sync until the next start. It needs no sync of its own, because a
+/// reboot leads to the same verification.
+const MARKER: &str = "sync-failed";
+
+/// Every sync of a store's data goes through its fence. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Fence {
+    closed: CancellationToken,
+    /// Stands in for the marker, which the disk may refuse, for as long as the process lives.
+    has_failed: Arc<AtomicBool>,
+    marker: Option<Arc<PathBuf>>,
+}
+
+impl Fence {
+    /// An open fence for the next store on the same disk. The previous store stays fenced.
+    pub(crate) fn renewed(&self, data_dir: &Path) -> Self {
+        let marker = Some(Arc::new(data_dir.join(MARKER)));
+        Self { closed: CancellationToken::new(), has_failed: Arc::clone(&self.has_failed), marker }
+    }
+
+    /// Calls `distrust` if a sync of an earlier store has failed, and forgets the failure once that has succeeded.
+    ///
+    /// # Errors
+    /// That of `distrust`, or when the marker cannot be examined or removed.
+    pub(crate) fn hand_over(&self, distrust: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
+        let Some(marker) = &self.marker else { return Ok(()) };
+        if self.has_failed.load(Ordering::SeqCst) || disk::exists(marker)? {
+            distrust()?;
+            disk::remove(marker)?;
+            self.has_failed.store(false, Ordering::SeqCst);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.is_cancelled()
+    }
+
+    /// Waits until a sync has failed, and returns why the file server stops.
+    pub(crate) async fn closed(&self) -> anyhow::Error {
+        self.closed.cancelled().await;
+        anyhow::anyhow!(
+            "the disk failed to persist written data: check it (`dmesg`). The next start verifies its copies"
+        )
+    }
+
+    /// Makes a file durable. A disk that is full or has become read-only is not fenced: the file is discarded, and nobody has
+    /// been told of it.
+    #[track_caller]
+    pub(super) fn sync_file(&self, file: &File, path: &Path) -> Result<(), StoreError> {
+        self.judge_file(file.sync_all(), path)
+    }
+
+    /// As [`Self::sync_file`], without the metadata that reading does not need.
+    #[track_caller]
+    pub(super) fn sync_data(&self, file: &File, path: &Path) -> Result<(), StoreError> {
+        self.judge_file(file.sync_data(), path)
+    }
+
+    /// Opens a directory whose names are about to change. Opening it afterwards could fail for lack of descriptors, and a retry
+    /// would then find the change and take it for durable.
+    pub(super) fn names<'a>(&'a self, path: &'a Path) -> Result<Names<'a>, StoreError> {
+        Ok(Names { dir: File::open(path).map_err(disk::failed("cannot open", path))?, path, fence: self })
+    }
+
+    fn judge_file(&self, synced: io::Result<()>, path: &Path) -> Result<(), StoreError> {
+        match synced {
+            Err(error) if disk::is_full(&error) || error.kind() == ErrorKind::ReadOnlyFilesystem => {
+                Err(disk::failed("cannot sync", path)(error))
+            }
+            synced => self.judge(synced, path),
+        }
+    }
+
+    /// The fence is examined after the sync, because a concurrent one may have consumed the error.
+    fn judge(&self, synced: io::Result<()>, path: &Path) -> Result<(), StoreError> {
+        if let Err(error) = synced {
+            self.close(path, &error);
+        }
+        if self.is_closed() { Err(StoreError::Refused(Arc::from("a sync has failed"))) } else { Ok(()) }
+    }
+
+    fn close(&self, path: &Path, error: &io::Error) {
+        if self.is_closed() {
+            return;
+        }
+        self.has_failed.store(true, Ordering::SeqCst);
+        self.closed.cancel();
+        RarePath::SyncFailed.reached();
+        tracing::error!(
+            path = %path.display(),
+            %error,
+            "the disk failed to persist written data, so durability cannot be guaranteed and the file server is stopping: \
+             check the disk"
+        );
+        let mark = |marker: &Arc<PathBuf>| fs::private().create(true).truncate(false).open(marker.as_path());
+        if let Some(Err(error)) = self.marker.as_ref().map(mark) {
+            tracing::warn!(%error, "cannot record the failed sync: run `ringmaster ring scrub` once the disk works again");
+        }
+    }
+}
+
+/// See [`Fence::names`].
+pub(super) struct Names<'a> {
+    dir: File,
+    path: &'a Path,
+    fence: &'a Fence,
+}
+
+impl Names<'_> {
+    /// Makes the names durable.
+    #[track_caller]
+    pub(super) fn sync(&self) -> Result<(), StoreError> {
+        #[cfg(test)]
+        SYNCED.with_borrow_mut(|synced| synced.push(self.path.to_owned()));
+        self.fence.judge(self.dir.sync_all(), self.path)
+    }
+
+    /// As [`Self::sync`], for a caller that has changed nothing. A disk that has become read-only still serves it.
+    #[track_caller]
+    pub(super) fn sync_if_writable(&self) -> Result<(), StoreError> {
+        #[cfg(test)]
+        SYNCED.with_borrow_mut(|synced| synced.push(self.path.to_owned()));
+        match self.dir.sync_all() {
+            Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => self.fence.judge(Ok(()), self.path),
+            synced => self.fence.judge(synced, self.path),
+        }
+    }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The directories that this thread has synced.
+    pub(super) static SYNCED: std::cell::RefCell<Vec<PathBuf>> = const { std::cell::RefCell::new(Vec::new()) };
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::store::{NewCopy, Room, Store};
+    use ringmaster_platform::clock::SharedClock;
+    use ringmaster_types::{BlobId, CopyId};
+
+    fn put(store: &Arc<Store>, blob: u128, length: usize) -> Result<(), StoreError> {
+        let new = NewCopy { blob_id: BlobId(blob), copy_id: CopyId(1), length: Some(length as u64), replaces: None };
+        let mut writer = store.begin(new)?;
+        writer.write(&vec![7; length])?;
+        writer.commit().map(drop)
+    }
+
+    fn distrusts(fence: &Fence) -> bool {
+        let mut is_called = false;
+        let distrust = || {
+            is_called = true;
+            Ok(())
+        };
+        fence.hand_over(distrust).unwrap();
+        is_called
+    }
+
+    #[test]
+    fn no_copy_is_acknowledged_after_a_failed_sync() {
+        let dir = TempDir::new().unwrap();
+        let (fence, room) = (Fence::default().renewed(dir.path()), Room { capacity: None, pack_below: 100 });
+        let store = Store::open_behind(fence.clone(), dir.path(), room, SharedClock::system()).unwrap();
+        put(&store, 1, 1000).unwrap();
+        assert!(matches!(fence.judge_file(Err(Errno::NOSPC.into()), dir.path()), Err(StoreError::Full)));
+        put(&store, 2, 10).unwrap();
+
+        fence.judge_file(Err(Errno::IO.into()), dir.path()).unwrap_err();
+        for (blob, length) in [(1, 1000), (3, 1000), (4, 10)] {
+            assert!(matches!(put(&store, blob, length), Err(StoreError::Refused(_))), "blob {blob}");
+        }
+    }
+
+    #[test]
+    fn the_failure_reaches_the_next_start_by_the_marker_or_from_memory() {
+        let dir = TempDir::new().unwrap();
+        let fence = Fence::default().renewed(dir.path());
+        assert!(!distrusts(&fence));
+        fence.close(dir.path(), &Errno::IO.into());
+        let restarted = Fence::default().renewed(dir.path());
+        restarted.hand_over(|| anyhow::bail!("the disk still fails")).unwrap_err();
+        assert!(distrusts(&restarted) && !distrusts(&restarted));
+
+        let reopened = fence.renewed(dir.path());
+        assert!(distrusts(&reopened) && !distrusts(&reopened), "the marker is gone by now");
+        assert!(fence.is_closed() && !reopened.is_closed());
+    }
+}
