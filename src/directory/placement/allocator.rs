@@ -12,6 +12,7 @@ use tokio::sync::Mutex;
 
 use super::placer::message::{PlacementAnswer, PlacerCall, PlacerReply, Release, Renew};
 use super::placer::{NoPlace, Placer, Survey, Wish, space};
+use super::weights;
 use crate::health::monitor::{ServerWatch, address};
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_consensus::{Handle, ReadError};
@@ -50,7 +51,9 @@ struct Member {
     machine: String,
     is_up: bool,
     is_eligible: bool,
-    /// Suspect, dying again and again, or with a disk that refuses.
+    /// Suspect, or with a disk that refuses writes.
+    is_unfit: bool,
+    /// Unfit, or dying again and again.
     is_doubtful: bool,
     /// The bytes for which it has room, where it has said so lately.
     room: Option<u64>,
@@ -133,6 +136,7 @@ impl Allocator {
             machine: server.machine().to_owned(),
             is_up: server.state == ServerState::Up,
             is_eligible: server.is_eligible(),
+            is_unfit: self.servers.is_unfit(server.server_id),
             is_doubtful: self.servers.is_unfit(server.server_id) || server.is_unsteady(at),
             room: self.servers.last(server.server_id).map(|heartbeat| heartbeat.free),
         };
@@ -140,7 +144,7 @@ impl Allocator {
             members: ring.members().into_iter().map(member).collect(),
             copies: usize::try_from(ring.copies).unwrap_or(usize::MAX),
             required_machines: ring.required_machines,
-            survey: reading.saw(&ring, self.level_by),
+            survey: reading.saw(&ring, weights::level_by(self.level_by, &ring.servers)),
             read_at: now,
         });
         *kept = Some(Arc::clone(&fleet));
@@ -174,20 +178,67 @@ impl Fleet {
         Some(if wish.size_hint == 0 && !self.has_enough_machines(is_left) { BTreeSet::new() } else { small })
     }
 
-    /// Doubtful servers are taken only where there are too few others: they may do after all.
+    /// Doubtful servers are taken only where there are too few others, or too few on other machines: they may do after all.
     fn exclude_doubtful(&self, excluded: &mut BTreeSet<ServerId>) {
         let up = || self.members.iter().filter(|member| member.is_up && !excluded.contains(&member.at.server_id));
-        let is_sure =
-            |member: &Member| member.is_eligible && !member.is_doubtful && !excluded.contains(&member.at.server_id);
-        if up().filter(|member| !member.is_doubtful).take(self.copies).count() == self.copies
-            && self.has_enough_machines(is_sure)
-        {
-            let doubtful: Vec<_> = up().filter(|member| member.is_doubtful).map(|member| member.at.server_id).collect();
-            excluded.extend(doubtful);
+        if !up().any(|member| member.is_doubtful) {
+            return;
+        }
+        let sure = up().filter(|member| member.is_eligible && !member.is_doubtful);
+        let sure: BTreeSet<&str> = sure.map(|member| member.machine.as_str()).collect();
+        // For `min_copies` any server is worth a try. Beyond that, only one that responds is better than a second disk.
+        let is_required = self.required_machines > 1 && sure.len() < self.required_machines;
+        let is_avoided = |member: &&Member| {
+            let is_wanted = is_required || (!member.is_unfit && sure.len() < self.copies);
+            member.is_doubtful && (sure.contains(member.machine.as_str()) || !is_wanted)
+        };
+        let avoided: Vec<_> = up().filter(is_avoided).map(|member| member.at.server_id).collect();
+        if up().count() - avoided.len() >= self.copies {
+            excluded.extend(avoided);
         }
     }
 }
 
 pub(crate) fn leads(handle: &Handle) -> bool {
     handle.leader() == Some(handle.node_id())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ringmaster_domain::{ClusterTime, ServerUuid};
+
+    /// The servers that two copies avoid. Each disk is its machine's letter, with `!` if it is unfit and `?` if it is unsteady.
+    fn avoided(disks: &[&str], required_machines: usize) -> Vec<u64> {
+        let member = |(disk, id): (&&str, u64)| Member {
+            at: address(&Server::new(ServerId(id), ServerUuid(id.into()), ClusterTime(0))),
+            machine: disk[..1].to_owned(),
+            is_up: true,
+            is_eligible: true,
+            is_unfit: disk.ends_with('!'),
+            is_doubtful: disk.len() > 1,
+            room: None,
+        };
+        let survey = Placer::new(SharedClock::system()).reading().saw(&query::Ring::default(), LevelBy::Files);
+        let members = disks.iter().zip(1..).map(member).collect();
+        let mut excluded = BTreeSet::new();
+        Fleet { survey, members, copies: 2, required_machines, read_at: Duration::ZERO }
+            .exclude_doubtful(&mut excluded);
+        excluded.into_iter().map(|id| id.0).collect()
+    }
+
+    #[test]
+    fn a_second_disk_does_not_stand_in_for_a_machine_that_responds() {
+        assert_eq!(avoided(&["a", "a", "b?"], 1), [0_u64; 0]);
+        assert_eq!(avoided(&["a", "a", "b!"], 1), [3]);
+        assert_eq!(avoided(&["a", "a", "b!"], 2), [0_u64; 0]);
+        assert_eq!(avoided(&["a", "b?", "c"], 1), [2]);
+    }
+
+    #[test]
+    fn a_hung_disk_is_avoided_while_its_machine_has_another() {
+        assert_eq!(avoided(&["a!", "a", "b"], 2), [1]);
+        assert_eq!(avoided(&["a!", "a", "b?"], 2), [1]);
+        assert_eq!(avoided(&["a!", "a"], 1), [0_u64; 0]);
+    }
 }

@@ -8,3 +8,4 @@ pub(crate) mod free_space;
 pub(crate) mod leases;
 pub(crate) mod machines;
 pub mod placer;
+pub(crate) mod weights;

@@ -1,5 +1,7 @@
 //! The cluster's health, computed once for the command line, the web page and the metrics.
 
+use std::collections::BTreeSet;
+
 use crate::error::{ApiResult, SAFE_MODE_IS_ON};
 use crate::node::Node;
 use crate::placement::machines::copies_share_a_machine;
@@ -7,7 +9,7 @@ use crate::service::caller::Caller;
 use ringmaster_consensus::{QueryKind, Status};
 use ringmaster_domain::query::{self, Maintenance, Ring};
 use ringmaster_domain::rows::{Server, ServerState, SweepKind};
-use ringmaster_domain::safe_mode;
+use ringmaster_domain::{ServerId, placement, safe_mode};
 use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
 
 impl Caller {
@@ -31,7 +33,7 @@ impl Node {
         let is_silent = |server: &&Server| server.is_serving() && silent.contains(&server.server_id);
         let facts = Facts {
             directory: Directory::of(&self.handle().status()),
-            silent_servers: ring.servers.iter().filter(is_silent).count(),
+            silent_servers: ring.servers.iter().filter(is_silent).map(|server| server.server_id).collect(),
             is_safe_mode,
             writes_refused: self.writes_refused(&ring),
             ring,
@@ -74,7 +76,7 @@ struct Facts {
     ring: Ring,
     maintenance: Maintenance,
     /// File servers that have stopped responding and are not declared down yet.
-    silent_servers: usize,
+    silent_servers: BTreeSet<ServerId>,
     is_safe_mode: bool,
     writes_refused: Option<String>,
 }
@@ -103,7 +105,8 @@ fn assess(facts: &Facts) -> ClusterHealth {
     if facts.is_safe_mode {
         report(HealthLevel::Degraded, "safe mode is on".to_owned(), SAFE_MODE_IS_ON);
     }
-    let absent = ring.servers.iter().filter(|server| server.state == ServerState::Down).count() + facts.silent_servers;
+    let absent =
+        ring.servers.iter().filter(|server| server.state == ServerState::Down).count() + facts.silent_servers.len();
     if absent > 0 {
         let action = "start the file servers that `ringmaster ring status` shows as down or suspect, or remove them";
         report(HealthLevel::Degraded, format!("file servers that do not respond: {absent}"), action);
@@ -162,9 +165,12 @@ fn fewest_machines(facts: &Facts) -> usize {
     if ring.servers.iter().any(|server| server.recount.is_some()) {
         return 1;
     }
-    let down = ring.servers.iter().filter(|server| server.state == ServerState::Down && server.named() > 0).count();
-    let machines = ring.machines(if has_shared { Server::is_eligible } else { Server::is_serving });
-    copies.min(machines + down).saturating_sub(down + facts.silent_servers)
+    let is_down = |server: &Server| server.state == ServerState::Down && server.named() > 0;
+    let is_working = if has_shared { Server::is_eligible } else { Server::is_serving };
+    let machines = placement::machines(ring.servers.iter().filter(|server| is_working(server) || is_down(server)));
+    // One failed disk may hold the only copy that a file has on its machine.
+    let has_failed = |server: &&Server| is_down(server) || facts.silent_servers.contains(&server.server_id);
+    copies.min(machines.len()).saturating_sub(placement::machines(ring.servers.iter().filter(has_failed)).len())
 }
 
 /// What would make a cluster safer although nothing has failed.
@@ -192,7 +198,7 @@ fn improvements(facts: &Facts) -> Vec<String> {
 mod tests {
     use super::*;
     use ringmaster_domain::rows::Sweep;
-    use ringmaster_domain::{ClusterTime, ServerId, ServerUuid};
+    use ringmaster_domain::{ClusterTime, ServerUuid};
 
     /// Three directory nodes, and one file server on each of `machines`.
     fn cluster(copies: u32, machines: &[&str]) -> Facts {
@@ -220,6 +226,18 @@ mod tests {
     }
 
     #[test]
+    fn disks_that_are_down_count_against_their_machine_once() {
+        let tolerated_without = |machines: &[&str], down: &[usize]| {
+            let mut facts = cluster(3, machines);
+            down.iter().for_each(|at| facts.ring.servers[*at].state = ServerState::Down);
+            tolerated(&facts).2
+        };
+        assert_eq!(tolerated_without(&["a", "a", "b", "b"], &[2]), 0, "a file may have its other copies on a");
+        assert_eq!(tolerated_without(&["a", "a", "a", "b", "c"], &[0, 1, 2]), 1);
+        assert_eq!(tolerated_without(&["a", "a", "b", "b", "c"], &[0, 2]), 0);
+    }
+
+    #[test]
     fn sole_copies_on_several_machines_come_with_the_command() {
         let health = assess(&cluster(1, &["a", "b"]));
         assert_eq!(health.tolerated_machine_failures, 0);
@@ -229,9 +247,10 @@ mod tests {
     #[test]
     fn failures_and_missing_copies_use_up_the_tolerance() {
         let mut facts = cluster(3, &["a", "b", "c"]);
-        facts.silent_servers = 1;
+        facts.silent_servers.insert(ServerId(1));
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 1));
-        (facts.silent_servers, facts.ring.servers[0].state, facts.maintenance.to_replace) = (0, ServerState::Down, 1);
+        (facts.silent_servers, facts.ring.servers[0].state, facts.maintenance.to_replace) =
+            (BTreeSet::new(), ServerState::Down, 1);
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 1));
         (facts.maintenance.to_raise, facts.directory.working, facts.directory.failed) = (1, 2, vec![3]);
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 0, 0));

@@ -1,0 +1,83 @@
+//! Whether file servers get equal numbers of files, or numbers in proportion to their capacity.
+
+use std::collections::BTreeMap;
+
+use ringmaster_domain::placement::LevelBy;
+use ringmaster_domain::rows::Server;
+
+/// The rule for both placement and rebalancing, which would otherwise undo each other.
+///
+/// Disks are added to a machine over the years and differ in size, so a cluster in which a process has several always goes by
+/// capacity. Such disks share a URL. `servers` are in the order of their ids.
+pub(crate) fn level_by(configured: LevelBy, servers: &[Server]) -> LevelBy {
+    let mut latest: BTreeMap<&str, &Server> = BTreeMap::new();
+    // A newer server that came up after this one went down may be its replacement at the same address.
+    let is_replaced = |older: &Server, newer: &Server| !older.is_serving() && older.changed_at < newer.changed_at;
+    let has_several_disks = servers
+        .iter()
+        .any(|server| latest.insert(&server.url, server).is_some_and(|older| !is_replaced(older, server)));
+    if has_several_disks { LevelBy::Room } else { configured }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::placement::placer::{Placer, Wish};
+    use ringmaster_domain::query::Ring;
+    use ringmaster_domain::rows::ServerState;
+    use ringmaster_domain::{BlobId, ClusterTime, ServerId, ServerUuid};
+    use ringmaster_platform::clock::SharedClock;
+
+    /// One process on each machine, with disks of these sizes in TiB.
+    fn servers(machines: &[&[u64]]) -> Vec<Server> {
+        let disks = machines.iter().zip(1..).flat_map(|(sizes, machine)| sizes.iter().map(move |size| (machine, size)));
+        let server = |((machine, size), id): ((u8, &u64), u64)| Server {
+            url: format!("https://machine-{machine}:3031"),
+            capacity: size << 40,
+            ..Server::new(ServerId(id), ServerUuid(id.into()), ClusterTime(0))
+        };
+        disks.zip(1..).map(server).collect()
+    }
+
+    #[test]
+    fn the_configuration_decides_unless_a_process_has_several_disks() {
+        assert_eq!(level_by(LevelBy::Files, &servers(&[&[1], &[8]])), LevelBy::Files);
+        let mut servers = servers(&[&[1, 8], &[8]]);
+        assert_eq!(level_by(LevelBy::Files, &servers), LevelBy::Room);
+        (servers[0].state, servers[0].changed_at) = (ServerState::Down, ClusterTime(1));
+        assert_eq!(level_by(LevelBy::Files, &servers), LevelBy::Room, "one of the disks has failed");
+        servers[1].changed_at = ClusterTime(2);
+        assert_eq!(level_by(LevelBy::Files, &servers), LevelBy::Files);
+    }
+
+    #[test]
+    fn disks_of_very_different_sizes_fill_evenly_and_copies_are_on_different_machines() {
+        const FILES: u64 = 4000;
+        let layouts: [&[&[u64]]; 3] =
+            [&[&[1, 4, 16], &[1, 4, 16], &[1, 4, 16]], &[&[1, 20], &[7, 7, 7]], &[&[2, 2, 2, 2], &[8], &[1, 7]]];
+        for layout in layouts {
+            let servers = servers(layout);
+            let order = servers.iter().map(|server| server.server_id).collect();
+            let mut ring = Ring { copies: 2, required_machines: 1, order, servers };
+            let placer = Placer::new(SharedClock::system());
+            for file in 0..FILES {
+                let wish = Wish { blob_id: BlobId(file.into()), size_hint: 1 << 20, excluded: BTreeSet::new() };
+                let targets =
+                    placer.reading().saw(&ring, level_by(LevelBy::Files, &ring.servers)).lease(&wish).unwrap();
+                let [primary, backup] = [0, 1].map(|at| usize::try_from(targets[at].0 - 1).unwrap());
+                assert_ne!(ring.servers[primary].machine(), ring.servers[backup].machine());
+                ring.servers[primary].primaries += 1;
+                ring.servers[backup].backups += 1;
+                placer.release(wish.blob_id);
+            }
+            let total: u64 = ring.servers.iter().map(|server| server.capacity >> 40).sum();
+            let percent_of_share = |server: &Server| {
+                (server.primaries + server.backups) * total * 100 / (2 * FILES * (server.capacity >> 40))
+            };
+            let shares: Vec<u64> = ring.servers.iter().map(percent_of_share).collect();
+            assert!(shares.iter().all(|share| *share <= 125), "{layout:?}: {shares:?}");
+        }
+    }
+}
