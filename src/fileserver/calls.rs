@@ -1,5 +1,6 @@
 //! The calls that a file server makes to directory nodes.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, Invent
 use ringmaster_protocol::join::{JoinAnswer, JoinRequest};
 use ringmaster_protocol::problem::Problem;
 use ringmaster_protocol::registration::{
-    HeartbeatAnswer, HeartbeatRequest, MACHINE_HEADER, RegisterAnswer, RegisterRequest,
+    DISK_HEADER, HeartbeatAnswer, HeartbeatRequest, MACHINE_HEADER, MAX_DISK_BYTES, RegisterAnswer, RegisterRequest,
 };
 use ringmaster_trust::{Credentials, Expected, Members, SendError};
 use ringmaster_types::{ClusterId, Generation, PublicKey};
@@ -47,6 +48,8 @@ pub(super) struct Calls {
     members: Members,
     /// Sent with every call; see [`MACHINE_HEADER`].
     machine: String,
+    /// Sent with every call; see [`DISK_HEADER`].
+    disk: String,
     /// `None` for a client that only asks for certificates.
     guard: Option<Arc<GenerationGuard>>,
 }
@@ -54,11 +57,24 @@ pub(super) struct Calls {
 impl Calls {
     pub(super) fn new(credentials: Credentials) -> Self {
         let build = |client: reqwest::ClientBuilder| client.tcp_nodelay(true).connect_timeout(CONNECT_TIMEOUT);
-        Self { members: Members::new(credentials.clone(), build), credentials, machine: String::new(), guard: None }
+        Self {
+            members: Members::new(credentials.clone(), build),
+            credentials,
+            machine: String::new(),
+            disk: String::new(),
+            guard: None,
+        }
     }
 
     pub(super) fn on_machine(self, machine: String) -> Self {
         Self { machine, ..self }
+    }
+
+    pub(super) fn on_disk(self, data_dir: &Path) -> Self {
+        // A header cannot hold control characters.
+        let mut disk = data_dir.to_string_lossy().replace(char::is_control, "?");
+        disk.truncate(disk.floor_char_boundary(MAX_DISK_BYTES));
+        Self { disk, ..self }
     }
 
     /// Names this server's generation in each call, and ignores responses from another generation.
@@ -133,7 +149,8 @@ impl Calls {
         let client = self.members.client(Expected::AnyDirectory);
         let client = client.map_err(|error| CallError::Unreachable(format!("{error:#}")))?;
         let sent = self.stamp();
-        let request = client.post(url).header(MACHINE_HEADER, &self.machine).json(body).timeout(timeout);
+        let request = client.post(url).header(MACHINE_HEADER, &self.machine).header(DISK_HEADER, &self.disk);
+        let request = request.json(body).timeout(timeout);
         let request = sent.headers().fold(request, |request, (name, value)| request.header(name, value));
         let response = request.send().await.map_err(|error| CallError::Unreachable(chain(&error)))?;
         let status = response.status();

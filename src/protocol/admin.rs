@@ -177,11 +177,14 @@ pub struct RingStatus {
     /// Sentences for the operator: writes are refused for lack of machines, or copies have to share one.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// Data directories by server id, in decimal. Only for admins, and of servers that the node has heard since its start.
+    #[serde(default)]
+    pub paths: std::collections::BTreeMap<String, String>,
 }
 
 impl RingStatus {
     pub const fn new(ring: Ring, min_copies: u32, machines: Vec<Machine>, warnings: Vec<String>) -> Self {
-        Self { ring, min_copies, machines, warnings }
+        Self { ring, min_copies, machines, warnings, paths: std::collections::BTreeMap::new() }
     }
 }
 

@@ -13,6 +13,11 @@ use ringmaster_types::{ClusterId, Epoch, Incarnation, PublicKey, ServerId, Serve
 /// if it is empty, the machine is the host of the server's URL.
 pub const MACHINE_HEADER: &str = "ringmaster-machine";
 
+/// The header in which a file server sends the path of its data directory, as UTF-8. It is only shown to admins.
+pub const DISK_HEADER: &str = "ringmaster-disk";
+/// The longest value of [`DISK_HEADER`]. A longer path is cut.
+pub const MAX_DISK_BYTES: usize = 512;
+
 /// Body of `POST /register`. Its sender shows the certificate of that server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterRequest {

@@ -10,7 +10,7 @@ use ringmaster_directory::membership::FileServer;
 use ringmaster_domain::placement::{MACHINE_NAME_RULE, is_machine_name};
 use ringmaster_protocol::generation::Stamp;
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::registration::MACHINE_HEADER;
+use ringmaster_protocol::registration::{DISK_HEADER, MACHINE_HEADER, MAX_DISK_BYTES};
 use ringmaster_trust::{Identity, Proven};
 
 /// The lock service.
@@ -30,7 +30,7 @@ impl FromRequestParts<ApiState> for FileServer {
                 if let Some(stamp) = stamp.map_err(ApiError::invalid)? {
                     node.check_generation(stamp)?;
                 }
-                Ok(Self::new(node.0.clone(), *uuid, *key).on_machine(machine(parts)?))
+                Ok(Self::new(node.0.clone(), *uuid, *key).on_machine(machine(parts)?).on_disk(disk(parts)))
             }
             proven => Err(refused(proven, "file servers: give this server a join token").into()),
         }
@@ -66,6 +66,12 @@ fn machine(parts: &Parts) -> Result<String, ApiError> {
     let Some(value) = parts.headers.get(MACHINE_HEADER) else { return Ok(String::new()) };
     let name = value.to_str().ok().filter(|name| is_machine_name(name));
     name.map(str::to_owned).ok_or_else(|| ApiError::invalid(format!("{MACHINE_NAME_RULE}: correct server.machine")))
+}
+
+/// The path that a file server sends. It is only displayed, so a malformed one is left out.
+fn disk(parts: &Parts) -> Option<String> {
+    let path = str::from_utf8(parts.headers.get(DISK_HEADER)?.as_bytes()).ok()?;
+    ((1..=MAX_DISK_BYTES).contains(&path.len()) && !path.contains(char::is_control)).then(|| path.to_owned())
 }
 
 fn refused(proven: Option<&Proven>, whose: &str) -> ApiError {

@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::replication::{at_risk, summary};
@@ -73,7 +74,9 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
                 session.out.answer(&ring, |_| String::new());
             } else {
                 let replication = directory.replication().await?;
-                session.out.answer(&ring, |status| picture(&status.ring, &replication) + &machines(status));
+                session
+                    .out
+                    .answer(&ring, |status| picture(&status.ring, &replication) + &disks(status) + &machines(status));
             }
         }
         Command::Drain { server, cancel } => {
@@ -191,6 +194,39 @@ fn standing(server: &ServerInfo) -> String {
 /// The file servers, and what lacks copies.
 pub(super) fn picture(ring: &Ring, replication: &Replication) -> String {
     describe(ring) + "\n" + &summary(replication) + &at_risk(&replication.at_risk)
+}
+
+/// The disks under their machines, if any process has several. These share a URL, so the main table does not tell them apart.
+fn disks(status: &RingStatus) -> String {
+    let servers = &status.ring.servers;
+    if servers.iter().map(|server| &server.url).collect::<BTreeSet<_>>().len() == servers.len() {
+        return String::new();
+    }
+    let mut table =
+        Table::with_titles(&[false, false, false, true, true], &["MACHINE", "DISK", "STATE", "USED", "CAPACITY"]);
+    for machine in &status.machines {
+        let own = || servers.iter().filter(|server| machine.servers.contains(&server.server_id));
+        let sum = |of: fn(&ServerInfo) -> u64| human_size(own().map(of).fold(0, u64::saturating_add));
+        let up = own().filter(|server| server.state == ServerState::Up).count();
+        let summary = format!("{up} of {} up", own().count());
+        table.row(vec![
+            machine.name.clone(),
+            String::new(),
+            summary,
+            sum(|disk| disk.bytes),
+            sum(|disk| disk.capacity),
+        ]);
+        for server in own() {
+            table.row(vec![
+                format!("  server {}", server.server_id),
+                or_dash(status.paths.get(&server.server_id.to_string())),
+                state(server).to_owned(),
+                human_size(server.bytes),
+                human_size(server.capacity),
+            ]);
+        }
+    }
+    format!("\n{}\n", table.render())
 }
 
 /// The machines with their file servers, and the warnings about them. A node of an earlier release reports none.
@@ -313,6 +349,25 @@ mod tests {
             full: false,
             cannot_write: None,
         }
+    }
+
+    #[test]
+    fn disks_are_listed_under_their_machine() {
+        let disk = |server_id, state| ServerInfo { server_id, capacity: 1 << 30, ..server(state, 0) };
+        let ring =
+            Ring { copies: 2, order: vec![1], servers: vec![disk(1, ServerState::Up), disk(2, ServerState::Down)] };
+        let machine = ringmaster_protocol::admin::Machine::new("nas".to_owned(), vec![1, 2]);
+        let mut status = RingStatus::new(ring, 1, vec![machine], Vec::new());
+        status.paths.insert("2".to_owned(), "/mnt/b".to_owned());
+        let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
+        let lines: Vec<String> = disks(&status).lines().skip(2).take(3).map(words).collect();
+        for (line, start) in
+            lines.iter().zip(["nas 1 of 2 up 0 B 2", "server 1 - up 0 B 1", "server 2 /mnt/b down 0 B 1"])
+        {
+            assert!(line.starts_with(start), "{lines:?}");
+        }
+        status.ring.servers.pop();
+        assert_eq!((lines.len(), disks(&status)), (3, String::new()));
     }
 
     #[test]

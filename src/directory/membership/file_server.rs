@@ -12,16 +12,23 @@ pub struct FileServer {
     key: PublicKey,
     /// Its `server.machine`; empty if it sent none.
     pub(super) machine: String,
+    /// The path of its data directory, if it sent one.
+    pub(super) disk: Option<String>,
 }
 
 impl FileServer {
     pub const fn new(node: App, uuid: ServerUuid, key: PublicKey) -> Self {
-        Self { node, uuid, key, machine: String::new() }
+        Self { node, uuid, key, machine: String::new(), disk: None }
     }
 
     #[must_use]
     pub fn on_machine(self, machine: String) -> Self {
         Self { machine, ..self }
+    }
+
+    #[must_use]
+    pub fn on_disk(self, disk: Option<String>) -> Self {
+        Self { disk, ..self }
     }
 
     /// Whether it is the server that it speaks for, and the cluster knows it by its key. Removal and a new key end that at

@@ -34,6 +34,8 @@ pub(crate) struct ServerWatch {
     heartbeat: Duration,
     since: Instant,
     seen: Mutex<BTreeMap<ServerId, Sight>>,
+    /// The data directory that each server has named last. It outlives a failure, when it is needed most.
+    paths: Mutex<BTreeMap<ServerId, String>>,
     wake: Notify,
     /// When a file was last refused for want of room.
     room_wanted: Mutex<Option<Instant>>,
@@ -74,6 +76,7 @@ impl ServerWatch {
             heartbeat,
             since: Instant::now(),
             seen: Mutex::default(),
+            paths: Mutex::default(),
             wake: Notify::new(),
             room_wanted: Mutex::default(),
         }
@@ -89,6 +92,21 @@ impl ServerWatch {
         }
         sight.heartbeat = Some((now, heartbeat));
         sight.alive(server_id, epoch, now, "a heartbeat arrived");
+    }
+
+    pub(crate) fn note_path(&self, server_id: ServerId, path: Option<&str>) {
+        if let Some(path) = path {
+            path.clone_into(self.paths().entry(server_id).or_default());
+        }
+    }
+
+    /// The server's data directory, if this node has had a heartbeat that names it.
+    pub(crate) fn path(&self, server_id: ServerId) -> Option<String> {
+        self.paths().get(&server_id).cloned()
+    }
+
+    fn paths(&self) -> MutexGuard<'_, BTreeMap<ServerId, String>> {
+        self.paths.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A probe reached the server.
@@ -208,6 +226,7 @@ impl ServerWatch {
     /// Forgets the servers that are no more.
     pub(crate) fn keep_only(&self, known: impl Fn(ServerId) -> bool) {
         self.seen().retain(|server_id, _| known(*server_id));
+        self.paths().retain(|server_id, _| known(*server_id));
     }
 
     /// A file was refused for want of room.

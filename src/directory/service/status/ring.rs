@@ -17,7 +17,7 @@ impl Caller {
     /// # Errors
     /// When the proof does not hold.
     pub async fn ring(&self) -> ApiResult<RingReport> {
-        let ring = self.read(|store, _| query::ring(store)).await?;
+        let (ring, is_admin) = self.read(|store, caller| Ok((query::ring(store)?, caller.admin))).await?;
         let servers = self.node().server_infos(&ring).await?;
         let shown = Ring { copies: ring.copies, order: ring.order.iter().map(|id| id.0).collect(), servers };
         let mut machines: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
@@ -32,7 +32,13 @@ impl Caller {
             Some((server.server_id.0.to_string(), heartbeat.free))
         };
         let free_bytes = ring.servers.iter().filter_map(free).collect();
-        Ok(RingReport::new(RingStatus::new(shown, min_copies, machines, warnings), free_bytes))
+        let mut status = RingStatus::new(shown, min_copies, machines, warnings);
+        if is_admin {
+            let path =
+                |server: &Server| Some((server.server_id.0.to_string(), self.node().servers.path(server.server_id)?));
+            status.paths = ring.servers.iter().filter_map(path).collect();
+        }
+        Ok(RingReport::new(status, free_bytes))
     }
 }
 

@@ -8,7 +8,7 @@ import { Icon } from '../parts/Icon.js';
 import { openMenu } from '../parts/Menu.js';
 import { attempt, tell } from '../parts/Notes.js';
 import { html } from '../base/preact.js';
-import { addressOf, diskOf, machineOf } from './hosts.js';
+import { addressOf, diskOf, disksByMachine, machineOf } from './hosts.js';
 import { seats, stateOf } from './RingView.js';
 import { look } from './watch.js';
 
@@ -39,6 +39,14 @@ function actions(server) {
 
 export function Servers({ ring, admin, chosen, choose }) {
   const hasZones = ring.servers.some(({ zone }) => zone);
+  const machines = disksByMachine(ring);
+  const row = (server) => html`<${Server} key=${server.server_id} ...${{ ring, server, hasZones, admin, choose, isDisk: machines !== null, isChosen: chosen === server.server_id }} />`;
+  const group = ({ name, disks }) => html`
+    <tbody key=${name}>
+      <tr class="host"><th scope="rowgroup" colspan=${8 + Number(hasZones) + Number(Boolean(admin))}>${name} <small>${say('servers.disks', { count: disks.length })}</small></th></tr>
+      ${disks.map(row)}
+    </tbody>
+  `;
   return html`
     <section class="group servers">
       <header><h2>${say('servers')}</h2><small>${say('servers.copies', { count: ring.copies })}</small></header>
@@ -46,18 +54,18 @@ export function Servers({ ring, admin, chosen, choose }) {
       <div class="scrolls" tabindex="0" role="region" aria-label=${say('servers')}>
         <table>
           <thead><tr>
-            <th>${say('servers.server')}</th><th>${say('servers.machine')}</th><th>${say('servers.state')}</th>${hasZones && html`<th>${say('servers.zone')}</th>`}
+            <th>${say('servers.server')}</th><th>${machines ? say('servers.disk') : say('servers.machine')}</th><th>${say('servers.state')}</th>${hasZones && html`<th>${say('servers.zone')}</th>`}
             <th class="count">${say('servers.files')}</th><th class="count">${say('servers.backups')}</th><th class="count">${say('servers.stored')}</th><th class="count">${say('servers.room')}</th>
             <th>${say('servers.backedBy')}</th>${admin && html`<th><span class="unseen">${say('more')}</span></th>`}
           </tr></thead>
-          <tbody>${seats(ring).map((server) => html`<${Server} key=${server.server_id} ...${{ ring, server, hasZones, admin, choose, isChosen: chosen === server.server_id }} />`)}</tbody>
+          ${machines ? machines.map(group) : html`<tbody>${seats(ring).map(row)}</tbody>`}
         </table>
       </div>
     </section>
   `;
 }
 
-function Server({ ring, server, hasZones, admin, isChosen, choose }) {
+function Server({ ring, server, hasZones, admin, isDisk, isChosen, choose }) {
   const { server_id: id, state, successor, checking, moving } = server;
   const word = stateOf(server);
   const { free } = diskOf(ring, server);
@@ -75,7 +83,7 @@ function Server({ ring, server, hasZones, admin, isChosen, choose }) {
   return html`
     <tr class=${isChosen ? 'chosen' : ''} onClick=${() => choose(isChosen ? null : id)}>
       <th scope="row">${id}</th>
-      <td class="machine">${machineOf(ring, server)}${admin && html`<small>${addressOf(server.url)}</small>`}</td>
+      <td class="machine">${isDisk ? ring.paths?.[id] ?? '–' : machineOf(ring, server)}${admin && html`<small>${addressOf(server.url)}</small>`}</td>
       <td><span class="state ${word}">${say(`state.${word}`)}</span>${more.length > 0 && html`<small>${more.join(' · ')}</small>`}</td>
       ${hasZones && html`<td>${server.zone}</td>`}
       <td class="count">${number(server.primaries)}</td>

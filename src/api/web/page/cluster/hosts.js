@@ -1,7 +1,7 @@
 /** Where nodes and file servers run, and how full their disks are, from the responses of `/cluster` and `/ring`. */
 
 /** @typedef {{ server_id: number, url: string, bytes: number, capacity: number }} Server */
-/** @typedef {{ servers: Server[], machines?: { name: string, servers: number[] }[], free_bytes?: Record<string, number> }} Ring */
+/** @typedef {{ servers: Server[], machines?: { name: string, servers: number[] }[], free_bytes?: Record<string, number>, paths?: Record<string, string> }} Ring */
 
 /**
  * @param {string} url
@@ -19,6 +19,16 @@ const hostOf = (url) => addressOf(url).replace(/:\d+$/, '');
  */
 export const machineOf = (ring, server) =>
   ring.machines?.find(({ servers }) => servers.includes(server.server_id))?.name ?? hostOf(server.url);
+
+/**
+ * The servers of each machine, if any process has several disks; these share a URL. Otherwise null.
+ * @param {Ring} ring
+ * @returns {{ name: string, disks: Server[] }[] | null}
+ */
+export function disksByMachine({ servers, machines }) {
+  if (!machines || new Set(servers.map(({ url }) => url)).size === servers.length) return null;
+  return machines.map(({ name, servers: ids }) => ({ name, disks: servers.filter(({ server_id: id }) => ids.includes(id)) }));
+}
 
 /**
  * Directory nodes report no machine name, so a node takes that of the file servers on its host, if they agree on one.
