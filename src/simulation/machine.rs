@@ -1,6 +1,9 @@
 //! A machine, with its disk and clock, and the one process that runs on it.
 
+mod drives;
+
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
@@ -10,7 +13,9 @@ use fastrand::Rng;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 
-use crate::disk::{Disk, Mount};
+pub(crate) use self::drives::chassis_address;
+use self::drives::{Bay, Part};
+use crate::disk::{Disk, MountTable};
 use crate::network::{Endpoint, Network};
 use crate::world;
 use ringmaster_platform::clock::Clock;
@@ -42,11 +47,19 @@ pub(crate) struct Machine {
     latency: Mutex<Latency>,
     boots: AtomicU64,
     process: Mutex<Option<Arc<Process>>>,
+    /// Its further disks; see [`drives`].
+    drives: Mutex<Vec<Arc<Machine>>>,
+    /// Set if this is a drive of another machine.
+    bay: Option<Bay>,
 }
 
 impl Machine {
-    pub(crate) fn new(name: String, address: IpAddr, network: &Network, mut random: Rng) -> Arc<Self> {
-        Arc::new(Self {
+    pub(crate) fn new(name: String, address: IpAddr, network: &Network, random: Rng) -> Arc<Self> {
+        Arc::new(Self::unshared(name, address, network, random))
+    }
+
+    fn unshared(name: String, address: IpAddr, network: &Network, mut random: Rng) -> Self {
+        Self {
             disk: Disk::new(&name, random.fork()),
             name,
             address,
@@ -55,20 +68,25 @@ impl Machine {
             latency: Mutex::default(),
             boots: AtomicU64::new(0),
             process: Mutex::default(),
-        })
+            drives: Mutex::default(),
+            bay: None,
+        }
     }
 
     /// Starts a process that has no tasks yet. The previous one is killed.
     pub(crate) fn launch(self: &Arc<Self>) -> Arc<Process> {
         self.kill();
-        let machine = Arc::downgrade(self);
-        let on_power_cut = move || machine.upgrade().iter().for_each(|machine| machine.power_failed());
+        let mount = |disk: &Disk| {
+            let machine = Arc::downgrade(self);
+            disk.mount(Box::new(move || machine.upgrade().iter().for_each(|machine| machine.cut_power())))
+        };
+        let others = self.drives().iter().map(|drive| (drive.mounted("/"), mount(&drive.disk))).collect();
         let process = Arc::new(Process {
             machine: Arc::downgrade(self),
             id: lock(&self.clock.random).u64(..),
             boot: self.boots.load(Relaxed),
             clock: Arc::clone(&self.clock),
-            mount: self.disk.mount(Box::new(on_power_cut)),
+            mount: MountTable { root: mount(&self.disk), others },
             endpoint: self.network.attach(&self.name, self.address),
             state: Mutex::default(),
             ended: CancellationToken::new(),
@@ -79,6 +97,9 @@ impl Machine {
 
     /// The process that is running or paused.
     pub(crate) fn process(&self) -> Option<Arc<Process>> {
+        if let Some(bay) = &self.bay {
+            return bay.chassis.upgrade().filter(|_| !bay.is_ejected.load(Relaxed))?.process();
+        }
         lock(&self.process).clone().filter(|process| !process.has_ended())
     }
 
@@ -91,16 +112,16 @@ impl Machine {
 
     /// Cuts the power now. [`Disk::cut_power_after`] does so in the middle of the process's work.
     pub(crate) fn cut_power(&self) {
-        self.power_failed();
-        self.disk.cut_power();
-    }
-
-    fn power_failed(&self) {
+        if let Some(chassis) = self.chassis() {
+            return chassis.cut_power();
+        }
         note!(self.name, "loses power");
         self.boots.fetch_add(1, Relaxed);
         if let Some(process) = self.process() {
             process.end(false);
         }
+        self.disk.cut_power();
+        self.drives().iter().for_each(|drive| drive.disk.cut_power());
     }
 
     /// Sets the wall clock this far ahead of the true time.
@@ -138,7 +159,7 @@ pub(crate) struct Process {
     id: u64,
     boot: u64,
     clock: Arc<MachineClock>,
-    mount: Mount,
+    mount: MountTable,
     endpoint: Endpoint,
     state: Mutex<Tasks>,
     ended: CancellationToken,
@@ -150,7 +171,24 @@ struct Tasks {
     /// While the process is paused: the tasks that would have run.
     paused: Option<Vec<Waker>>,
     has_ended: bool,
-    has_exited: bool,
+}
+
+impl Tasks {
+    fn adopt(&mut self, task: AbortHandle) {
+        if self.has_ended {
+            return task.abort();
+        }
+        if self.running.len() == self.running.capacity() {
+            self.running.retain(|task| !task.is_finished());
+            self.running.reserve(self.running.len() + 16);
+        }
+        self.running.push(task);
+    }
+
+    /// Returns the tasks to abort.
+    fn end(&mut self) -> Vec<AbortHandle> {
+        std::mem::replace(self, Self { has_ended: true, ..Self::default() }).running
+    }
 }
 
 thread_local! {
@@ -205,38 +243,31 @@ impl Process {
         lock(&self.state).has_ended
     }
 
-    /// Whether it ended by calling `host::exit`.
-    pub(crate) fn has_exited(&self) -> bool {
-        lock(&self.state).has_exited
-    }
-
     pub(crate) async fn ended(&self) {
         self.ended.cancelled().await;
     }
 
     /// The task that is executing runs on until it yields, but it can no longer reach the disk or the network.
     fn end(&self, resets_connections: bool) {
-        let ended = Tasks { has_ended: true, ..Tasks::default() };
-        let tasks = std::mem::replace(&mut *lock(&self.state), ended);
+        let tasks = lock(&self.state).end();
         self.mount.close();
         self.endpoint.close(resets_connections);
-        tasks.running.iter().for_each(AbortHandle::abort);
+        tasks.iter().for_each(AbortHandle::abort);
         self.ended.cancel();
+    }
+
+    fn delays(&self, latency: Latency) -> [Duration; 2] {
+        let mut random = lock(&self.clock.random);
+        [(); 2].map(|()| match random.f64() < latency.fraction {
+            true => world::millis(&mut random, 0..=latency.most_ms),
+            false => Duration::ZERO,
+        })
     }
 }
 
 impl Host for Process {
     fn adopt(&self, task: AbortHandle) {
-        let mut state = lock(&self.state);
-        if state.has_ended {
-            return task.abort();
-        }
-        if state.running.len() == state.running.capacity() {
-            state.running.retain(|task| !task.is_finished());
-            let room = state.running.len() + 16;
-            state.running.reserve(room);
-        }
-        state.running.push(task);
+        lock(&self.state).adopt(task);
     }
 
     fn poll_runnable(&self, context: &mut Context<'_>) -> Poll<()> {
@@ -254,12 +285,7 @@ impl Host for Process {
     }
 
     fn blocking_delays(&self) -> [Duration; 2] {
-        let latency = self.machine.upgrade().map(|machine| *lock(&machine.latency)).unwrap_or_default();
-        let mut random = lock(&self.clock.random);
-        [(); 2].map(|()| match random.f64() < latency.fraction {
-            true => world::millis(&mut random, 0..=latency.most_ms),
-            false => Duration::ZERO,
-        })
+        self.delays(self.machine.upgrade().map(|machine| *lock(&machine.latency)).unwrap_or_default())
     }
 
     fn clock(&self) -> Arc<dyn Clock> {
@@ -278,11 +304,11 @@ impl Host for Process {
         format!("boot-{}", self.boot)
     }
 
+    fn isolate(self: Arc<Self>, disk: &str) -> Arc<dyn Host> {
+        Arc::new(Part::new(self, Path::new(disk)))
+    }
+
     fn exit(&self) {
-        if let Some(machine) = self.machine.upgrade().filter(|_| !self.has_ended()) {
-            note!(machine.name, "exits");
-            self.end(true);
-            lock(&self.state).has_exited = true;
-        }
+        self.end(true);
     }
 }

@@ -78,9 +78,11 @@ pub(crate) struct Scenario {
     /// False for a run without faults and administration, which helps to debug the workload.
     pub has_faults: bool,
     pub disaster: Option<Disaster>,
-    /// Directory nodes and file servers at the start.
+    /// Directory nodes and machines with file servers at the start.
     pub nodes: u64,
     pub servers: u64,
+    /// The disks of the first of those machines. The others have up to as many.
+    pub most_disks: u8,
     pub clients: u64,
     /// Operations of all clients together, spread over `duration`.
     pub operations: u64,
@@ -165,6 +167,7 @@ impl Scenario {
             disaster,
             nodes,
             servers,
+            most_disks: one_of(random, [1, 1, 1, 1, 2, 3]),
             clients: random.u64(clients),
             operations: random.u64(operations),
             duration: if disaster.is_some() { duration + duration.min(Duration::from_secs(3)) } else { duration },

@@ -22,6 +22,7 @@ mod partitions;
 mod planned;
 mod power;
 mod rollback;
+mod several_disks;
 mod signals;
 mod slow_disk;
 mod traces;

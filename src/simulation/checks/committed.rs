@@ -10,8 +10,8 @@ use url::{Host, Url};
 use ringmaster_consensus::simulation::{self as consensus, AppliedEntry};
 use ringmaster_domain::rows::{Content, ContentState, Extent, Placement, Server};
 use ringmaster_domain::{
-    BlobId, ContentId, CopyAt, Fault, MemoryStore, Overlay, ReadStore, ServerId, Store, Table, query, recovery,
-    safe_mode, simulation,
+    BlobId, ContentId, CopyAt, Fault, MemoryStore, Overlay, ReadStore, ServerId, ServerUuid, Store, Table, query,
+    recovery, safe_mode, simulation,
 };
 use ringmaster_types::record::Record as _;
 
@@ -26,8 +26,10 @@ pub(super) struct Committed {
     /// The entries that were applied here, by index.
     log: BTreeMap<u64, AppliedEntry>,
     digests: BTreeMap<u64, u64>,
-    /// The machine of every file server that was ever registered.
+    /// The machine or drive of every file server that was ever registered.
     hosts: BTreeMap<ServerId, IpAddr>,
+    /// The drives, which the URLs of their file servers do not tell apart.
+    pub drives: BTreeMap<ServerUuid, IpAddr>,
     /// While safe mode is on: the garbage from before, whose erasure may have been under way.
     pub garbage_before_safe_mode: Option<BTreeSet<CopyAt>>,
     /// The same while a backup holds garbage collection.
@@ -142,7 +144,8 @@ impl Committed {
             transition.named.push(CopyAt { server_id, blob_id, copy_id });
         } else if table == Table::Servers {
             let server = readable(Server::from_bytes(value));
-            self.hosts.entry(server.server_id).or_insert_with(|| address(&server.url));
+            let drive = self.drives.get(&server.uuid).copied();
+            self.hosts.entry(server.server_id).or_insert_with(|| drive.unwrap_or_else(|| address(&server.url)));
         }
     }
 
@@ -159,7 +162,7 @@ impl Committed {
         readable(query::servers(&self.rows)).into_iter().map(|server| (server.server_id, server)).collect()
     }
 
-    /// The address of a file server's machine.
+    /// The address of a file server's drive, or else of its machine.
     pub(super) fn host(&self, server: ServerId) -> IpAddr {
         self.hosts[&server]
     }

@@ -8,7 +8,7 @@ use super::committed::Transition;
 use super::disks;
 use super::ledger::{Condition, CopyOn};
 use super::truth::{Truth, Vanished};
-use crate::machine::{Machine, Process};
+use crate::machine::{Machine, Process, chassis_address};
 use crate::world::{self, Group};
 use ringmaster_domain::BlobId;
 use ringmaster_fileserver::simulation::{
@@ -64,7 +64,7 @@ pub(super) fn confirmed(truth: &Truth, server: &Machine, confirmed: &Confirmed) 
 
 pub(super) fn file_relied_on(server: &Machine, FileReliedOn(path): &FileReliedOn) {
     world::count(Group::Check, "file is synced before use");
-    if !server.disk.is_synced(path) {
+    if !server.disk.is_synced(&server.unmounted(path)) {
         world::fail("unsynced file relied on", format_args!("{} relies on {}", server.name, path.display()));
     }
 }
@@ -120,7 +120,7 @@ pub(super) fn check_min_copies(truth: &Truth, transition: &Transition) {
     for extent in records.filter(|extent| extent.placement_rev == 1) {
         world::count(Group::Check, "min_copies");
         let required = truth.committed.min_copies().min(transition.previous_min_copies.unwrap_or(usize::MAX));
-        let machines = truth.recorded(&extent).map(|copy| copy.host).collect::<BTreeSet<_>>().len();
+        let machines = truth.recorded(&extent).map(|copy| chassis_address(copy.host)).collect::<BTreeSet<_>>().len();
         if machines < required {
             let message = format!("blob {} is committed on {machines} machines instead of {required}", extent.blob_id);
             world::fail("write below min_copies", message);

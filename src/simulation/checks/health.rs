@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::ledger::{Condition, CopyOn};
 use super::truth::{Truth, read_truth};
 use crate::cluster::Node;
-use crate::machine::Machine;
+use crate::machine::{Machine, chassis_address};
 use crate::world::{self, Group};
 use ringmaster_consensus::simulation as consensus;
 use ringmaster_directory::simulation as directory;
@@ -46,7 +46,6 @@ fn contradiction(truth: &Truth, report: &ClusterHealth) -> Option<String> {
     }
     world::count(Group::Check, if is_healthy { "healthy report" } else { "degraded report" });
     let promised = if is_healthy { truth.committed.copies() } else { 0 };
-    let promised = promised.max(report.tolerated_machine_failures as usize + 1);
     let servers = truth.committed.servers();
     // A leader that has lost rows can skip files when `copies` is raised. They are found after safe mode has ended.
     let has_diverged = truth.cluster.excuses.divergence().is_some();
@@ -54,8 +53,10 @@ fn contradiction(truth: &Truth, report: &ClusterHealth) -> Option<String> {
         |extent: &Extent| has_diverged && extent.owed.is_none() && extent.replicas.len() < truth.committed.copies();
     truth.committed.live_extents().into_iter().filter(|(_, extent)| !is_skipped(extent)).find_map(|(blob, extent)| {
         let counted = extent.replicas.iter().filter(|replica| servers[&replica.server_id].counts(replica));
-        let machines = counted.map(|replica| truth.committed.host(replica.server_id)).collect::<BTreeSet<_>>().len();
-        (machines < promised).then(|| format!("blob {blob} has copies on {machines} machines"))
+        let disks: BTreeSet<_> = counted.map(|replica| truth.committed.host(replica.server_id)).collect();
+        let machines = disks.iter().copied().map(chassis_address).collect::<BTreeSet<_>>().len();
+        let is_false = disks.len() < promised || machines <= report.tolerated_machine_failures as usize;
+        is_false.then(|| format!("blob {blob} has copies on {} disks of {machines} machines", disks.len()))
     })
 }
 

@@ -12,12 +12,12 @@ use super::ledger::{Condition, CopyOn};
 use super::truth::{Truth, read_truth, with_truth};
 use super::{disks, durability, health, replicas};
 use crate::cluster::{Cluster, Server};
+use crate::machine::chassis_address;
 use crate::scenario::{Timers, one_of};
 use crate::world::{self, Group};
 use ringmaster_consensus::simulation as consensus;
 use ringmaster_domain::rows::{Extent, ServerState};
 use ringmaster_domain::{BlobId, Table, query, safe_mode, simulation};
-use ringmaster_fileserver::simulation as fileserver;
 use ringmaster_protocol::cluster_health::HealthLevel;
 
 /// The longest fixed backoff of the product is two minutes: that of a disk which has refused writes.
@@ -109,6 +109,8 @@ struct Outlook {
     repairable: BTreeMap<BlobId, Extent>,
     /// The copies that each of them must have on servers that stay.
     copies: usize,
+    /// The machines that these must be on.
+    machines: usize,
     /// Whether no repair or drain is blocked by lost data or too few servers.
     can_finish: bool,
     can_be_healthy: bool,
@@ -123,11 +125,14 @@ impl Outlook {
         repairable.retain(|blob, extent| !truth.may_be_lost(*blob) || !truth.good_copies(extent).is_empty());
         let (servers, machines) = (truth.committed.servers(), truth.cluster.servers());
         let exists = |id| machines.iter().any(|server| server.id() == Some(id));
-        let staying = servers.values().filter(|server| exists(server.server_id) && !server.leaving).count();
+        let staying = servers.values().filter(|server| exists(server.server_id) && !server.leaving);
+        let chassis: BTreeSet<_> = staying.clone().map(|server| server.machine()).collect();
+        let staying = staying.count();
         let can_finish = repairable.len() == all && staying >= truth.committed.copies();
         Self {
             repairable,
             copies: truth.committed.copies().min(staying),
+            machines: truth.committed.copies().min(chassis.len()),
             can_finish,
             can_be_healthy: can_finish && servers.keys().all(|id| exists(*id)),
             is_held: truth.committed.has_rows(Table::Holds),
@@ -175,10 +180,18 @@ fn repairs_are_done(truth: &Truth, outlook: &Outlook) -> anyhow::Result<()> {
             server.counts(replica) && server.state == ServerState::Up
         });
         let good = fit.map(|replica| truth.locate_replica(extent, replica)).filter(|copy| is_in_place(truth, *copy));
-        let machines = good.map(|copy| copy.host).collect::<BTreeSet<_>>().len();
-        if machines < outlook.copies || (outlook.can_finish && extent.replicas.len() > outlook.copies) {
+        let hosts: BTreeSet<_> = good.map(|copy| copy.host).collect();
+        let (disks, machines) = (hosts.len(), hosts.into_iter().map(chassis_address).collect::<BTreeSet<_>>().len());
+        if disks < outlook.copies
+            || machines < outlook.machines
+            || (outlook.can_finish && extent.replicas.len() > outlook.copies)
+        {
             let fates: Vec<_> = truth.ledger.of_blob(*blob).map(|(copy, fate)| format!("{copy}: {fate:?}")).collect();
-            bail!("blob {blob} has {machines} of {} good copies; {:?}; {fates:?}", outlook.copies, extent.replicas);
+            bail!(
+                "blob {blob} has {disks} of {} good copies, on {machines} machines; {:?}; {fates:?}",
+                outlook.copies,
+                extent.replicas
+            );
         }
     }
     let work = readable(query::upkeep(truth.committed.rows()));
@@ -261,7 +274,7 @@ fn totals_match(truth: &Truth, server: &Server, copies_on_disk: usize) -> anyhow
     let is_here = |extent: &Extent| truth.recorded(extent).any(|copy| copy.host == server.machine.address);
     let bytes: u64 = truth.committed.live_extents().into_values().filter(is_here).map(|extent| extent.size).sum();
     let expected = Some((bytes, copies_on_disk as u64));
-    let own = server.inspect(|server| fileserver::totals(server)).flatten();
+    let own = server.totals();
     let recorded = server.id().and_then(|id| truth.committed.servers().remove(&id)).map(|row| (row.bytes, row.named()));
     world::count(Group::Check, "totals");
     ensure!(own == expected, "{name} counts {own:?} bytes and copies, but holds {expected:?}");

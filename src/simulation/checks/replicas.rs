@@ -22,6 +22,7 @@ const SHOWN_ROWS: usize = 4;
 
 pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries, state }: &Applied) {
     truth.follow_rewind();
+    truth.identify_drives();
     if entries.is_empty() {
         // A node may find out only after opening its state that it is damaged, so the comparison waits for a write.
         truth.uncompared.insert(node.address);

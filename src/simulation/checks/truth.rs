@@ -3,13 +3,14 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use fastrand::Rng;
 
 use super::committed::{Committed, readable};
 use super::ledger::{Condition, CopyOn, Ledger};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, DATA_DIR};
 use crate::machine::{Machine, Process};
 use ringmaster_domain::query::{self, CopyState};
 use ringmaster_domain::rows::Extent;
@@ -105,6 +106,14 @@ impl Truth {
             unlinkers: BTreeMap::new(),
             inventoried: BTreeMap::new(),
             vanished: BTreeMap::new(),
+        }
+    }
+
+    /// Notes which file server is on each drive, before the index can name it.
+    pub(super) fn identify_drives(&mut self) {
+        for server in self.cluster.servers().iter().filter(|server| server.machine.chassis().is_some()) {
+            let uuid = server.machine.disk.inspect(|| ringmaster_fileserver::uuid_of(Path::new(DATA_DIR)));
+            self.committed.drives.extend(uuid.ok().flatten().map(|uuid| (uuid, server.machine.address)));
         }
     }
 

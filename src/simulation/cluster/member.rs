@@ -22,8 +22,21 @@ macro_rules! either {
 }
 
 impl Member {
+    /// What its process runs on. The file servers on the drives of one machine share it.
     pub(crate) fn machine(&self) -> &Arc<Machine> {
+        match self {
+            Self::Node(node) => &node.machine,
+            Self::Server(server) => server.chassis(),
+        }
+    }
+
+    /// What holds its data: its drive, or else its machine.
+    pub(crate) fn drive(&self) -> &Arc<Machine> {
         either!(self, program => &program.machine)
+    }
+
+    pub(crate) fn is_on(&self, machine: &Machine) -> bool {
+        [self.machine().address, self.drive().address].contains(&machine.address)
     }
 
     pub(crate) fn start(&self) {

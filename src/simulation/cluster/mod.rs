@@ -1,4 +1,4 @@
-//! The machines of a run and the servers on them, each on a machine of its own.
+//! The machines of a run and the servers on them, each on a machine of its own or on one of its drives.
 //!
 //! This module starts and stops programs. It does not decide when, and does not restart one that has exited.
 
@@ -107,8 +107,10 @@ impl Cluster {
         self.as_admin(|client| async move { client.set_policy(&policy).await })
             .await
             .context("cannot set the policy")?;
-        for _ in 0..self.scenario.servers {
-            self.new_server(self.join_token().await?).start();
+        for number in 0..self.scenario.servers {
+            let most = self.scenario.most_disks;
+            let disks = if number == 0 { most } else { lock(&self.machines).random.u8(1..=most) };
+            self.new_server(self.join_token().await?, disks).start();
         }
         until("the file servers are admitted", || self.servers().iter().all(|server| server.id().is_some())).await
     }
@@ -167,7 +169,7 @@ impl Cluster {
     }
 
     pub(crate) fn is_retired(&self, machine: &Machine) -> bool {
-        !self.members().iter().any(|member| member.machine().address == machine.address)
+        !self.members().iter().any(|member| member.is_on(machine))
     }
 
     /// Gives every file server the addresses of the current nodes, for its next start.
@@ -200,16 +202,16 @@ impl Cluster {
         node
     }
 
-    /// Creates a file server with an empty disk. It is not started.
-    pub(crate) fn new_server(&self, join_token: SignedToken) -> Arc<Server> {
+    /// Creates a machine with a file server on each of its empty disks, and returns the first. It is not started.
+    pub(crate) fn new_server(&self, join_token: SignedToken, disks: u8) -> Arc<Server> {
         let mut machines = lock(&self.machines);
         machines.last_server += 1;
         let number = machines.last_server;
         let machine = machines.add(format!("server-{number}"), 2, number, &self.network);
         let directory = machines.nodes.iter().map(|node| node.member().peer.as_str().to_owned()).collect();
-        let server = Arc::new(Server::new(machine, ServerConfig::new(&self.scenario, directory, join_token)));
-        machines.servers.push(Arc::clone(&server));
-        server
+        let servers = Server::on(machine, ServerConfig::new(&self.scenario, directory, join_token), disks);
+        machines.servers.extend(servers.iter().cloned());
+        Arc::clone(&servers[0])
     }
 
     /// Starts a process for a user, on a machine of its own.
@@ -217,10 +219,13 @@ impl Cluster {
         lock(&self.machines).add_client(name, &self.network)
     }
 
-    /// Kills the process on a machine, and forgets its node or file server.
+    /// Kills the process on a machine, and forgets its node or file server. A drive is ejected, and its machine runs on
+    /// while it has another.
     pub(crate) fn retire(&self, machine: &Machine) {
         note!(machine.name, "is retired");
+        machine.eject();
         machine.kill();
+        machine.chassis().iter().filter(|chassis| chassis.drives().is_empty()).for_each(|chassis| chassis.kill());
         let mut machines = lock(&self.machines);
         machines.nodes.retain(|node| node.machine.address != machine.address);
         machines.servers.retain(|server| server.machine.address != machine.address);

@@ -79,9 +79,8 @@ impl<T: Send + 'static> Program<T> {
 
     /// Why the latest process exited by itself, if it did. Only the first call after the exit returns the reason.
     pub(super) fn take_failure(&self) -> Option<String> {
-        let process = lock(&self.unexamined).take_if(|process| process.has_ended())?;
-        let error = lock(&lock(&self.current).error).take();
-        error.or_else(|| process.has_exited().then(|| "it exited at once; its log has the reason".to_owned()))
+        lock(&self.unexamined).take_if(|process| process.has_ended())?;
+        lock(&lock(&self.current).error).take()
     }
 
     /// Looks at the server if it is up, even while it is paused. Nothing that owns its files may be kept afterwards.

@@ -1,28 +1,45 @@
-//! A file server: its configuration and its `main`.
+//! A file server: its configuration and its `main`. The file servers on the drives of one machine share both.
 
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::Deref;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
 
 use super::DATA_DIR;
-use super::program::Program;
+use super::program::{Instance, Program};
 use crate::machine::{Machine, lock};
 use crate::scenario::Scenario;
-use ringmaster_fileserver::simulation::Settings;
-use ringmaster_fileserver::{FileServer, Scrubbing};
+use crate::world;
+use ringmaster_fileserver::simulation::{self as fileserver, Settings};
+use ringmaster_fileserver::{Disks, FileServer, Scrubbing};
 use ringmaster_listener::Limits;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::join::SignedToken;
 use ringmaster_types::ServerId;
 
 const PORT: u16 = 3051;
+/// Between two looks at the file servers of a process with several.
+const POLL: Duration = Duration::from_millis(50);
+
+/// The id under which each machine or drive was last admitted.
+type Ids = Arc<Mutex<BTreeMap<IpAddr, ServerId>>>;
 
 pub(crate) struct Server {
-    program: Program<Arc<FileServer>>,
+    /// Its drive, or its machine if that has only one disk.
+    pub machine: Arc<Machine>,
+    program: Arc<Program<Running>>,
     /// Read at each start.
-    pub config: Mutex<ServerConfig>,
-    id: Arc<Mutex<Option<ServerId>>>,
-    started_with: Mutex<Vec<String>>,
+    pub config: Arc<Mutex<ServerConfig>>,
+    ids: Ids,
+    started_with: Arc<Mutex<Vec<String>>>,
+}
+
+pub(crate) enum Running {
+    One(Arc<FileServer>),
+    Several(Arc<Disks>),
 }
 
 #[derive(Clone)]
@@ -42,7 +59,7 @@ impl ServerConfig {
 }
 
 impl Deref for Server {
-    type Target = Program<Arc<FileServer>>;
+    type Target = Program<Running>;
 
     fn deref(&self) -> &Self::Target {
         &self.program
@@ -50,18 +67,32 @@ impl Deref for Server {
 }
 
 impl Server {
-    pub(super) fn new(machine: Arc<Machine>, config: ServerConfig) -> Self {
-        Self {
-            program: Program::new(machine),
-            config: Mutex::new(config),
-            id: Arc::default(),
-            started_with: Mutex::default(),
-        }
+    /// One for each disk.
+    pub(super) fn on(machine: Arc<Machine>, config: ServerConfig, disks: u8) -> Vec<Arc<Self>> {
+        let holders: Vec<_> = match disks {
+            1 => vec![Arc::clone(&machine)],
+            _ => (0..disks).map(|_| machine.add_drive()).collect(),
+        };
+        let (program, config) = (Arc::new(Program::new(machine)), Arc::new(Mutex::new(config)));
+        let (ids, started_with) = (Ids::default(), Arc::default());
+        let server = |machine| Self {
+            machine,
+            program: Arc::clone(&program),
+            config: Arc::clone(&config),
+            ids: Arc::clone(&ids),
+            started_with: Arc::clone(&started_with),
+        };
+        holders.into_iter().map(server).map(Arc::new).collect()
+    }
+
+    /// The machine that its process runs on.
+    pub(crate) fn chassis(&self) -> &Arc<Machine> {
+        &self.program.machine
     }
 
     /// The id under which it was last admitted, also while it is down.
     pub(crate) fn id(&self) -> Option<ServerId> {
-        *lock(&self.id)
+        lock(&self.ids).get(&self.machine.address).copied()
     }
 
     /// The `cluster.directory` of its latest start.
@@ -69,16 +100,24 @@ impl Server {
         lock(&self.started_with).clone()
     }
 
+    /// The bytes and the number of the copies that it believes it holds.
+    pub(crate) fn totals(&self) -> Option<(u64, u64)> {
+        self.inspect(|running| match running {
+            Running::One(server) => fileserver::totals(server),
+            Running::Several(disks) => server_on(disks, &self.machine).and_then(|server| fileserver::totals(&server)),
+        })?
+    }
+
+    /// Starts the process of its machine.
     pub(crate) fn start(&self) {
         let ServerConfig { directory, join_token, pack_below, scrub } = lock(&self.config).clone();
         lock(&self.started_with).clone_from(&directory);
-        let (advertise, id) =
-            (format!("https://{}", SocketAddr::new(self.machine.address, PORT)), Arc::clone(&self.id));
+        let (address, drives, ids) = (self.chassis().address, self.chassis().drives(), Arc::clone(&self.ids));
         self.launch(|instance| async move {
             let settings = Settings {
                 port: PORT,
                 data_dir: DATA_DIR.into(),
-                advertise,
+                advertise: format!("https://{}", SocketAddr::new(address, PORT)),
                 zone: String::new(),
                 machine: String::new(),
                 directory,
@@ -89,17 +128,55 @@ impl Server {
                 scrub,
                 limits: Limits::default(),
             };
-            let server = Arc::new(ringmaster_fileserver::simulation::start(settings).await?);
-            *lock(&instance.server) = Some(Arc::clone(&server));
-            let serving = async {
-                let (admitted, _) = server.admitted().await?;
-                *lock(&id) = Some(admitted);
-                server.stopped().await
-            };
-            tokio::select! {
-                result = serving => result,
-                () = instance.terminate.cancelled() => server.shutdown().await,
+            match drives.is_empty() {
+                true => run_one(settings, address, &instance, &ids).await,
+                false => run_several(settings, &drives, &instance, &ids).await,
             }
         });
     }
+}
+
+async fn run_one(settings: Settings, address: IpAddr, instance: &Instance<Running>, ids: &Ids) -> anyhow::Result<()> {
+    let server = Arc::new(fileserver::start(settings).await?);
+    *lock(&instance.server) = Some(Running::One(Arc::clone(&server)));
+    let serving = async {
+        let (admitted, _) = server.admitted().await?;
+        lock(ids).insert(address, admitted);
+        server.stopped().await
+    };
+    tokio::select! {
+        result = serving => result,
+        () = instance.terminate.cancelled() => server.shutdown().await,
+    }
+}
+
+async fn run_several(
+    settings: Settings,
+    drives: &[Arc<Machine>],
+    instance: &Instance<Running>,
+    ids: &Ids,
+) -> anyhow::Result<()> {
+    let data_dirs = drives.iter().map(|drive| drive.mounted(DATA_DIR)).collect();
+    let disks = Arc::new(fileserver::start_disks(settings, data_dirs).await?);
+    *lock(&instance.server) = Some(Running::Several(Arc::clone(&disks)));
+    let mut servers: Vec<Option<Arc<FileServer>>> = vec![None; drives.len()];
+    while instance.terminate.run_until_cancelled(tokio::time::sleep(POLL)).await.is_some() {
+        for (drive, server) in drives.iter().zip(&mut servers) {
+            // The process reopens a disk whose server has stopped, so no supervisor would notice.
+            if let Some(outcome) = server.as_ref().and_then(|server| server.stopped().now_or_never())
+                && !drive.has_had_fault()
+            {
+                world::fail("file server exits without a cause", format_args!("{}: {outcome:?}", drive.name));
+            }
+            *server = server_on(&disks, drive).or(server.take());
+            let admitted = server.as_ref().and_then(|server| server.epoch().and(server.server_id()));
+            lock(ids).extend(admitted.map(|id| (drive.address, id)));
+        }
+    }
+    disks.shutdown().await
+}
+
+fn server_on(disks: &Disks, drive: &Machine) -> Option<Arc<FileServer>> {
+    let data_dir = drive.mounted(DATA_DIR);
+    disks.servers().into_iter().find_map(|(dir, server)| (dir == data_dir).then_some(server))
 }

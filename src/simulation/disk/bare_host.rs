@@ -52,9 +52,11 @@ impl Host for BareHost {
         "inspection".to_owned()
     }
 
-    fn exit(&self) {
-        world::fail("disk inspection", "code that inspects a disk has exited");
+    fn isolate(self: Arc<Self>, _: &str) -> Arc<dyn Host> {
+        self
     }
+
+    fn exit(&self) {}
 }
 
 /// Shows the time of the disk's last change, and has no randomness.

@@ -9,6 +9,7 @@ mod content;
 mod device;
 mod file;
 mod mount;
+mod mount_table;
 mod sites;
 #[cfg(test)]
 mod tests;
@@ -22,7 +23,8 @@ use fastrand::Rng;
 pub(crate) use self::device::Errors;
 use self::device::{CAPACITY_BYTES, Device, Interruption, OnPowerCut, User};
 use self::file::Survivors;
-pub(crate) use self::mount::Mount;
+use self::mount::Mount;
+pub(crate) use self::mount_table::MountTable;
 pub(crate) use self::sites::{skip_sync, sync_sites};
 use self::tree::Tree;
 
@@ -47,6 +49,11 @@ impl Disk {
         state.mounts += 1;
         state.on_power_cut = Some(on_power_cut);
         Mount { device: self.0.clone(), user: User::Process(state.mounts) }
+    }
+
+    /// Closes the mount.
+    pub(crate) fn unmount(&self) {
+        self.0.state().unmount();
     }
 
     /// Closes the mount, and loses a random part of the unsynced changes.

@@ -179,6 +179,7 @@ impl Faults {
         let server = random.choice(self.cluster.servers())?;
         let id = server.id().filter(|_| checks::may_destroy(&server.machine, None))?;
         self.begin_damage(Kind::ServerDiskLost.name(), &server, &[]);
+        server.machine.eject();
         server.machine.disk.wipe();
         checks::disk_changed(&server.machine);
         self.cluster.retire(&server.machine);

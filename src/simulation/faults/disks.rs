@@ -23,13 +23,26 @@ impl Faults {
     pub(super) async fn slow_down_disk(&self, member: &Member, random: &mut Rng) -> Option<()> {
         let latency =
             Latency { fraction: one_of(random, [0.1, 1.0, 1.0]), most_ms: one_of(random, [30, 200, 600, 2000]) };
-        self.begin(Kind::SlowDisk.name(), format_args!("{} {latency:?}", member.machine().name));
-        member.machine().set_latency(latency);
+        self.begin(Kind::SlowDisk.name(), format_args!("{} {latency:?}", member.drive().name));
+        member.drive().set_latency(latency);
         match random.bool() {
             true => self.endure(random).await,
             false => self.wait(self.cluster.scenario.duration / 2).await,
         }
-        member.machine().set_latency(self.usual.1);
+        member.drive().set_latency(self.usual.1);
+        Some(())
+    }
+
+    /// Blocks one drive, while the others of its machine go on.
+    pub(super) async fn hang_disk(&self, random: &mut Rng) -> Option<()> {
+        let mut servers = self.cluster.servers();
+        servers.retain(|server| server.machine.chassis().is_some());
+        let drive = &random.choice(servers)?.machine;
+        drive.hang()?;
+        self.begin(Kind::HungDisk.name(), &drive.name);
+        self.endure(random).await;
+        note!(drive.name, "responds again");
+        drive.end_hang();
         Some(())
     }
 
@@ -66,7 +79,7 @@ impl Faults {
             _ => (Errors { lookup, read, write, sync, under }, false),
         };
         self.claim_disk(member)?;
-        let (name, disk) = (&member.machine().name, &member.machine().disk);
+        let (name, disk) = (&member.drive().name, &member.drive().disk);
         self.begin(Kind::DiskErrors.name(), format_args!("{name} {errors:?}, read-only: {is_read_only}"));
         disk.set_errors(errors);
         disk.set_read_only(is_read_only);
@@ -78,8 +91,8 @@ impl Faults {
     pub(super) async fn fill_disk(&self, member: &Member, random: &mut Rng) -> Option<()> {
         let free_bytes = one_of(random, [0, 0, 4 << 10, 32 << 10, RESERVE_BYTES / 2]);
         self.claim_disk(member)?;
-        self.begin(Kind::FullDisk.name(), format_args!("{} has {free_bytes} bytes left", member.machine().name));
-        member.machine().disk.set_free_bytes(Some(free_bytes));
+        self.begin(Kind::FullDisk.name(), format_args!("{} has {free_bytes} bytes left", member.drive().name));
+        member.drive().disk.set_free_bytes(Some(free_bytes));
         self.endure(random).await;
         self.release_disk(member);
         Some(())
@@ -91,7 +104,7 @@ impl Faults {
         let members: Vec<_> = nodes.iter().map(Member::from).filter(|node| self.claim_disk(node).is_some()).collect();
         self.begin(Kind::FullDirectory.name(), format_args!("{} nodes", members.len()));
         let shortages = members.iter().map(|member| {
-            member.machine().disk.set_free_bytes(Some(RESERVE_BYTES / 2));
+            member.drive().disk.set_free_bytes(Some(RESERVE_BYTES / 2));
             let time = millis(random, 1000..=4000);
             async move {
                 self.wait(time).await;
@@ -104,12 +117,15 @@ impl Faults {
 
     /// `None` if the disk has another fault.
     pub(super) fn claim_disk(&self, member: &Member) -> Option<()> {
-        self.supervisor.begin_disk_fault(member).then(|| self.cluster.excuses.begin_disk_faults())
+        self.supervisor.begin_disk_fault(member).then(|| {
+            member.drive().note_fault();
+            self.cluster.excuses.begin_disk_faults();
+        })
     }
 
     pub(super) fn release_disk(&self, member: &Member) {
-        note!(member.machine().name, "has a working disk again");
-        let disk = &member.machine().disk;
+        note!(member.drive().name, "has a working disk again");
+        let disk = &member.drive().disk;
         disk.set_errors(Errors::default());
         disk.set_read_only(false);
         disk.set_free_bytes(None);

@@ -61,6 +61,7 @@ kinds! {
         PowerCutOfSeveral = "power cut of several machines",
         PowerCutOfAll = "power cut of all machines",
         SlowDisk = "slow disk",
+        HungDisk = "one of several disks hangs",
         SlowLeader = "slow disk under the leader",
         DiskErrors = "disk errors",
         FullDisk = "full disk",
@@ -120,7 +121,10 @@ impl Mix {
         let needs_three_nodes = |kind: &Kind| matches!(kind, Kind::NodeDiskLost | Kind::NodeRollback);
         let mut kinds = [Kind::ALL, &[Kind::KillInWork, Kind::PowerCutInWork, Kind::DiskErrors]].concat();
         kinds.retain(|kind| scenario.nodes >= 3 || !needs_three_nodes(kind));
-        kinds.retain(|kind| *kind != Kind::SlowLeader);
+        kinds.retain(|kind| *kind != Kind::SlowLeader && *kind != Kind::HungDisk);
+        if scenario.most_disks > 1 {
+            kinds.extend([Kind::HungDisk; 2]);
+        }
         random.shuffle(&mut kinds);
         kinds.truncate(one_of(random, [0, 1, 1, 1, 2, 2, 2, 3]));
         Self { kinds, mean_interval_ms: one_of(random, [200, 400, 600]) }

@@ -89,7 +89,7 @@ impl Faults {
     pub(crate) async fn run(&self, mut random: Rng) {
         let mix = Mix::choose(&mut random, &self.cluster.scenario);
         self.cluster.network.set_conditions(self.usual.0);
-        self.cluster.members().iter().for_each(|member| member.machine().set_latency(self.usual.1));
+        self.cluster.members().iter().for_each(|member| member.drive().set_latency(self.usual.1));
         // A rolled-back index is detected only if its first messages to the file servers arrive.
         let is_unreliable = !mix.is_empty() && !self.cluster.scenario.rewinds() && random.u32(..3) == 0;
         let mut sightings = aim::watch(random.fork());
@@ -156,6 +156,7 @@ impl Faults {
             Kind::PowerCutInWork | Kind::KillInWork => self.interrupt_work(kind, &target, random).await,
             Kind::PowerCutOfSeveral | Kind::PowerCutOfAll => self.black_out(kind, random).await,
             Kind::SlowDisk => self.slow_down_disk(&target, random).await,
+            Kind::HungDisk => self.hang_disk(random).await,
             Kind::SlowLeader => self.slow_down_leader().await,
             Kind::DiskErrors => self.fail_disk(&target, random).await,
             Kind::FullDisk => self.fill_disk(&target, random).await,
@@ -176,7 +177,7 @@ impl Faults {
     async fn strike(&self, path: &'static str, machine: Arc<Machine>, mut random: Rng) -> Option<()> {
         let _active = self.calm.try_read().ok()?;
         let random = &mut random;
-        let target = self.cluster.members().into_iter().find(|member| member.machine().address == machine.address)?;
+        let target = self.cluster.members().into_iter().find(|member| member.is_on(&machine))?;
         // After a millisecond the followers have a joint membership, but it is not committed: the next leader inherits it.
         let is_joint = path == RarePath::JointMembership.name() && random.u32(..4) > 0;
         if is_joint || random.bool() {
@@ -220,7 +221,7 @@ impl Faults {
     fn target(&self, random: &mut Rng) -> Option<Member> {
         let preferred = match random.u32(..4) {
             0 => self.cluster.leader().map(Member::Node),
-            1 => lock(&self.focus).clone().filter(|member| !self.cluster.is_retired(member.machine())),
+            1 => lock(&self.focus).clone().filter(|member| !self.cluster.is_retired(member.drive())),
             _ => None,
         };
         preferred.or_else(|| random.choice(self.cluster.members()))

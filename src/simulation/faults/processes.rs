@@ -56,7 +56,7 @@ impl Faults {
         self.cluster.excuses.begin_faults();
         note!(member.machine().name, "is switched off");
         let hold = self.end_process(one_of(random, [Kind::Restart, Kind::Kill, Kind::PowerCut]), member).await;
-        (!self.cluster.is_retired(member.machine())).then_some(hold)
+        (!self.cluster.is_retired(member.drive())).then_some(hold)
     }
 
     pub(super) fn restart(&self, member: &Member, hold: Hold<'_>) {
@@ -89,13 +89,13 @@ impl Faults {
             let hold = self.end_process(one_of(random, [Kind::Kill, Kind::PowerCut]), member).await;
             let is_in_work = random.bool();
             if is_in_work {
-                member.machine().disk.cut_power_after(random.u64(0..80));
+                member.drive().disk.cut_power_after(random.u64(0..80));
             }
             self.restart(member, hold);
             let most_ms = one_of(random, [5, 50, 1000]);
             self.wait(millis(random, 1..=most_ms)).await;
             if is_in_work {
-                member.machine().disk.cancel_power_cut();
+                member.drive().disk.cancel_power_cut();
             }
         }
         Some(())
@@ -106,7 +106,7 @@ impl Faults {
         let (machine, process) = (Arc::clone(member.machine()), member.machine().process()?);
         self.cluster.excuses.begin_faults();
         let most = one_of(random, [4, 12, 60]);
-        let (disk, operations) = (&member.machine().disk, random.u64(0..most));
+        let (disk, operations) = (&member.drive().disk, random.u64(0..most));
         match kind {
             Kind::KillInWork => disk.interrupt_after(operations, Box::new(move || machine.kill())),
             _ => disk.cut_power_after(operations),
@@ -138,9 +138,9 @@ impl Faults {
         let member = Member::Server(random.choice(self.cluster.servers())?);
         let (machine, process) = (Arc::clone(member.machine()), member.machine().process()?);
         self.cluster.excuses.begin_faults();
-        member.machine().disk.interrupt_after(random.u64(0..12), Box::new(move || machine.kill()));
+        member.drive().disk.interrupt_after(random.u64(0..12), Box::new(move || machine.kill()));
         let has_ended = self.stop.run_until_cancelled(process.ended()).await;
-        member.machine().disk.cancel_power_cut();
+        member.drive().disk.cancel_power_cut();
         has_ended?;
         self.begin(Kind::KillInWork.name(), &member.machine().name);
         let hold = self.supervisor.hold(&member);

@@ -25,7 +25,7 @@ const BLOCKED_LIMIT: Duration = Duration::from_secs(10);
 
 /// What the administrator intends, so that concurrent tasks never leave fewer file servers than `copies`.
 pub(super) struct Plan {
-    /// The servers that stay, including the replacements for lost ones.
+    /// A lower bound for the machines that stay, including the replacements for lost ones.
     pub servers: u64,
     /// The highest value that `copies` may have now.
     pub copies: u32,
@@ -58,7 +58,7 @@ impl Operator<'_> {
     async fn add_server(&self) {
         let asked = || JoinTokenAsked { ttl_ms: Some(WEEK.as_millis() as u64), replace: None };
         let made = self.insist(move |client| async move { client.join_token(&asked()).await }).await;
-        let server = self.cluster.new_server(made.token);
+        let server = self.cluster.new_server(made.token, 1);
         self.faults.supervisor.revive(&Member::from(&server));
         self.faults.focus_on(&Member::from(&server));
         while server.id().is_none() {
@@ -81,11 +81,13 @@ impl Operator<'_> {
         while !self.cluster.is_retired(&server.machine) {
             if self.keep_draining(id).await?.drained && !self.cluster.is_retired(&server.machine) {
                 checks::switching_off(&server.machine);
-                let _off = self.faults.supervisor.hold(&Member::from(&server));
+                let off = self.faults.supervisor.hold(&Member::from(&server));
                 if random.bool() {
                     self.faults.supervisor.stop(&Member::from(&server)).await;
                 }
                 self.cluster.retire(&server.machine);
+                // The machine may have other drives.
+                drop(off);
                 return self.forget_server(id).await;
             }
             if self.may_be_blocked(began) {

@@ -25,6 +25,12 @@ fn fixed_seeds_pass() {
 }
 
 #[test]
+fn the_fixed_seeds_include_machines_with_several_disks() {
+    let has_drives = |seed| passes(&[&format!("--seed={seed}"), "--size=tiny"]).contains("server-1/2");
+    assert!((1..=40).any(has_drives));
+}
+
+#[test]
 fn fresh_seeds_pass() {
     passes(&["--duration=2m"]);
 }

@@ -41,7 +41,7 @@ pub(super) async fn restore(old: &Scenario, disk: &Disk, random: &mut Rng) -> an
     let ends_ms = START_MS + WEEK.as_millis() as u64;
     for _ in 0..old.storage.copies {
         let token = JoinToken { authority: ca.public(), id: TokenId(random.u128(..)), ends_ms, replaces: None };
-        cluster.new_server(token.sign(&cluster.secret)).start();
+        cluster.new_server(token.sign(&cluster.secret), 1).start();
     }
     let are_admitted = || cluster.servers().iter().all(|server| server.id().is_some());
     ensure!(happens_within(Duration::from_secs(30), are_admitted).await, "the new file servers are not admitted");
