@@ -27,6 +27,12 @@ def run(command: Sequence[str | Path], environment: Mapping[str, str] | None = N
     return done.stdout
 
 
+def busy_seconds() -> float:
+    """The CPU time that the whole machine has used, including time taken by the hypervisor."""
+    user, nice, system, _, _, irq, softirq, steal = map(int, Path("/proc/stat").read_text().split()[1:9])
+    return (user + nice + system + irq + softirq + steal) / os.sysconf("SC_CLK_TCK")
+
+
 def random_file(path: Path, size: int) -> Path:
     """Creates a file of random bytes unless it exists."""
     if not path.exists():

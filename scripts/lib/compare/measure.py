@@ -15,7 +15,7 @@ from statistics import median
 
 import rows
 import systems
-from machine import MIB, Failure
+from machine import MIB, Failure, busy_seconds
 from rows import Row, Settings, Work
 from systems import System
 
@@ -28,8 +28,9 @@ class Turn:
     # Seconds per GiB, or milliseconds per request.
     cpu: float
     peak_mib: float
-    # The share of one core that the servers of the waiting systems used.
-    bystanders: float
+    # The shares of one core that the waiting systems used, and that kernel threads and unrelated programs used.
+    waiting: float
+    unrelated: float
 
 
 @dataclass
@@ -44,31 +45,31 @@ def units(row: Row) -> tuple[str, str]:
     return (" MiB/s", " s/GiB") if row.in_mib else ("/s", " ms")
 
 
-def client_cpu_seconds() -> float:
-    return os.times().children_user + os.times().children_system
-
-
 def take_turn(row: Row, system: System, number: int, everyone: list[System]) -> Turn:
-    def waiting_cpu_seconds() -> float:
-        return sum(other.servers.cpu_seconds() for other in everyone if other is not system)
-
     servers = system.servers
+
+    def clocks() -> tuple[float, ...]:
+        """Wall time, then the CPU time of this system, the waiting systems, the clients and the whole machine."""
+        waiting = sum(other.servers.cpu_seconds() for other in everyone if other is not system)
+        clients = os.times().children_user + os.times().children_system
+        return time.monotonic(), servers.cpu_seconds(), waiting, clients, busy_seconds()
+
     system.before_turn()
     with row.turn(system, number) as client:
         servers.reset_peak_memory()
-        own, waiting, clients = servers.cpu_seconds(), waiting_cpu_seconds(), client_cpu_seconds()
-        begun = time.monotonic()
+        before = clocks()
         work = client()
-        bystanders = (waiting_cpu_seconds() - waiting) / (time.monotonic() - begun)
-        clients = client_cpu_seconds() - clients
+        wall, own, waiting, clients, busy = (end - start for start, end in zip(before, clocks(), strict=True))
+        unrelated = max(0, busy - own - waiting - clients)
         # Work that a system defers is part of its cost, and must end before the next turn starts.
         servers.settle()
+        own = servers.cpu_seconds() - before[1]
         scale = (1024 if row.in_mib else 1000) / work.amount
-        turn = Turn(work, (servers.cpu_seconds() - own) * scale, servers.peak_memory() / MIB, bystanders)
+        turn = Turn(work, own * scale, servers.peak_memory() / MIB, waiting / wall, unrelated / wall)
     rate, cpu = units(row)
     print(
         f"{row.title}: {system.title} {work.rate:,.0f}{rate}, CPU {turn.cpu:.2f}{cpu} (client {clients * scale:.2f}),"
-        f" {turn.peak_mib:.0f} MiB",
+        f" {turn.peak_mib:.0f} MiB, other load {turn.waiting + turn.unrelated:.0%}",
         flush=True,
     )
     return turn
@@ -142,8 +143,12 @@ def report(results: list[Result]) -> None:
     print("\nMedians of the turns, with median and p99 latency in ms, and the range of the ratio over the rounds.")
     print("CPU: all server processes, per GiB or per request. Peak memory: the largest process, ours first.")
     print("Bare disk: dd writing two synced copies or reading one, with direct I/O; for 4 KiB, synced appends.")
-    if shares := [turn.bystanders for result in results for turns in result.turns.values() for turn in turns]:
-        print(f"Waiting systems used {median(shares):.0%} of one core during a turn, and at most {max(shares):.0%}.")
+    if turns := [turn for result in results for turns in result.turns.values() for turn in turns]:
+        for name, shares in [
+            ("Waiting systems", [turn.waiting for turn in turns]),
+            ("Kernel threads and unrelated programs", [turn.unrelated for turn in turns]),
+        ]:
+            print(f"{name} used {median(shares):.0%} of one core during a turn, and at most {max(shares):.0%}.")
     for result in results:
         if result.error:
             print(f"FAILED: {result.row.title}: {result.error}")
