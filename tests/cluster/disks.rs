@@ -177,9 +177,9 @@ async fn a_disk_is_added_drained_and_replaced_without_a_restart() {
     list(&cluster, &["a", "b", "c"]);
     reload(&cluster);
     logged(&cluster, "has been used before").await;
-    // The token was used by the disk that is gone.
+    fs::remove_file(path(&cluster, "fileserver-1.token")).unwrap();
     fs::remove_file(marker(&cluster, "a")).unwrap();
-    logged(&cluster, "already used by another or a removed file server").await;
+    logged(&cluster, "create a join token").await;
     cluster.renew_token(0);
     reload(&cluster);
     cluster.wait_for_servers(3).await;

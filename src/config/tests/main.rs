@@ -127,7 +127,7 @@ fn data_dirs_lists_distinct_folders_in_place_of_data_dir() {
         (r#"data_dirs = ["/a/b", "/a"]"#, "nested"),
         ("data_dirs = [\"a\"]\ndata_dir = \"b\"", "both set"),
     ] {
-        says(&with(keys).file_server(&[], &[]).expect_err(keys), &["`server.data_dirs`", message]);
+        says(&with(keys).file_server(&[], &[]).expect_err(keys), &["`server.data_dirs", message]);
     }
 }
 

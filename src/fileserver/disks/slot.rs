@@ -118,9 +118,17 @@ impl Disk {
         let open = Open { server: Arc::clone(&server), route_name: route_name(server.uuid), inlet, pages };
         let serving = async {
             let (custodian, path) = (Arc::clone(&self.shared.custodian), self.path.clone());
-            task::spawn_blocking(move || custodian.opened(&path)).await?;
-            self.update(|entry| (entry.open, entry.failure, entry.last_opened) = (Some(open), None, Some(server.uuid)));
-            tracing::info!(disk = %self.path.display(), uuid = %server.uuid, "a disk is open");
+            let record = move || {
+                custodian.opened(&path);
+                // A new disk has an identity only now.
+                Folder::probe(&path)
+            };
+            let opened = task::spawn_blocking(record).await??;
+            self.update(|entry| {
+                (entry.open, entry.folder, entry.failure) = (Some(open), Some(opened), None);
+                (entry.last_seen, entry.last_opened) = (Some(server.uuid), Some(server.uuid));
+            });
+            tracing::info!(uuid = %server.uuid, "a disk is open");
             tokio::select! {
                 error = self.watch_cluster(&server, &folder) => Err(error),
                 error = self.watch_mount(&server) => Err(error),

@@ -8,7 +8,7 @@ use super::{
     FILES, configure, identity, in_ring, is_empty, list, logged, path, prepare, read_files, readiness, reload, rename,
     ring, with_disks, write_files,
 };
-use ringmaster_harness::{Cluster, until};
+use ringmaster_harness::{Cluster, files_below, until};
 use ringmaster_testkit::skip::skip;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,7 +94,9 @@ async fn an_unmounted_disk_is_awaited_and_never_initialised() {
     rename(&cluster, "a", "unmounted");
     fs::create_dir(&mount_point).unwrap();
     logged(&cluster, "has been used before").await;
-    assert!(!mount_point.join("server.json").exists(), "closing the disk wrote to its mount point");
+    // The scrubber saves its position when it stops.
+    _ = fs::remove_file(mount_point.join("scrub.json"));
+    assert!(is_empty(&mount_point), "{:?}", files_below(&mount_point));
 
     // A new token may be meant for another disk, so it does not say that this one was replaced.
     cluster.servers[0].kill();
