@@ -24,7 +24,7 @@ const PROBE_INTERVAL: u32 = 64;
 
 /// A shorter transfer gains nothing, as measured on ext4.
 fn min_bytes() -> usize {
-    tuned_count("direct I/O bytes", 256 * 1024, 4_096..=8_192)
+    tuned_count("direct I/O bytes", 256 * 1024, 1_024..=4_608)
 }
 
 /// `None` if the file system does not support the transfer.

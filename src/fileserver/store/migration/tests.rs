@@ -5,6 +5,7 @@ use std::fs;
 use std::sync::Arc;
 
 use super::trailers::reads_back;
+use crate::buffer::POOLED_BYTES;
 use crate::store::tests::{content, flip, open_packing, packing, put, read_all, resize};
 use crate::store::trailer::{CHUNK_BYTES, RECORD_BYTES};
 use crate::store::{Store, StoreError};
@@ -127,7 +128,7 @@ fn a_damaged_old_copy_is_reported_kept_and_can_be_replaced() {
 #[test]
 fn a_stop_or_a_new_copy_may_come_at_any_step() {
     for (step, stops) in (0..4).flat_map(|step| [(step, false), (step, true)]) {
-        let ((_dir, store), bytes, asked) = (packing(0), content(SIZE), Cell::new(0));
+        let ((_dir, store), bytes, asked) = (packing(0), content(POOLED_BYTES + 17), Cell::new(0));
         let whole = put_old(&store, BLOB, &bytes);
         store.count(|| false).expect("counted");
         let stop = || {
