@@ -38,7 +38,7 @@ pub(super) const REPLICATION_SERVER_BANDWIDTH: Key = key(
     "replication.server_bandwidth",
     Size,
     Absent("24MiB under client load, else unlimited"),
-    "repair and rebalancing bytes/s per file server; 4 times that for last copies",
+    "repair and rebalancing bytes/s per file server; if set, 4 times that for last copies, and repair does not yield to clients",
 );
 pub(super) const REPLICATION_BANDWIDTH: Key =
     key("replication.bandwidth", Size, Value("1GiB"), "the same for the whole cluster");
@@ -46,7 +46,7 @@ pub(super) const PLACEMENT_BY: Key = key(
     "placement.by",
     Choice(&["files", "room"]),
     Value("files"),
-    "equal file counts, or by capacity (`room`); the same on every node",
+    "equal file counts, or by capacity (`room`; always once a server has several disks); the same on every node",
 );
 pub(super) const PLACEMENT_HIGH_WATER: Key = key(
     "placement.high_water",
