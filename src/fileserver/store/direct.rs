@@ -17,10 +17,10 @@ use ringmaster_platform::fs::{DIRECT_ALIGNMENT, File};
 
 /// In bytes per second: more than a SATA link delivers. The network cannot take much more, so such a disk needs no cache.
 const FAST: u64 = 700 * 1024 * 1024;
-/// A disk counts as slow after this many slow reads in a row. A single one may be the scheduler's fault.
-const SLOW_READS: u32 = 16;
+/// A disk counts as slow after this many slow reads in a row. A few may be due to busy processors.
+const SLOW_READS: u32 = 64;
 /// One of this many reads of a slow disk is direct, to notice that it was only busy.
-const PROBE_INTERVAL: u32 = 64;
+const PROBE_INTERVAL: u32 = 32;
 
 /// A shorter transfer gains nothing, as measured on ext4.
 fn min_bytes() -> usize {
@@ -159,7 +159,7 @@ mod tests {
             direct.map(|_| reads.record(MIB, Duration::from_millis(millis))).fold(0, |count, ()| count + 1)
         };
         assert_eq!(direct_reads(100, 1), 100);
-        assert_eq!(direct_reads(2 * PROBE_INTERVAL, 8), SLOW_READS + 1);
+        assert_eq!(direct_reads(SLOW_READS + 2 * PROBE_INTERVAL, 8), SLOW_READS + 2);
         assert_eq!(direct_reads(100, 1), 100);
     }
 }
