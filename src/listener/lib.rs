@@ -71,8 +71,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 const CUT_OFF: Duration = Duration::from_secs(2);
 /// The most bytes of a head. The longest path, percent-encoded, takes a fifth of it.
 const MOST_AT_ONCE: usize = 64 * 1024;
-/// The most bytes that hyper reads or queues for writing at once. Its buffer grows to this only while reads keep filling it.
-const MAX_BUFFER: usize = 256 * 1024;
+/// The most bytes that hyper reads or queues for writing at once. A download that nobody reads holds this much.
+const MAX_BUFFER: usize = 128 * 1024;
 
 /// Serves until `stop`, then lets the requests in flight finish for `grace`. When it is dropped, all its connections end.
 pub async fn serve_on<S, B>(
