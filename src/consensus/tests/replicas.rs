@@ -56,7 +56,9 @@ async fn a_fetched_state_is_no_witness_until_a_full_check_has_matched_a_third_no
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_is_not_purged_after_a_disagreement() {
-    let mut cluster = Cluster::of(1, Tuning { snapshot_after: 5, keep_log: KeepLog::NOTHING, ..Tuning::default() });
+    // A node that is short of space does purge, so the result must not depend on this machine's disk.
+    let tuning = Tuning { snapshot_after: 5, keep_log: KeepLog::NOTHING, disk_reserve: Some(0), ..Tuning::default() };
+    let mut cluster = Cluster::of(1, tuning);
     start(&mut cluster, 1).await;
     let node = cluster.node(1);
     until(|| (node.metrics().is_leader && node.schema() >= Schema::SECOND).then_some(())).await;
