@@ -5,17 +5,39 @@ use std::mem;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use ringmaster_platform::crc::CHUNK_BYTES;
 use ringmaster_platform::fs::DIRECT_ALIGNMENT;
 
-/// The capacity of the buffers that are reused.
+/// The capacity of the largest buffers that are reused.
 pub(crate) const POOLED_BYTES: usize = 1024 * 1024;
-/// The most buffers that a process keeps while they are unused: enough for a dozen transfers, which use two each.
-const MAX_IDLE: usize = 24;
 
-static IDLE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
+static POOLS: [Pool; 2] = [
+    // Enough for a dozen transfers, which use two each.
+    Pool::new(POOLED_BYTES, 24),
+    // Downloads fall back to single chunks when many stall. The allocator would keep half a MiB of those for each thread.
+    Pool::new(CHUNK_BYTES, 128),
+];
 
-fn idle() -> MutexGuard<'static, Vec<Vec<u8>>> {
-    IDLE.lock().unwrap_or_else(PoisonError::into_inner)
+/// The unused buffers of one capacity.
+struct Pool {
+    capacity: usize,
+    max_idle: usize,
+    idle: Mutex<Vec<Vec<u8>>>,
+}
+
+impl Pool {
+    const fn new(capacity: usize, max_idle: usize) -> Self {
+        Self { capacity, max_idle, idle: Mutex::new(Vec::new()) }
+    }
+
+    /// The pool whose buffers hold `capacity` bytes and are less than twice as large.
+    fn of(capacity: usize) -> Option<&'static Self> {
+        POOLS.iter().find(|pool| (pool.capacity / 2 + 1..=pool.capacity).contains(&capacity))
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Vec<u8>>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Bytes that begin at a multiple of [`DIRECT_ALIGNMENT`].
@@ -30,12 +52,9 @@ pub(crate) struct Buffer {
 impl Buffer {
     /// An empty buffer. It takes at most twice its capacity in memory, beside the alignment.
     pub(crate) fn with_capacity(capacity: usize) -> Self {
-        let memory = if (POOLED_BYTES / 2 + 1..=POOLED_BYTES).contains(&capacity) {
-            let reused = idle().pop();
-            reused.unwrap_or_else(|| vec![0; POOLED_BYTES + DIRECT_ALIGNMENT])
-        } else {
-            vec![0; capacity + DIRECT_ALIGNMENT]
-        };
+        let pool = Pool::of(capacity);
+        let reused = pool.and_then(|pool| pool.idle().pop());
+        let memory = reused.unwrap_or_else(|| vec![0; pool.map_or(capacity, |pool| pool.capacity) + DIRECT_ALIGNMENT]);
         let start = memory.as_ptr().addr().wrapping_neg() % DIRECT_ALIGNMENT;
         Self { memory, start, len: 0, capacity }
     }
@@ -82,9 +101,9 @@ impl AsRef<[u8]> for Buffer {
 
 impl Drop for Buffer {
     fn drop(&mut self) {
-        if self.memory.len() == POOLED_BYTES + DIRECT_ALIGNMENT {
-            let mut idle = idle();
-            if idle.len() < MAX_IDLE {
+        if let Some(pool) = Pool::of(self.capacity) {
+            let mut idle = pool.idle();
+            if idle.len() < pool.max_idle {
                 idle.push(mem::take(&mut self.memory));
             }
         }
@@ -97,7 +116,7 @@ mod tests {
 
     #[test]
     fn buffers_are_aligned_and_take_no_more_than_their_capacity() {
-        for capacity in [0, 1, 5000, POOLED_BYTES - 1, POOLED_BYTES, POOLED_BYTES + 1] {
+        for capacity in [0, 1, 5000, CHUNK_BYTES - 1, CHUNK_BYTES, POOLED_BYTES - 1, POOLED_BYTES, POOLED_BYTES + 1] {
             let (mut buffer, bytes) = (Buffer::with_capacity(capacity), vec![7; capacity + 3]);
             assert!(buffer.is_empty() && buffer.as_ptr().addr().is_multiple_of(DIRECT_ALIGNMENT));
             assert!(buffer.fill(&bytes[..capacity / 2]).is_empty());
@@ -107,9 +126,11 @@ mod tests {
     }
 
     #[test]
-    fn the_pool_is_bounded() {
-        let buffers: Vec<_> = (0..2 * MAX_IDLE).map(|_| Buffer::with_capacity(POOLED_BYTES)).collect();
-        drop(buffers);
-        assert!(idle().len() <= MAX_IDLE);
+    fn the_pools_are_bounded() {
+        for pool in &POOLS {
+            let buffers: Vec<_> = (0..2 * pool.max_idle).map(|_| Buffer::with_capacity(pool.capacity)).collect();
+            drop(buffers);
+            assert!(pool.idle().len() <= pool.max_idle);
+        }
     }
 }
