@@ -7,8 +7,8 @@ use ringmaster_domain::rows::Server;
 
 /// The rule for both placement and rebalancing, which would otherwise undo each other.
 ///
-/// Disks are added to a machine over the years and differ in size, so a cluster in which a process has several always goes by
-/// capacity. Such disks share a URL. `servers` are in the order of their ids.
+/// The disks of one machine often differ in size, so placement uses capacity as soon as any process has several disks. They
+/// are recognised by their shared URL. `servers` must be sorted by id.
 pub(crate) fn level_by(configured: LevelBy, servers: &[Server]) -> LevelBy {
     let mut latest: BTreeMap<&str, &Server> = BTreeMap::new();
     // A newer server that came up after this one went down may be its replacement at the same address.

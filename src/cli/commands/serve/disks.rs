@@ -40,7 +40,7 @@ pub(super) async fn start_in(
     node: &App,
 ) -> anyhow::Result<Running> {
     if config.server.data_dirs.is_empty() {
-        // Whoever has the secret may tell the cluster of another key: after a theft this server believes the one before.
+        // The token names this server's existing identity, so that the holder of the cluster secret can replace its key.
         let token = own_token(KeyRing::read(secret_file)?.first(), uuid_of(&config.server.data_dir)?)?;
         return start_file_server(config, Some(token)).await;
     }
