@@ -55,16 +55,17 @@ pub enum LevelBy {
     /// Each is primary of as many files as any other.
     #[default]
     Files,
-    /// Of as many as its disk is large, so that all are full at the same time.
+    /// Each gets files in proportion to its usable space, so that all are full at the same time.
     Room,
 }
 
 impl LevelBy {
-    /// How large a server's part is beside those of others.
-    pub(crate) fn weight(self, server: &Server) -> u64 {
+    /// The relative size of a server's share. `usable` has the bytes that servers store plus their free space, which is less
+    /// than the capacity on a disk with other data. The capacity stands in for a missing entry.
+    pub fn weight(self, server: &Server, usable: &BTreeMap<ServerId, u64>) -> u64 {
         match self {
             Self::Files => 1,
-            Self::Room => (server.capacity >> 20).max(1),
+            Self::Room => (usable.get(&server.server_id).copied().unwrap_or(server.capacity) >> 20).max(1),
         }
     }
 }
@@ -131,7 +132,7 @@ impl Candidate {
     pub fn of(server: &Server, by: LevelBy) -> Self {
         let Tally { primaries, backups, bytes, .. } = server.expected();
         Self {
-            weight: by.weight(server),
+            weight: by.weight(server, &BTreeMap::new()),
             server_id: server.server_id,
             up: server.state == ServerState::Up,
             full: server.full,

@@ -46,7 +46,7 @@ pub(super) const PLACEMENT_BY: Key = key(
     "placement.by",
     Choice(&["files", "room"]),
     Value("files"),
-    "equal file counts, or by capacity (`room`; always once a server has several disks); the same on every node",
+    "equal file counts, or by stored plus free bytes (`room`; always once a server has several disks); the same on every node",
 );
 pub(super) const PLACEMENT_HIGH_WATER: Key = key(
     "placement.high_water",

@@ -140,11 +140,12 @@ impl Allocator {
             is_doubtful: self.servers.is_unfit(server.server_id) || server.is_unsteady(at),
             room: self.servers.last(server.server_id).map(|heartbeat| heartbeat.free),
         };
+        let usable = weights::usable(&ring.servers, |id| self.servers.last(id).map(|last| (last.used, last.free)));
         let fleet = Arc::new(Fleet {
             members: ring.members().into_iter().map(member).collect(),
             copies: usize::try_from(ring.copies).unwrap_or(usize::MAX),
             required_machines: ring.required_machines,
-            survey: reading.saw(&ring, weights::level_by(self.level_by, &ring.servers)),
+            survey: reading.saw_with_space(&ring, weights::level_by(self.level_by, &ring.servers), &usable),
             read_at: now,
         });
         *kept = Some(Arc::clone(&fleet));

@@ -1,13 +1,14 @@
-//! Whether file servers get equal numbers of files, or numbers in proportion to their capacity.
+//! Whether file servers get equal numbers of files, or numbers in proportion to their usable space.
 
 use std::collections::BTreeMap;
 
+use ringmaster_domain::ServerId;
 use ringmaster_domain::placement::LevelBy;
 use ringmaster_domain::rows::Server;
 
 /// The rule for both placement and rebalancing, which would otherwise undo each other.
 ///
-/// The disks of one machine often differ in size, so placement uses capacity as soon as any process has several disks. They
+/// The disks of one machine often differ in size, so placement follows space as soon as any process has several disks. They
 /// are recognised by their shared URL. `servers` must be sorted by id.
 pub(crate) fn level_by(configured: LevelBy, servers: &[Server]) -> LevelBy {
     let mut latest: BTreeMap<&str, &Server> = BTreeMap::new();
@@ -19,6 +20,16 @@ pub(crate) fn level_by(configured: LevelBy, servers: &[Server]) -> LevelBy {
     if has_several_disks { LevelBy::Room } else { configured }
 }
 
+/// The bytes that each server stores plus its free space. `reported` gives the used and free bytes of a recent heartbeat.
+pub(crate) fn usable(servers: &[Server], reported: impl Fn(ServerId) -> Option<(u64, u64)>) -> BTreeMap<ServerId, u64> {
+    let entry = |server: &Server| {
+        let (used, free) = reported(server.server_id)?;
+        // A server reports too little while it counts its copies after a start.
+        Some((server.server_id, used.max(server.bytes).saturating_add(free)))
+    };
+    servers.iter().filter_map(entry).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -27,7 +38,7 @@ mod tests {
     use crate::placement::placer::{Placer, Wish};
     use ringmaster_domain::query::Ring;
     use ringmaster_domain::rows::ServerState;
-    use ringmaster_domain::{BlobId, ClusterTime, ServerId, ServerUuid};
+    use ringmaster_domain::{BlobId, ClusterTime, ServerUuid};
     use ringmaster_platform::clock::SharedClock;
 
     /// One process on each machine, with disks of these sizes in TiB.
@@ -50,6 +61,24 @@ mod tests {
         assert_eq!(level_by(LevelBy::Files, &servers), LevelBy::Room, "one of the disks has failed");
         servers[1].changed_at = ClusterTime(2);
         assert_eq!(level_by(LevelBy::Files, &servers), LevelBy::Files);
+    }
+
+    #[test]
+    fn other_data_on_a_disk_reduces_its_share() {
+        let mut servers = servers(&[&[8, 8, 8]]);
+        servers[1].bytes = 1 << 40;
+        // The first disk is empty, the second is still counting and mostly holds other data, and the third has not reported.
+        let usable = usable(&servers, |id| [Some((0, 8 << 40)), Some((0, 1 << 40)), None][id.0 as usize - 1]);
+        let order = servers.iter().map(|server| server.server_id).collect();
+        let mut ring = Ring { copies: 1, required_machines: 1, order, servers };
+        let placer = Placer::new(SharedClock::system());
+        for file in 0..900 {
+            let wish = Wish { blob_id: BlobId(file), size_hint: 1 << 20, excluded: BTreeSet::new() };
+            let targets = placer.reading().saw_with_space(&ring, LevelBy::Room, &usable).lease(&wish).unwrap();
+            ring.servers[targets[0].0 as usize - 1].primaries += 1;
+            placer.release(wish.blob_id);
+        }
+        assert_eq!(ring.servers.iter().map(|server| server.primaries).collect::<Vec<_>>(), [400, 100, 400]);
     }
 
     #[test]

@@ -325,7 +325,8 @@ impl RepairScheduler {
         let reading = self.node.handle().read_local_as(QueryKind::Job, move |store| {
             let servers = query::servers(store)?;
             let level_by = weights::level_by(observed.level_by, &servers);
-            plan(store, &Observed { suspect: node.suspects(&servers), level_by, ..observed })
+            let usable = weights::usable(&servers, |id| node.servers.last(id).map(|last| (last.used, last.free)));
+            plan(store, &Observed { suspect: node.suspects(&servers), level_by, usable, ..observed })
         });
         let Plan { tasks, round, more } = reading.await?;
         let idle = tasks.is_empty();

@@ -89,7 +89,7 @@ impl Load {
 impl Loads {
     /// For a walk: the servers that take files, and the full ones that have more than those have on average.
     pub(super) fn new(scene: &ClusterView) -> Self {
-        let weight = |server: &Server| scene.level_by.weight(server);
+        let weight = |server: &Server| scene.weight(server);
         let primaries = members(scene).map(|server| server.primaries).fold(0, u64::saturating_add);
         let mean = load(primaries, members(scene).map(weight).fold(0, u64::saturating_add));
         let is_overloaded = |server: &&Server| {
@@ -99,7 +99,7 @@ impl Loads {
     }
 
     fn of<'a>(scene: &ClusterView, servers: impl Iterator<Item = &'a Server>) -> Self {
-        let weighed: Vec<(&Server, u64)> = servers.map(|server| (server, scene.level_by.weight(server))).collect();
+        let weighed: Vec<(&Server, u64)> = servers.map(|server| (server, scene.weight(server))).collect();
         let all: u128 = weighed.iter().map(|(server, _)| u128::from(server.primaries)).sum();
         let weights = weighed.iter().map(|(_, weight)| u128::from(*weight)).sum::<u128>().max(1);
         let load = |(server, weight): (&Server, u64)| {

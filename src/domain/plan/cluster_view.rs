@@ -72,7 +72,9 @@ pub struct ClusterView {
     /// Servers that do not answer.
     pub suspect: BTreeSet<ServerId>,
     /// What they are to have equal parts of.
-    pub(super) level_by: LevelBy,
+    level_by: LevelBy,
+    /// See [`LevelBy::weight`].
+    usable: BTreeMap<ServerId, u64>,
     /// Servers of which something is waited for.
     awaited: BTreeMap<ServerId, Absence>,
 }
@@ -112,6 +114,7 @@ impl ClusterView {
             required_machines,
             suspect,
             level_by: LevelBy::default(),
+            usable: BTreeMap::new(),
             awaited: BTreeMap::new(),
         })
     }
@@ -129,8 +132,13 @@ impl ClusterView {
 
     /// The same where servers are to have equal parts of something else.
     #[must_use]
-    pub(super) fn levelled(self, level_by: LevelBy) -> Self {
-        Self { level_by, ..self }
+    pub(super) fn levelled(self, level_by: LevelBy, usable: BTreeMap<ServerId, u64>) -> Self {
+        Self { level_by, usable, ..self }
+    }
+
+    /// The relative size of a server's share of the files.
+    pub(super) fn weight(&self, server: &Server) -> u64 {
+        self.level_by.weight(server, &self.usable)
     }
 
     /// Whether all copies on a server are waited for, so that none of them needs a look.

@@ -65,6 +65,8 @@ pub struct Observed {
     pub patience: GracePeriods,
     /// What servers are to have equal parts of.
     pub level_by: LevelBy,
+    /// See [`LevelBy::weight`].
+    pub usable: BTreeMap<ServerId, u64>,
     /// Servers whose room is wanted: of what is listed for deletion there, they lose at once what was listed before
     /// `unread_before`.
     pub pressed: BTreeSet<ServerId>,
@@ -193,7 +195,7 @@ pub fn plan(store: &dyn ReadStore, observed: &Observed) -> Result<Plan, Fault> {
         observed,
         scene: ClusterView::read(store, |_| observed.suspect.clone())?
             .waiting(observed.patience, observed.now)
-            .levelled(observed.level_by),
+            .levelled(observed.level_by, observed.usable.clone()),
         room: observed.room,
         planned: BTreeSet::new(),
         plan: Plan { round: observed.round.clone(), ..Plan::default() },

@@ -85,7 +85,13 @@ impl Reading {
     /// `ring` was read after this was made.
     #[must_use]
     pub fn saw(self, ring: &Ring, by: LevelBy) -> Survey {
-        let members = ring.members().into_iter().map(|server| Candidate::of(server, by)).collect();
+        self.saw_with_space(ring, by, &BTreeMap::new())
+    }
+
+    /// As [`Self::saw`], with the `usable` bytes of [`LevelBy::weight`].
+    pub(crate) fn saw_with_space(self, ring: &Ring, by: LevelBy, usable: &BTreeMap<ServerId, u64>) -> Survey {
+        let candidate = |server| Candidate { weight: by.weight(server, usable), ..Candidate::of(server, by) };
+        let members = ring.members().into_iter().map(candidate).collect();
         Survey { reading: self, copies: ring.copies, members }
     }
 }

@@ -1,6 +1,6 @@
 //! A state, what is done to it, and what is asked of it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ringmaster_domain::placement::LevelBy;
 use ringmaster_domain::plan::{ClusterView, GracePeriods, Observed, RoundPosition, Task, mend};
@@ -200,6 +200,7 @@ impl Stage {
                 walking: BTreeSet::new(),
                 patience: GracePeriods { lone_ms: s.ttl(), out_ms: s.ttl() },
                 level_by: if s.pick(2) == 0 { LevelBy::Files } else { LevelBy::Room },
+                usable: BTreeMap::new(),
                 erasing: s.many(Source::server).into_iter().take(2).collect(),
             };
             let planned = plan(&self.counting, &observed).expect("no plan is a fault");

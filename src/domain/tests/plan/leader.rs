@@ -1,6 +1,6 @@
 //! The leader's job on simulated machines, as `directory::replication` does it; each step may go wrong.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ringmaster_domain::placement::LevelBy;
 use ringmaster_domain::plan::{
@@ -74,6 +74,7 @@ impl Sim {
             walking: self.walking.clone(),
             patience: PATIENCE,
             level_by: LevelBy::Files,
+            usable: BTreeMap::new(),
             erasing: BTreeSet::new(),
         };
         let Plan { tasks, round, more } = plan(&self.store, &observed).expect("no fault in memory");
