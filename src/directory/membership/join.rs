@@ -5,11 +5,14 @@ use base64::prelude::BASE64_STANDARD;
 
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
-use ringmaster_domain::{ServerUuid, TokenId, command, query};
+use ringmaster_domain::{TokenId, command, query};
 use ringmaster_platform::hashing;
 use ringmaster_protocol::join::{JoinAnswer, JoinRequest, TokenError};
 use ringmaster_protocol::problem::Code;
 use ringmaster_trust::{Identity, Proven};
+
+/// A process has at most 64 disks. Without this limit, one server could fill the table of keys.
+const MAX_FURTHER_DISKS: u128 = 63;
 
 /// A certificate for a key that is known, and with a token for one that is not. The certificate is no secret: only who has
 /// the key can show it. So a server whose certificate has ended gets another one by the same call, whatever its clock says.
@@ -37,7 +40,7 @@ pub async fn join(node: &App, asked: JoinRequest, caller: Option<Proven>) -> Api
             let detail = "this join token replaces the key of a different file server: create a token for this server";
             return Err(ApiError::new(Code::Forbidden, detail));
         }
-        let mut command = command::AdmitKey {
+        let command = command::AdmitKey {
             token: token.id,
             ttl_ms: token.ends_ms.saturating_sub(node.clock.agreed_ms()).max(1),
             uuid,
@@ -51,9 +54,10 @@ pub async fn join(node: &App, asked: JoinRequest, caller: Option<Proven>) -> Api
         {
             // A repetition for the server that has used the token, and refused for any other.
             node.command(command::AdmitKey { uuid: sponsor, key, ..command.clone() }.into()).await?;
-            command.token = token_for_disk(token.id, uuid);
+            admit_disk(node, command).await?;
+        } else {
+            node.command(command.into()).await?;
         }
-        node.command(command.into()).await?;
         tracing::info!(%uuid, key = %asked.key, token = %token.id, "a file server has joined");
     }
     let identity = Identity::FileServer(uuid);
@@ -67,9 +71,20 @@ pub async fn join(node: &App, asked: JoinRequest, caller: Option<Proven>) -> Api
     })
 }
 
-/// The index records one user for each token, so each further disk uses a token id of its own.
-fn token_for_disk(token: TokenId, disk: ServerUuid) -> TokenId {
-    let digest = hashing::sha256([token.0.to_be_bytes(), disk.0.to_be_bytes()].concat());
+/// The index records one user for each token, so each further disk takes the first unused id that is derived from it.
+async fn admit_disk(node: &App, command: command::AdmitKey) -> ApiResult<()> {
+    let numbered = |number| command::AdmitKey { token: token_for_disk(command.token, number), ..command.clone() };
+    for number in 1..MAX_FURTHER_DISKS {
+        match node.command(numbered(number).into()).await {
+            Err(error) if error.code == Code::Forbidden => {}
+            result => return result,
+        }
+    }
+    node.command(numbered(MAX_FURTHER_DISKS).into()).await
+}
+
+fn token_for_disk(token: TokenId, number: u128) -> TokenId {
+    let digest = hashing::sha256([token.0.to_be_bytes(), number.to_be_bytes()].concat());
     TokenId(u128::from_be_bytes(std::array::from_fn(|at| digest.0[at])))
 }
 
