@@ -251,8 +251,12 @@ impl Identity {
 
     /// Whether the machine went down since the last admission, and the file server with it.
     fn went_down(&self) -> bool {
-        let Record { closed, boot: before, incarnation, .. } = &self.record;
-        incarnation.is_some() && !closed && (before.is_none() || *before != boot())
+        self.was_interrupted() && (self.record.boot.is_none() || self.record.boot != boot())
+    }
+
+    /// Whether the last run did not record its end, as after a kill or when the disk refused writes.
+    pub(super) const fn was_interrupted(&self) -> bool {
+        self.record.incarnation.is_some() && !self.record.closed
     }
 
     /// Makes the next registration one after a crash of the machine.
@@ -260,7 +264,7 @@ impl Identity {
     /// # Errors
     /// When that cannot be written.
     pub(super) fn distrust(&mut self) -> anyhow::Result<()> {
-        tracing::warn!("a sync has failed on this disk, which is now treated as after a crash of the machine");
+        tracing::warn!("this disk was not closed cleanly, and is now treated as after a crash of the machine");
         self.save(Record { boot: None, closed: false, ..self.record.clone() })
     }
 

@@ -163,6 +163,8 @@ impl Options {
 struct Process {
     fence: Fence,
     siblings: Arc<Siblings>,
+    /// Whether any unclean stop counts as a crash. A disk whose sync has failed often refuses the fence's marker too.
+    verifies_unclean_stop: bool,
 }
 
 async fn launch(
@@ -171,7 +173,7 @@ async fn launch(
     monitoring: Option<Monitoring>,
     process: Process,
 ) -> anyhow::Result<FileServer> {
-    let Process { fence, siblings } = process;
+    let Process { fence, siblings, verifies_unclean_stop } = process;
     let Settings {
         port,
         data_dir,
@@ -200,6 +202,9 @@ async fn launch(
             let mut identity = Identity::open(&data_dir, &clock)?;
             Store::room_to_start(&data_dir)?;
             fence.hand_over(|| identity.distrust())?;
+            if verifies_unclean_stop && identity.was_interrupted() {
+                identity.distrust()?;
+            }
             let joining = Joining::open(&data_dir, identity.uuid(), identity.bound().is_some(), join_token, &clock)?;
             identity.migrate(|dir| Ok(Store::migrate_layout(dir)?))?;
             let store = Store::open_behind(fence, &data_dir, Room { capacity, pack_below }, clock.clone())

@@ -9,6 +9,7 @@ use std::process::Command;
 
 use ringmaster::clock::SharedClock;
 use ringmaster::domain::{NodeId, ServerUuid};
+use ringmaster::protocol::signature::SigningKey;
 use ringmaster::trust::{Credentials, Expected, Identity};
 use serde_json::{Value, json};
 
@@ -145,6 +146,11 @@ async fn one_token_admits_all_disks_and_they_survive_kill_9() {
     cluster.servers[0].kill();
     fs::remove_file(path(&cluster, "fileserver-1.token")).unwrap();
     cluster.servers[0].start();
+    // A kill leaves the same state as a failed sync on a disk that then refuses writes.
+    until("all disks are verified", async || {
+        cluster.servers[0].log_text().matches("crash verification finished").count() >= 3
+    })
+    .await;
     read_files(&cluster, FILES).await;
     write_files(&cluster, FILES).await;
     assert_eq!(ring(&cluster).await.len(), 3);
@@ -153,6 +159,19 @@ async fn one_token_admits_all_disks_and_they_survive_kill_9() {
     signal(cluster.servers[0].pid(), "-TERM");
     assert_eq!(cluster.servers[0].wait_exit().await, Some(0));
     assert!(["a", "b", "c"].iter().all(|name| identity(&path(&cluster, name))["closed"] == true));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_token_admits_at_most_64_disks() {
+    let mut cluster = prepare();
+    open(&mut cluster, 1).await;
+    let token = fs::read_to_string(path(&cluster, "fileserver-1.token")).unwrap();
+    let sponsor = cluster.as_server(0);
+    for disk in 2..=65_u8 {
+        let request = json!({"uuid": ServerUuid(disk.into()), "key": SigningKey::from_seed(&[disk; 32]).public(), "token": token.trim()});
+        let response = sponsor.post(format!("{}/join", cluster.member_url(0))).json(&request).send().await.unwrap();
+        assert_eq!(response.status().as_u16(), if disk <= 64 { 200 } else { 403 }, "disk {disk}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -110,7 +110,8 @@ impl Disk {
         if let Some(uuid) = folder.uuid {
             self.shared.table.send_modify(|table| drop(table.fences.insert(uuid, fence.clone())));
         }
-        let process = Process { fence: fence.clone(), siblings: Arc::clone(&self.shared.siblings) };
+        let process =
+            Process { fence: fence.clone(), siblings: Arc::clone(&self.shared.siblings), verifies_unclean_stop: true };
         let server = Arc::new(launch(settings, socket, None, process).await?);
         self.shared.table.send_modify(|table| drop(table.fences.insert(server.uuid, fence)));
 
