@@ -69,6 +69,7 @@ impl Store {
         replaces: Option<CopyId>,
         file: &mut Temporary,
     ) -> Result<Stored, StoreError> {
+        self.packs.check_in_place()?;
         let blob_id = record.blob_id;
         let (shard_number, leaf_number) = position(blob_id);
         let mut shard = self.shard(shard_number);

@@ -194,6 +194,23 @@ mod tests {
     }
 
     #[test]
+    fn no_copy_is_acknowledged_after_two_disks_have_swapped_places() {
+        let dir = TempDir::new().unwrap();
+        let [a, b, aside] = ["a", "b", "aside"].map(|name| dir.path().join(name));
+        let [store, _other] = [&a, &b].map(|path| {
+            std::fs::create_dir(path).unwrap();
+            Store::open(path, Room { capacity: None, pack_below: 100 }, SharedClock::system()).unwrap()
+        });
+        put(&store, 1, 1000).unwrap();
+        for (from, to) in [(&a, &aside), (&b, &a), (&aside, &b)] {
+            std::fs::rename(from, to).unwrap();
+        }
+        for (blob, length) in [(2, 1000), (3, 10)] {
+            put(&store, blob, length).unwrap_err();
+        }
+    }
+
+    #[test]
     fn the_failure_reaches_the_next_start_by_the_marker_or_from_memory() {
         let dir = TempDir::new().unwrap();
         let fence = Fence::default().renewed(dir.path());

@@ -249,6 +249,11 @@ impl Packs {
         self.index.close();
     }
 
+    /// See [`Segments::check_in_place`].
+    pub(super) fn check_in_place(&self) -> Result<(), StoreError> {
+        self.segments.check_in_place()
+    }
+
     /// The bytes and the number of all copies.
     pub(super) fn totals(&self) -> (u64, u64) {
         self.index.totals()

@@ -111,6 +111,11 @@ impl Segments {
             .map_err(|error| disk::failed("cannot write", &path)(error))
     }
 
+    /// Fails if another disk is now mounted at this path: the folder is named after this store's own salt.
+    pub(super) fn check_in_place(&self) -> Result<(), StoreError> {
+        fs::metadata(&self.dir).map(drop).map_err(disk::failed("cannot find", &self.dir))
+    }
+
     /// Whether a valid record head can be read at `place`.
     pub(super) fn has_record_at(&self, place: Place) -> bool {
         let mut head = [0; HEAD];
