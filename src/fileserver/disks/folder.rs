@@ -114,11 +114,11 @@ impl Folder {
         if self.uuid.is_some() && self.uuid == other.uuid {
             return Err(self.duplicate_of(&other.path));
         }
-        ensure!(
-            self.uuid.is_some() || !shares_file_system || may_share_file_system,
-            "{own} is on the same file system as {theirs}, so its free space would be counted twice: check that its disk \
-             is mounted. For a trial, {ALLOW_SHARING}"
-        );
+        if shares_file_system && !may_share_file_system {
+            let problem = format!("{own} is on the same file system as {theirs}, so its free space counts twice");
+            ensure!(self.uuid.is_some(), "{problem}: check that its disk is mounted. For a trial, {ALLOW_SHARING}");
+            tracing::warn!("{problem}: drain and remove one of them");
+        }
         Ok(())
     }
 

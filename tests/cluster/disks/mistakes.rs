@@ -134,3 +134,13 @@ async fn a_disk_of_another_cluster_is_refused_and_can_go_back() {
     other.servers[0].start();
     read_files(&other, FILES).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_used_folders_on_one_file_system_serve_with_a_warning() {
+    let mut cluster = with_disks(&["a", "b"]).await;
+    cluster.servers[0].kill();
+    configure(&cluster, r#"data_dirs = ["a", "b"]"#);
+    cluster.servers[0].start();
+    logged(&cluster, "counts twice: drain and remove one of them").await;
+    read_files(&cluster, FILES).await;
+}
