@@ -222,3 +222,14 @@ async fn small_copies_that_share_a_file_rot_one_by_one_and_come_back_together() 
     all_are_served(&cluster).await;
     cluster.wait_no_orphans(&cluster.admin).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_body_with_a_wrong_digest_never_reaches_a_file_server() {
+    let cluster = Cluster::set_up(crate::backup::quick(1, 1)).await;
+    let wrong = format!("sha-256=:{}=:", "A".repeat(43));
+    let headers = [("Repr-Digest", wrong.as_str())];
+    assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/a", noise(1, 1000), &headers).await.0, 422);
+    assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/b", noise(2, 1000), &[]).await.0, 201);
+    let metrics = cluster.metrics(&cluster.servers[0]).await;
+    assert!(metrics.lines().any(|line| line == "ringmaster_fileserver_stored_total 1"), "{metrics}");
+}

@@ -5,6 +5,7 @@
 
 mod content;
 mod downloads;
+mod flips;
 mod proxy;
 mod servers;
 mod uploads;

@@ -43,6 +43,8 @@ type CommandResult = Result<StoredCopy, BlobError>;
 type Running = BoxFuture<'static, Result<CommandResult, JoinError>>;
 
 enum Call {
+    /// A small body, which is not sent before it has passed its checks.
+    Unsent(Running),
     /// It ends where this is dropped.
     Running(Running),
     /// There is a copy that nobody has taken over yet.
@@ -81,7 +83,7 @@ impl Lane {
     /// One that sends a small body as a whole, once its receipt is waited for: it needs no task.
     pub(super) fn sending(blobs: &Arc<dyn Blobs>, to: ServerAddress, copy: BatchedCopy) -> Self {
         let (blob_id, copy_id) = (copy.blob_id, copy.copy_id);
-        let call = Call::Running(blobs.put_small(&to, copy).map(Ok).boxed());
+        let call = Call::Unsent(blobs.put_small(&to, copy).map(Ok).boxed());
         Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, input: None, call }
     }
 
@@ -92,6 +94,10 @@ impl Lane {
 
     /// Ends the body, which allows the server to store it.
     pub(super) fn finish(&mut self, digests: Digests) {
+        self.call = match std::mem::replace(&mut self.call, Call::Over) {
+            Call::Unsent(call) => Call::Running(call),
+            call => call,
+        };
         if let Some(input) = self.input.take() {
             // A call that has ended reports why in place of its receipt.
             let _ = input.digests.send(digests);
@@ -153,7 +159,7 @@ impl Drop for Lane {
     fn drop(&mut self) {
         let whole = self.input.take().is_none();
         let call = std::mem::replace(&mut self.call, Call::Over);
-        if matches!(call, Call::Over) || tokio::runtime::Handle::try_current().is_err() {
+        if matches!(call, Call::Over | Call::Unsent(_)) || tokio::runtime::Handle::try_current().is_err() {
             return;
         }
         let (blobs, to, blob_id, copy_id) = (Arc::clone(&self.blobs), self.to.clone(), self.blob_id, self.copy_id);
