@@ -129,15 +129,19 @@ async fn a_dead_server_is_seen() {
 }
 
 pub(crate) fn cluster_command(cluster: &Cluster, arguments: &[&str]) -> Output {
+    prepared_command(cluster, arguments).output().expect("the binary runs")
+}
+
+pub(crate) fn prepared_command(cluster: &Cluster, arguments: &[&str]) -> Command {
     let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
-    Command::new(env!("CARGO_BIN_EXE_ringmaster"))
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
+    command
         .args(arguments)
         .env("RINGMASTER_URL", urls.join(","))
         .env("RINGMASTER_TOKEN", &cluster.admin.token)
         .env("HOME", cluster.dir.path())
-        .env_remove("XDG_CONFIG_HOME")
-        .output()
-        .expect("the binary runs")
+        .env_remove("XDG_CONFIG_HOME");
+    command
 }
 
 /// Standard output of a command that is done, standard error of one that is refused.

@@ -1,11 +1,13 @@
 //! The extents of one resumable upload arrive in parallel, and the file still gets a SHA-256 that the nodes have verified.
 
+use std::process::Command;
+
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use sha2::Digest as _;
 use sha2::digest::common::hazmat::SerializableState as _;
 
-use crate::admin::out;
+use crate::admin::{out, prepared_command};
 use crate::backup::quick;
 use crate::extents::{EXTENT, small_extents};
 use ringmaster_harness::{Cluster, noise, sha256, until};
@@ -106,4 +108,34 @@ async fn the_command_line_resumes_in_parallel_and_sends_each_byte_once() {
     assert_eq!(cluster.metric(0, "ringmaster_received_bytes_total").await, bytes.len() as u64);
     out(cluster, &["get", "/file", &back], 0);
     assert!(std::fs::read(back).expect("downloaded") == bytes);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_parallel_download_continues_when_its_file_is_replaced_or_deleted() {
+    let cluster = Cluster::set_up(quick(1, 1)).await;
+    // Five segments: the last is requested only when the first is complete.
+    let bytes = noise(5, 1_000_003).repeat(270);
+    let local = cluster.dir.path().join("small");
+    let local = local.to_str().expect("UTF-8");
+    std::fs::write(local, "new").expect("written");
+    for (name, change) in
+        [("/replaced", &["put", "--update", local, "/replaced"][..]), ("/deleted", &["rm", "/deleted"])]
+    {
+        assert_eq!(cluster.put(&cluster.admin, 0, &format!("/write?path={name}"), bytes.clone(), &[]).await.0, 201);
+        let folder = tempfile::tempdir_in(cluster.dir.path()).expect("a folder");
+        let target = folder.path().join("file");
+        let mut get = prepared_command(&cluster, &["get", name, &target.to_string_lossy()]).spawn().expect("started");
+        let pid = get.id().to_string();
+        let signal = |name: &str| assert!(Command::new("kill").args([name, &pid]).status().unwrap().success());
+        until("the download has begun", async || {
+            let mut files = std::fs::read_dir(folder.path()).expect("listed").flatten();
+            files.any(|file| file.metadata().is_ok_and(|metadata| metadata.len() > 0))
+        })
+        .await;
+        signal("-STOP");
+        let changed = crate::admin::cluster_command(&cluster, change);
+        signal("-CONT");
+        assert!(get.wait().expect("it ends").success() && changed.status.success(), "{name}: {changed:?}");
+        assert!(std::fs::read(target).expect("downloaded") == bytes, "{name}");
+    }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use indicatif::ProgressBar;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::has_digest;
 use super::ranges::{self, RangeWriter};
@@ -64,6 +64,14 @@ enum Stopped {
     Failed(CliError),
     /// The server, or a proxy before it, ignores `Range` or `If-Match`.
     NeedsOneStream,
+}
+
+impl Stopped {
+    /// Whether the file was deleted, moved or replaced, or the right to read it has ended.
+    fn is_gone(&self) -> bool {
+        let codes = [Code::NotFound, Code::VersionConflict, Code::Unauthenticated, Code::Forbidden];
+        matches!(self, Self::Failed(error) if codes.into_iter().any(|code| error.is(code)))
+    }
 }
 
 impl From<CliError> for Stopped {
@@ -202,7 +210,8 @@ impl Download<'_> {
         self.bar.set_position(content.size - missing.iter().map(|range| range.end - range.start).sum::<u64>());
         self.bar.reset_eta();
         let (complete, follows) = watch::channel(missing.first().map_or(content.size, |range| range.start));
-        let fetching = ranges::fetch_all(missing, &complete, |range| self.read_range(content, file, range));
+        let fetch = |range, begun| self.read_range(content, file, range, begun);
+        let fetching = ranges::fetch_all(missing, &complete, fetch, Stopped::is_gone);
         let verifying = async {
             let Some(expected) = &content.sha256 else { return Ok(true) };
             let digest = ranges::digest(file, content.size, follows).await.map_err(|error| cannot_use(path, &error))?;
@@ -211,13 +220,19 @@ impl Download<'_> {
         Ok(tokio::try_join!(fetching, verifying)?.1)
     }
 
-    async fn read_range(&self, content: &Content, file: &Arc<std::fs::File>, range: Range<u64>) -> Result<(), Stopped> {
+    async fn read_range(
+        &self,
+        content: &Content,
+        file: &Arc<std::fs::File>,
+        range: Range<u64>,
+        begun: Option<Arc<Notify>>,
+    ) -> Result<(), Stopped> {
         if range.is_empty() {
             return Ok(());
         }
         let (from, to) = (range.start, Some(range.end));
         let options = ReadOptions { from, to, if_match: content.etag.clone(), version: self.version };
-        let mut output = self.bar.wrap_async_write(RangeWriter::new(file.clone(), range));
+        let mut output = self.bar.wrap_async_write(RangeWriter::new(file.clone(), range, begun));
         match self.directory.read(self.file, &options, &mut output).await {
             Ok(read) if read.head.etag == content.etag => Ok(()),
             Err(error) if !matches!(error.kind(), ErrorKind::Local(io::ErrorKind::Unsupported)) => {

@@ -3,6 +3,9 @@
 //! The partial file has holes, and nothing else records the progress. Two rules let a later run find it, even after a kill:
 //! a segment starts only when the one [`STREAMS`] before it and all earlier ones are complete, and each segment is written from
 //! its start to its end. So only the last segments can lack bytes, and each is valid up to its last byte that is not zero.
+//!
+//! A node keeps a deleted or replaced file only for requests that are already open. So a paused request for the whole rest of the
+//! file is held in reserve, and completes the download if a later segment is refused.
 
 use std::fs::File;
 use std::io;
@@ -11,10 +14,11 @@ use std::os::unix::fs::FileExt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use tokio::io::AsyncWrite;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use ringmaster_platform::hashing::Hasher;
@@ -29,6 +33,8 @@ pub(super) const LAYOUT: &str = "4x64";
 const CHUNK_BYTES: u64 = 1 << 20;
 /// How much one blocking job hashes, which bounds the delay of an interrupt.
 const HASH_JOB_BYTES: u64 = 8 << 20;
+/// How often the reserve is replaced. Proxies commonly close a response that is not read for a minute.
+const RESERVE_RENEWAL: Duration = Duration::from_secs(15);
 
 /// What each segment still lacks of a file of `size` bytes, in order, from the first segment that may be incomplete.
 pub(super) async fn missing(file: &Arc<File>, size: u64) -> io::Result<Vec<Range<u64>>> {
@@ -64,7 +70,54 @@ fn read(file: &File, range: Range<u64>) -> io::Result<Vec<u8>> {
 }
 
 /// Calls `fetch` for the `missing` ranges, and reports through `complete` up to which offset the file has no holes.
+///
+/// `fetch` passes its second argument to [`RangeWriter::new`]. `is_gone` recognises the errors after which only an open request
+/// can still read the file.
 pub(super) async fn fetch_all<E, F: Future<Output = Result<(), E>>>(
+    missing: Vec<Range<u64>>,
+    complete: &watch::Sender<u64>,
+    fetch: impl Fn(Range<u64>, Option<Arc<Notify>>) -> F,
+    is_gone: impl Fn(&E) -> bool,
+) -> Result<(), E> {
+    let Some(size) = missing.last().map(|range| range.end).filter(|_| missing.len() > STREAMS) else {
+        return fetch_segments(missing, complete, |range| fetch(range, None)).await;
+    };
+    // A reserve starts where the file is complete, so its first bytes continue a segment. `None` if it has read the whole rest.
+    let open_reserve = async || {
+        let (from, begun) = (*complete.borrow(), Arc::new(Notify::new()));
+        let mut reading = Box::pin(fetch(from..size, Some(begun.clone())));
+        tokio::select! {
+            biased;
+            read = &mut reading => read.map(|()| None),
+            () = begun.notified() => Ok(Some(reading)),
+        }
+    };
+    let mut reserve = open_reserve().await?;
+    let renewing = async {
+        while reserve.is_some() {
+            tokio::time::sleep(RESERVE_RENEWAL).await;
+            match open_reserve().await {
+                Ok(next) => reserve = next,
+                Err(error) if is_gone(&error) => return Err(error),
+                // The old reserve stays. A lasting failure also ends a segment.
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    };
+    let fetched = tokio::select! {
+        fetched = fetch_segments(missing, complete, |range| fetch(range, None)) => fetched,
+        renewed = renewing => renewed,
+    };
+    match (fetched, reserve) {
+        (Err(error), Some(reserve)) if is_gone(&error) => reserve.await?,
+        (fetched, _) => fetched?,
+    }
+    complete.send_replace(size);
+    Ok(())
+}
+
+async fn fetch_segments<E, F: Future<Output = Result<(), E>>>(
     missing: Vec<Range<u64>>,
     complete: &watch::Sender<u64>,
     fetch: impl Fn(Range<u64>) -> F,
@@ -101,11 +154,13 @@ pub(super) struct RangeWriter {
     file: Arc<File>,
     left: Range<u64>,
     writing: Option<JoinHandle<io::Result<()>>>,
+    /// Notified of the first bytes.
+    begun: Option<Arc<Notify>>,
 }
 
 impl RangeWriter {
-    pub(super) const fn new(file: Arc<File>, range: Range<u64>) -> Self {
-        Self { file, left: range, writing: None }
+    pub(super) const fn new(file: Arc<File>, range: Range<u64>, begun: Option<Arc<Notify>>) -> Self {
+        Self { file, left: range, writing: None, begun }
     }
 }
 
@@ -115,6 +170,9 @@ impl AsyncWrite for RangeWriter {
         let (file, at, length) = (self.file.clone(), self.left.start, bytes.len());
         if length as u64 > self.left.end - at {
             return Poll::Ready(Err(io::ErrorKind::Unsupported.into()));
+        }
+        if let Some(begun) = self.begun.take() {
+            begun.notify_one();
         }
         let bytes = bytes.to_vec();
         self.left.start += length as u64;
