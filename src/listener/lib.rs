@@ -19,8 +19,8 @@ mod metrics;
 pub mod monitoring;
 mod origin;
 mod pace;
-mod read_ahead;
 mod rejection;
+mod self_wake;
 mod sign;
 mod simulated;
 mod socket;
@@ -55,14 +55,13 @@ pub use self::limits::Purpose;
 pub use self::metrics::Counts;
 pub use self::origin::{Origin, Proxies};
 use self::pace::Paced;
-use self::read_ahead::ReadAhead;
 use self::socket::Bound;
 pub use self::socket::{Inlet, Socket};
 pub use self::switch::{Routes, switch};
 use self::tls::Kind;
 pub use self::tls::{Handshake, Tls};
 use ringmaster_platform::task;
-use ringmaster_trust::Proven;
+use ringmaster_trust::{Proven, ReadAhead};
 use ringmaster_types::simulation::IS_POSSIBLE;
 
 /// After a failed accept, most often for want of descriptors: those that were cut give theirs back meanwhile.
@@ -209,7 +208,7 @@ where
     builder.header_read_timeout(None).max_header_size(MOST_AT_ONCE).max_buf_size(MAX_BUFFER);
     let mut connection = pin!(builder.serve_connection(io, service));
     let ended = tokio::select! {
-        ended = connection.as_mut() => ended,
+        ended = self_wake::absorb(connection.as_mut()) => ended,
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await

@@ -13,7 +13,7 @@ use tokio_rustls::server::TlsStream;
 use super::admission::Lease;
 use super::rejection::Refusal;
 use ringmaster_platform::host;
-use ringmaster_trust::{Credentials, Proven};
+use ringmaster_trust::{Credentials, MEMBER_SEND_BUFFER, Proven};
 
 /// For who spoke plain HTTP to read why that is none.
 const FAREWELL: Duration = Duration::from_secs(1);
@@ -89,9 +89,12 @@ where
     let accepting = TlsAcceptor::from(handshake()).accept(stream);
     let accepted = tokio::time::timeout(lease.limits().head, accepting).await;
     match accepted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-        Ok(stream) => {
+        Ok(mut stream) => {
             let chain = stream.get_ref().1.peer_certificates();
             let proven = chain.and_then(|chain| chain.first()).and_then(Proven::by);
+            if proven.is_some() {
+                stream.get_mut().1.set_buffer_limit(Some(MEMBER_SEND_BUFFER));
+            }
             Some((stream, proven))
         }
         Err(error) => {

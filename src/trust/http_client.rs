@@ -10,6 +10,8 @@ use reqwest::{IntoUrl, RequestBuilder, Response};
 use serde::Serialize;
 
 use super::crypto::http;
+use super::identity::Identity;
+use super::pool::{Pool, PostError};
 use super::reason::{causes, why};
 use super::simulated::{self, Caller};
 use super::users::distrust;
@@ -25,6 +27,7 @@ pub struct HttpClient {
 #[derive(Clone, Debug)]
 enum Route {
     Sockets,
+    Pooled(Pool, Identity),
     /// Users have no certificate.
     Simulated(Option<Caller>),
 }
@@ -107,11 +110,23 @@ impl HttpRequest {
         self.with(|builder| builder.timeout(timeout))
     }
 
+    /// Uses a connection of `pool` to the member `to`, which is faster for large bodies. No timeout applies after connecting.
+    pub fn via(self, pool: &Pool, to: Identity) -> Self {
+        match self.route {
+            Route::Simulated(_) => self,
+            _ => Self { route: Route::Pooled(pool.clone(), to), ..self },
+        }
+    }
+
     /// # Errors
     /// When no response arrives. A response with any status is not an error.
     pub async fn send(self) -> Result<Response, SendError> {
         match self.route {
             Route::Simulated(caller) if IS_POSSIBLE => Box::pin(send_simulated(self.builder, caller)).await,
+            Route::Pooled(pool, to) => {
+                let response = Box::pin(pool.stream(to, self.builder.build()?.try_into()?)).await;
+                Ok(response.map_err(|error| SendError(Cause::Pooled(error)))?.into())
+            }
             _ => Ok(self.builder.send().await?),
         }
     }
@@ -136,6 +151,7 @@ pub struct SendError(Cause);
 #[derive(Debug)]
 enum Cause {
     Sockets(reqwest::Error),
+    Pooled(PostError),
     Simulated(io::Error),
 }
 
@@ -150,6 +166,7 @@ impl SendError {
     pub fn is_connect(&self) -> bool {
         match &self.0 {
             Cause::Sockets(error) => error.is_connect(),
+            Cause::Pooled(_) => false,
             Cause::Simulated(error) => {
                 matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::HostUnreachable)
             }
@@ -159,6 +176,7 @@ impl SendError {
     pub fn is_timeout(&self) -> bool {
         match &self.0 {
             Cause::Sockets(error) => error.is_timeout(),
+            Cause::Pooled(_) => false,
             Cause::Simulated(error) => error.kind() == io::ErrorKind::TimedOut,
         }
     }
@@ -167,7 +185,7 @@ impl SendError {
     pub fn distrust(&self) -> Option<String> {
         match &self.0 {
             Cause::Sockets(error) => distrust(error),
-            Cause::Simulated(_) => None,
+            Cause::Pooled(_) | Cause::Simulated(_) => None,
         }
     }
 
@@ -175,6 +193,7 @@ impl SendError {
     pub fn root_cause(self) -> String {
         let error: Box<dyn Error> = match self.0 {
             Cause::Sockets(error) => Box::new(error.without_url()),
+            Cause::Pooled(error) => Box::new(error),
             Cause::Simulated(error) => Box::new(error),
         };
         let mut innermost = &*error;
@@ -189,6 +208,7 @@ impl fmt::Display for SendError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&match &self.0 {
             Cause::Sockets(error) => why(error),
+            Cause::Pooled(error) => error.to_string(),
             Cause::Simulated(error) => causes(error),
         })
     }

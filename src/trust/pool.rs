@@ -1,10 +1,13 @@
-//! Connections to file servers, for the calls that every write waits for: a whole body there, a whole body back.
+//! Connections to file servers, for the calls that carry file data.
 //!
-//! Whoever calls drives the connection in his own task. A general client ([`Members`](super::Members)) has a task for each
-//! connection, parses an url for each call and passes it through layers that nothing here needs. It stays for what is streamed.
+//! The caller drives the connection in its own task. The general client ([`Members`](super::Members)) has a task for each
+//! connection, which costs a wake-up per frame, and it offers no control over the buffers below TLS.
+
+mod streamed;
 
 use std::collections::HashMap;
 use std::error::Error;
+use std::fmt;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -14,11 +17,13 @@ use futures_util::FutureExt;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
 use http_body::Body;
 use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use tokio::task::JoinHandle;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep, timeout};
 
+use self::streamed::Streamed;
 use super::credentials::Credentials;
 use super::dial::{Stream, dial};
 use super::identity::{Expected, Identity};
@@ -70,9 +75,9 @@ struct Idle {
 }
 
 struct Connection {
-    sender: http1::SendRequest<Full<Bytes>>,
+    sender: http1::SendRequest<reqwest::Body>,
     /// Nothing once it has ended.
-    driver: Option<http1::Connection<Stream, Full<Bytes>>>,
+    driver: Option<http1::Connection<Stream, reqwest::Body>>,
     address: String,
     host: HeaderValue,
     /// Of the certificate that it has shown.
@@ -96,15 +101,34 @@ impl Pool {
             if host::is_simulated() {
                 return Box::pin(self.post_simulated(post)).await;
             }
-            let mut connection = match self.take(to, post.address) {
-                Some(connection) => connection,
-                None => Box::pin(self.connect(to, post.address)).await.map_err(PostError)?,
-            };
+            let mut connection = self.connection(to, post.address).await?;
             let answer = connection.exchange(post).await?;
             self.keep(to, connection);
             Ok(answer)
         };
         timeout(patience, call).await.unwrap_or_else(|_| Err(PostError(format!("no response within {patience:.1?}"))))
+    }
+
+    /// Sends a request with an absolute URL, once. Both bodies are streamed, and the caller limits the time.
+    pub(super) async fn stream(
+        &self,
+        to: Identity,
+        mut request: Request<reqwest::Body>,
+    ) -> Result<Response<reqwest::Body>, PostError> {
+        let url = std::mem::take(request.uri_mut()).into_parts();
+        let authority = url.authority.ok_or_else(|| PostError("the address has no host".to_owned()))?;
+        *request.uri_mut() = url.path_and_query.map(Uri::from).unwrap_or_default();
+        let mut connection = self.connection(to, &format!("https://{authority}")).await?;
+        let response = connection.send(request);
+        let response = connection.drive(response).await?;
+        Ok(response.map(|body| reqwest::Body::wrap(Streamed::new(body, connection, self.clone(), to))))
+    }
+
+    async fn connection(&self, to: Identity, address: &str) -> Result<Box<Connection>, PostError> {
+        match self.take(to, address) {
+            Some(connection) => Ok(connection),
+            None => Box::pin(self.connect(to, address)).await.map_err(PostError),
+        }
     }
 
     async fn post_simulated(&self, post: Post<'_>) -> Result<Response<Bytes>, PostError> {
@@ -145,6 +169,12 @@ impl Pool {
     }
 }
 
+impl fmt::Debug for Pool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pool").finish_non_exhaustive()
+    }
+}
+
 impl Inner {
     fn idle(&self) -> MutexGuard<'_, Idle> {
         // Each change is one step.
@@ -173,30 +203,46 @@ async fn sweep(pool: Weak<Inner>) {
 }
 
 impl Connection {
-    /// Nobody drives it between two calls, so this is where it finds out that the other side has closed.
     fn is_usable(&mut self) -> bool {
+        self.is_ready() && self.used.elapsed() < IDLE
+    }
+
+    /// Nothing drives the connection between calls, so this is where it notices that the peer has closed it.
+    fn is_ready(&mut self) -> bool {
         let is_open = self.driver.as_mut().is_some_and(|driver| unconstrained(driver).now_or_never().is_none());
-        is_open && self.sender.is_ready() && self.used.elapsed() < IDLE
+        is_open && self.sender.is_ready()
     }
 
     async fn exchange(&mut self, post: Post<'_>) -> Result<Response<Bytes>, PostError> {
-        let mut request = Request::new(Full::new(post.body));
+        let mut request = Request::new(post.body.into());
         *request.method_mut() = Method::POST;
         *request.uri_mut() = Uri::from_static(post.path);
         *request.headers_mut() = post.headers;
+        let response = self.send(request);
+        self.drive(async { collect(response.await?, post.max_answer).await }).await
+    }
+
+    /// Queues a request. It makes progress only within [`Self::drive`].
+    fn send(
+        &mut self,
+        mut request: Request<reqwest::Body>,
+    ) -> impl Future<Output = Result<Response<Incoming>, PostError>> + use<> {
         request.headers_mut().insert(header::HOST, self.host.clone());
-        let sent = self.sender.send_request(request);
-        let mut answer =
-            pin!(async { collect(sent.await.map_err(|error| PostError(causes(&error)))?, post.max_answer).await });
+        self.sender.send_request(request).map(|sent| sent.map_err(|error| PostError(causes(&error))))
+    }
+
+    /// Does the connection's I/O until `work` is done.
+    async fn drive<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
         if let Some(driver) = &mut self.driver {
             tokio::select! {
                 biased;
                 _ = driver => {}
-                answer = &mut answer => return answer,
+                done = &mut work => return done,
             }
         }
-        // The whole answer may have come before the end. Otherwise it is told why not.
+        // The response may have arrived before the connection ended. Otherwise `work` gets the error.
         self.driver = None;
-        answer.await
+        work.await
     }
 }

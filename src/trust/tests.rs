@@ -212,3 +212,28 @@ async fn a_pool_keeps_a_connection_only_while_all_is_well_with_it() {
     node.renew(&ours, NODE).expect("renewed");
     assert_eq!(call(SERVER, "/").await.expect("an answer"), 7, "it shows the new certificate");
 }
+
+#[tokio::test]
+async fn a_streamed_call_keeps_its_connection_only_if_both_bodies_are_complete() {
+    let ours = authority(1);
+    let address = numbering(&member(SERVER, &ours, &ours, NOW, NOW), mpsc::unbounded_channel().0).await;
+    let pool = Pool::new(member(NODE, &ours, &ours, NOW, NOW), 1);
+    let client = HttpClient::from(http().build().expect("a client"));
+    let request = |to, path: &str| client.post(format!("{address}{path}")).via(&pool, to);
+    // Stops after the first frame, without asking for the end of the body.
+    let number = async |request: HttpRequest| {
+        request.send().await.expect("a response").chunk().await.expect("no error").expect("a frame")[0] - b'0'
+    };
+    for path in ["/", "/", "/hang"] {
+        assert_eq!(number(request(SERVER, path)).await, 1);
+    }
+    assert_eq!(number(request(SERVER, "/")).await, 2, "an abandoned response closes its connection");
+    request(SERVER, "/torn").send().await.expect("a response").bytes().await.expect_err("the body is short");
+
+    let endless = reqwest::Body::wrap_stream(futures_util::stream::pending::<std::io::Result<Vec<u8>>>());
+    assert_eq!(number(request(SERVER, "/").body(endless)).await, 3);
+    assert_eq!(number(request(SERVER, "/hang")).await, 4, "an early response closes its connection");
+
+    let other = request(Identity::FileServer(ServerUuid(6)), "/").send().await.expect_err("it is another member");
+    assert!(other.to_string().contains("correct the address"), "{other}");
+}

@@ -40,6 +40,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than the file server's own limit on idle connections, so that the client closes first.
 const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Per file server.
+const MAX_IDLE_CONNECTIONS: usize = 64;
 /// How long another file server may read what it is to copy, beside the time that the bytes take.
 const COPY_LIFETIME_MS: u64 = 60_000;
 /// How slow a copy between two servers may be before its permission to read ends, unless it is paced slower still.
@@ -64,6 +66,8 @@ pub struct HttpBlobs {
     members: Members,
     /// For the calls of `batches`.
     pool: Pool,
+    /// For streamed copies. These connections grow large buffers, so they are kept apart.
+    transfers: Pool,
     /// Signs what another file server is to come with.
     signer: Option<Signer>,
     cluster_id: ClusterSource,
@@ -91,17 +95,19 @@ impl HttpBlobs {
     ) -> Self {
         // For users, and in the background.
         let pool = Pool::new(credentials.clone(), 2 * batches::CONNECTIONS);
+        let transfers = Pool::new(credentials.clone(), MAX_IDLE_CONNECTIONS);
         let members = Members::new(credentials, |client| {
             client
                 .tcp_nodelay(true)
                 .retry(reqwest::retry::never())
                 .connect_timeout(CONNECT_TIMEOUT)
                 .pool_idle_timeout(POOL_IDLE_TIMEOUT)
-                .pool_max_idle_per_host(64)
+                .pool_max_idle_per_host(MAX_IDLE_CONNECTIONS)
         });
         Self {
             members,
             pool,
+            transfers,
             signer,
             cluster_id: Arc::new(cluster_id),
             stamp: None,
@@ -169,7 +175,7 @@ impl HttpBlobs {
             if let Some(range) = &range {
                 request = request.header(header::RANGE, format!("bytes={}-{}", range.start, range.end - 1));
             }
-            let response = in_time(&from, request.send()).await?;
+            let response = in_time(&from, request.via(&this.transfers, Identity::FileServer(from.uuid)).send()).await?;
             let receiver = Receiver::new(cluster_id, &from);
             let length = match (&range, response.status()) {
                 (None, StatusCode::OK) => receiver.whole_length(&response)?,

@@ -7,6 +7,7 @@ use super::response::unreachable;
 use super::{BlobError, Body, HttpBlobs, PutCopy, ServerAddress, StoredCopy, blob_url, streams};
 use ringmaster_protocol::blob::{Digests, headers};
 use ringmaster_protocol::capability::Method;
+use ringmaster_trust::Identity;
 
 impl HttpBlobs {
     pub(super) async fn do_put(
@@ -27,7 +28,7 @@ impl HttpBlobs {
             request = request.header(if digests.is_some() { headers::LENGTH } else { "content-length" }, length);
         }
         let (body, sent) = streams::outgoing(body, copy.length, digests);
-        let answer = request.body(body).send().await;
+        let answer = request.body(body).via(&self.transfers, Identity::FileServer(to.uuid)).send().await;
         // A failure of the body is the cause, and the connection's error only the consequence.
         if let Some(error) = sent.failure() {
             return Err(error);

@@ -12,7 +12,7 @@ use tokio_util::io::poll_read_buf;
 const CAPACITY: usize = 64 * 1024;
 
 /// Reads ahead while data arrives in bulk. A connection that waits for data, or gets small requests, has no buffer.
-pub(super) struct ReadAhead<S> {
+pub struct ReadAhead<S> {
     stream: S,
     buffer: BytesMut,
     /// The last read returned all that its caller had room for, so more is probably waiting.
@@ -20,7 +20,7 @@ pub(super) struct ReadAhead<S> {
 }
 
 impl<S> ReadAhead<S> {
-    pub(super) fn new(stream: S) -> Self {
+    pub fn new(stream: S) -> Self {
         Self { stream, buffer: BytesMut::new(), is_bulk: false }
     }
 }

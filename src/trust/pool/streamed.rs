@@ -1,0 +1,60 @@
+//! A response body that owns its connection. Reading the body drives the connection, so no frame crosses between tasks.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use http_body::{Body, Frame, SizeHint};
+use hyper::body::Incoming;
+
+use super::{Connection, Pool};
+use crate::identity::Identity;
+
+/// Returns the connection to the pool with the last frame. Dropping the body earlier closes the connection.
+pub(super) struct Streamed {
+    body: Incoming,
+    connection: Option<Box<Connection>>,
+    pool: Pool,
+    peer: Identity,
+}
+
+impl Streamed {
+    pub(super) fn new(body: Incoming, connection: Box<Connection>, pool: Pool, peer: Identity) -> Self {
+        Self { body, connection: Some(connection), pool, peer }
+    }
+
+    fn release(&mut self) {
+        // After an early response, the connection is still sending the request and is not ready.
+        if let Some(mut connection) = self.connection.take()
+            && connection.is_ready()
+        {
+            self.pool.keep(self.peer, connection);
+        }
+    }
+}
+
+impl Body for Streamed {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
+        let mut frame = Pin::new(&mut self.body).poll_frame(cx);
+        if frame.is_pending() {
+            let driver = self.connection.as_mut().and_then(|connection| connection.driver.as_mut());
+            if driver.is_some_and(|driver| driver.poll_unpin(cx).is_ready()) {
+                self.connection = None;
+            }
+            frame = Pin::new(&mut self.body).poll_frame(cx);
+        }
+        // A reader that knows the length does not ask again after the last byte.
+        if matches!(frame, Poll::Ready(None)) || self.body.is_end_stream() {
+            self.release();
+        }
+        frame
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
