@@ -27,6 +27,8 @@ fn meta(report: &mut Report<'_>) -> Result<(), Fault> {
     let store = report.store;
     tables::cluster_public_access_block(store)?;
     tables::clock_steps(store)?;
+    // This row is decoded whichever directory is named.
+    tables::marked_through(store, FileId(0))?;
     for id in tables::lifecycle_passes(store, MAX_BUCKETS + 1)? {
         let cursor = tables::lifecycle_cursor(store, id)?;
         let has_rules = tables::bucket(store, id)?.is_some_and(|row| row.has_lifecycle);
