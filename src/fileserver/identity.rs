@@ -91,6 +91,11 @@ pub fn stamp_of(dir: &Path) -> anyhow::Result<Option<Stamp>> {
     Ok(read(dir)?.map(|record| Stamp::new(record.cluster_id, record.generation)))
 }
 
+/// Whether opening `dir` would migrate it, after which its earlier release refuses it.
+pub(super) fn is_outdated(dir: &Path) -> anyhow::Result<bool> {
+    Ok(read(dir)?.is_some_and(|record| record.format < FORMAT))
+}
+
 /// Fails if `dir` certainly no longer leads to the data directory of `uuid`, as after a lazy unmount.
 pub(super) fn check_in_place(dir: &Path, uuid: ServerUuid) -> anyhow::Result<()> {
     let is_elsewhere = match read(dir) {

@@ -316,8 +316,15 @@ impl Scrubber {
 
     async fn save(&mut self) {
         let (file, progress) = (self.file.clone(), self.progress.clone());
+        let store = Arc::clone(&self.store);
         self.file.was_saved();
-        match blocking(move || file.write(&progress)).await {
+        match blocking(move || -> anyhow::Result<()> {
+            // An empty mount point, or another disk, must not get the file.
+            store.check_in_place()?;
+            Ok(file.write(&progress)?)
+        })
+        .await
+        {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!(%error, "cannot save the scrub position"),
             Err(error) => tracing::debug!(%error, "the scrub position was not saved"),

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 
-use crate::identity::{stamp_of, uuid_of};
+use crate::identity::{is_outdated, stamp_of, uuid_of};
 use ringmaster_platform::{fs, host};
 use ringmaster_types::{ClusterId, ServerUuid};
 
@@ -27,14 +27,22 @@ pub(super) struct Folder {
     /// `None` for a new disk.
     pub(super) uuid: Option<ServerUuid>,
     pub(super) cluster_id: Option<ClusterId>,
+    is_outdated: bool,
 }
 
 impl Folder {
     /// Blocks, and changes nothing.
     pub(super) fn probe(path: &Path) -> anyhow::Result<Self> {
         let (uuid, cluster_id) = (uuid_of(path)?, stamp_of(path)?.and_then(|stamp| stamp.cluster_id));
-        let mut folder =
-            Self { path: path.to_owned(), resolved: path.to_owned(), device: None, inode: None, uuid, cluster_id };
+        let mut folder = Self {
+            path: path.to_owned(),
+            resolved: path.to_owned(),
+            device: None,
+            inode: None,
+            uuid,
+            cluster_id,
+            is_outdated: is_outdated(path)?,
+        };
         if !host::is_simulated() {
             folder.locate().with_context(|| format!("cannot examine {}", path.display()))?;
         }
@@ -119,6 +127,19 @@ impl Folder {
             ensure!(self.uuid.is_some(), "{problem}: check that its disk is mounted. For a trial, {ALLOW_SHARING}");
             tracing::warn!("{problem}: drain and remove one of them");
         }
+        Ok(())
+    }
+
+    /// Fails if this folder would be migrated although it may be the foreign one of the two: it could not go back afterwards.
+    pub(super) fn check_migration_beside(&self, other: &Self) -> anyhow::Result<()> {
+        let clusters_differ = self.cluster_id.zip(other.cluster_id).is_some_and(|(own, theirs)| own != theirs);
+        ensure!(
+            !(self.is_outdated && clusters_differ),
+            "{} is not migrated to this release, because it and {} belong to different clusters: list only the disks \
+             of this cluster",
+            self.path.display(),
+            other.path.display()
+        );
         Ok(())
     }
 

@@ -126,8 +126,8 @@ impl Disk {
             };
             let opened = task::spawn_blocking(record).await??;
             self.update(|entry| {
-                (entry.open, entry.folder, entry.failure) = (Some(open), Some(opened), None);
-                (entry.last_seen, entry.last_opened) = (Some(server.uuid), Some(server.uuid));
+                (entry.open, entry.folder, entry.failure) = (Some(open), Some(opened.clone()), None);
+                (entry.last_probed, entry.last_opened) = (Some(opened), Some(server.uuid));
             });
             tracing::info!(uuid = %server.uuid, "a disk is open");
             tokio::select! {
@@ -158,7 +158,7 @@ impl Disk {
         };
         self.update(|entry| entry.folder = None);
         let (folder, token, usable) = task::spawn_blocking(probe).await??;
-        self.update(|entry| (entry.folder, entry.last_seen) = (Some(folder.clone()), folder.uuid));
+        self.update(|entry| (entry.folder, entry.last_probed) = (Some(folder.clone()), Some(folder.clone())));
         let (is_new, mut table) = (folder.uuid.is_none(), self.shared.table.subscribe());
         let is_turn = |table: &Table| if is_new { table.is_turn_of(self.slot) } else { table.is_probed() };
         let turn = async { table.wait_for(is_turn).await.is_ok() };

@@ -41,8 +41,8 @@ pub(super) struct Entry {
     pub(super) retry: Arc<Notify>,
     /// What the latest attempt has found.
     pub(super) folder: Option<Folder>,
-    /// The UUID that was last found here. It is kept while the folder is unreadable, so that a copy does not take over.
-    pub(super) last_seen: Option<ServerUuid>,
+    /// The latest successful probe. It is kept while the folder is unreadable, so that a copy does not take over.
+    pub(super) last_probed: Option<Folder>,
     /// The UUID that was last opened here, which wins against a copy.
     pub(super) last_opened: Option<ServerUuid>,
     /// The folder is being opened, is open, or is being closed.
@@ -66,7 +66,7 @@ impl Entry {
             stop,
             retry,
             folder: None,
-            last_seen: None,
+            last_probed: None,
             last_opened: None,
             is_claimed: false,
             open: None,
@@ -115,6 +115,10 @@ impl Table {
         if let Some(error) = self.cluster_id.and_then(|own| folder.foreign_to(own)) {
             return Err(error);
         }
+        if self.cluster_id.is_none() {
+            let mut listed = self.listed().filter_map(|entry| entry.last_probed.as_ref());
+            listed.try_for_each(|other| folder.check_migration_beside(other))?;
+        }
         // Of two folders with one identity, nothing shows which is newer, so neither is opened unless it was open before.
         let is_unproven =
             folder.uuid.is_some() && self.entries.get(&slot).is_none_or(|own| own.last_opened != folder.uuid);
@@ -130,7 +134,8 @@ impl Table {
                 beside?;
             }
             let is_elsewhere = entry.folder.as_ref().is_none_or(|other| !other.is_same_as(folder));
-            if is_unproven && entry.last_seen == folder.uuid && is_elsewhere && !entry.stop.is_cancelled() {
+            let has_same_uuid = entry.last_probed.as_ref().is_some_and(|other| other.uuid == folder.uuid);
+            if is_unproven && has_same_uuid && is_elsewhere && !entry.stop.is_cancelled() {
                 return Err(folder.duplicate_of(&entry.path));
             }
         }

@@ -62,6 +62,11 @@ struct Meant {
 }
 
 impl Store {
+    /// Fails if the data directory's path no longer leads to this store, as after a lazy unmount.
+    pub(crate) fn check_in_place(&self) -> Result<(), StoreError> {
+        self.packs.check_in_place()
+    }
+
     /// Renames a synced file into place, which is the commit point.
     pub(super) fn place(
         &self,
@@ -69,7 +74,7 @@ impl Store {
         replaces: Option<CopyId>,
         file: &mut Temporary,
     ) -> Result<Stored, StoreError> {
-        self.packs.check_in_place()?;
+        self.check_in_place()?;
         let blob_id = record.blob_id;
         let (shard_number, leaf_number) = position(blob_id);
         let mut shard = self.shard(shard_number);

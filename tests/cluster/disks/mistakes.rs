@@ -94,8 +94,6 @@ async fn an_unmounted_disk_is_awaited_and_never_initialised() {
     rename(&cluster, "a", "unmounted");
     fs::create_dir(&mount_point).unwrap();
     logged(&cluster, "has been used before").await;
-    // The scrubber saves its position when it stops.
-    _ = fs::remove_file(mount_point.join("scrub.json"));
     assert!(is_empty(&mount_point), "{:?}", files_below(&mount_point));
 
     // A new token may be meant for another disk, so it does not say that this one was replaced.
@@ -133,6 +131,23 @@ async fn a_disk_of_another_cluster_is_refused_and_can_go_back() {
 
     other.servers[0].start();
     read_files(&other, FILES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_foreign_disk_of_an_earlier_release_is_refused_before_it_is_migrated() {
+    let (mut cluster, mut other): (Cluster, Cluster) = tokio::join!(with_disks(&["a"]), with_disks(&["b"]));
+    other.servers[0].kill();
+    cluster.servers[0].kill();
+    let foreign = path(&other, "b");
+    let mut before = identity(&foreign);
+    before["format"] = 1.into();
+    fs::write(foreign.join("server.json"), before.to_string()).unwrap();
+    fs::remove_file(path(&cluster, "fileserver-1.token")).unwrap();
+    list(&cluster, &[foreign.to_str().unwrap(), "a"]);
+    cluster.servers[0].start();
+    logged(&cluster, "but this is cluster").await;
+    read_files(&cluster, FILES).await;
+    assert_eq!(identity(&foreign), before);
 }
 
 #[tokio::test(flavor = "multi_thread")]
