@@ -21,6 +21,10 @@ const FAST: u64 = 700 * 1024 * 1024;
 const SLOW_READS: u32 = 64;
 /// One of this many reads of a slow disk is direct, to notice that it was only busy.
 const PROBE_INTERVAL: u32 = 32;
+/// A disk with an IOPS quota is fast until the quota is spent, and then blocks a read for about this long or longer.
+const STALL: Duration = Duration::from_millis(40);
+/// Reads that use the page cache after a stall. Far fewer than 1 % of all reads then stall for want of the cache.
+const CACHED_AFTER_STALL: u32 = 1024;
 
 /// A shorter transfer gains nothing, as measured on ext4.
 fn min_bytes() -> usize {
@@ -65,6 +69,8 @@ pub(super) fn write(file: &File, bytes: &[u8], direct: usize, offset: u64) -> io
 pub(super) struct Reads {
     /// Large reads since the last fast one.
     slow: AtomicU32,
+    /// What is left of [`CACHED_AFTER_STALL`].
+    cached: AtomicU32,
 }
 
 impl Reads {
@@ -94,6 +100,9 @@ impl Reads {
     }
 
     fn is_next_direct(&self) -> bool {
+        if self.cached.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
+            return false;
+        }
         let slow = self.slow.fetch_add(1, Ordering::Relaxed);
         slow < SLOW_READS || slow.is_multiple_of(PROBE_INTERVAL)
     }
@@ -101,6 +110,8 @@ impl Reads {
     fn record(&self, bytes: usize, elapsed: Duration) {
         if elapsed <= Duration::from_micros(bytes as u64 * 1_000_000 / FAST) {
             self.slow.store(0, Ordering::Relaxed);
+        } else if elapsed >= STALL {
+            self.cached.store(CACHED_AFTER_STALL, Ordering::Relaxed);
         }
     }
 }
@@ -149,6 +160,15 @@ mod tests {
         let read = |range| Reads::default().read(&SharedClock::system(), &file, &range, false);
         assert!(read(1..MIB as u64 + 1).expect("read")[..] == bytes[..]);
         assert_eq!(read(0..MIB as u64 + 2).err().map(|error| error.kind()), Some(ErrorKind::UnexpectedEof));
+    }
+
+    #[test]
+    fn a_fast_disk_that_stalls_is_read_through_the_page_cache_for_a_while() {
+        let reads = Reads::default();
+        reads.record(MIB, STALL);
+        reads.record(MIB, Duration::ZERO);
+        assert!((0..CACHED_AFTER_STALL).all(|_| !reads.is_next_direct()));
+        assert!(reads.is_next_direct());
     }
 
     #[test]
