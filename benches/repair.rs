@@ -68,6 +68,8 @@ async fn run() -> ExitCode {
     let began = Instant::now();
     fill(&cluster, files, bytes as usize).await;
     println!("{files} files of {bytes} bytes written in {:.1} s", began.elapsed().as_secs_f64());
+    // Pending writes and discards, also of an earlier run, would disturb the turns.
+    rustix::fs::syncfs(File::open(cluster.dir.path()).expect("a directory")).expect("synced");
     if let Some(disks) = &disks {
         disks.limit(cluster.nodes.iter().chain(&cluster.servers).map(Process::pid), iops);
     }

@@ -1,15 +1,19 @@
 //! Many small results, few log entries: what comes while one is under way makes up the next.
 //!
-//! While repair yields to users, each commit is a step of a duty cycle, because it costs every directory node a sync.
+//! While repair yields to users, commits are spaced out, because each costs every directory node a sync.
+
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, timeout_at};
 
-use super::duty_cycle::DutyCycle;
 use super::limits::Limits;
 use crate::node::App;
 use ringmaster_domain::terms::{MAX_REHOMES, NewHome};
 use ringmaster_domain::{Command, Outcome, Proposal, command};
+
+/// Between commits that are not full. Copying continues meanwhile, and commits take 2 % of a disk with 150 operations a second.
+const REST: Duration = Duration::from_millis(300);
 
 /// Whether a change took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,10 +50,14 @@ impl Committer {
 
 async fn run(node: App, limits: Limits, mut receiver: mpsc::Receiver<Item>) {
     let mut batch = Vec::with_capacity(MAX_REHOMES);
-    let mut duty = DutyCycle::new(Instant::now());
+    let mut rested = Instant::now();
     while receiver.recv_many(&mut batch, MAX_REHOMES).await > 0 {
-        let began = Instant::now();
-        duty.begin(1, began);
+        while batch.len() < MAX_REHOMES
+            && limits.yields_everywhere()
+            && let Ok(Some(item)) = timeout_at(rested, receiver.recv()).await
+        {
+            batch.push(item);
+        }
         let (changes, replies): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
         let proposal = Proposal {
             operation: None,
@@ -69,7 +77,6 @@ async fn run(node: App, limits: Limits, mut receiver: mpsc::Receiver<Item>) {
                 None
             }
         };
-        duty.end(1, began, Instant::now());
         for (position, reply) in (0_u32..).zip(replies) {
             let committed = match &refused {
                 None => Committed::Unknown,
@@ -79,8 +86,6 @@ async fn run(node: App, limits: Limits, mut receiver: mpsc::Receiver<Item>) {
             // Whoever asked may have been stopped.
             let _ = reply.send(committed);
         }
-        if limits.yields_everywhere() && receiver.len() < MAX_REHOMES {
-            sleep_until(duty.next_step()).await;
-        }
+        rested = Instant::now() + REST;
     }
 }

@@ -15,6 +15,13 @@ const CYCLE: u32 = 3;
 pub(super) const LONGEST_CYCLE: Duration = Duration::from_secs(1);
 /// The time constant with which a slow step is forgotten.
 const MEMORY: Duration = Duration::from_secs(3);
+/// An SSD with spare capacity finishes a step well within this time.
+const SLOW_STEP: Duration = Duration::from_millis(20);
+/// How long a disk counts as slow after such a step. Finding out again can stall users for 100 ms, which is under 1 % of this.
+const SLOW_FOR: Duration = Duration::from_secs(30);
+/// The shortest cycle of a slow disk before a copy with its own file. Such a copy takes about five operations, so this is a sixth
+/// of a disk with 150 a second.
+const SLOW_FILE_CYCLE: Duration = Duration::from_millis(200);
 
 /// The steps on one disk. A step consists of parts that begin at the same instant.
 #[derive(Clone, Copy, Debug)]
@@ -26,16 +33,23 @@ pub(super) struct DutyCycle {
     slowest: Duration,
     /// When `slowest` was last updated.
     measured: Instant,
+    /// See [`SLOW_FOR`].
+    slow_until: Instant,
 }
 
 impl DutyCycle {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { began: now, running: 0, slowest: Duration::ZERO, measured: now }
+        Self { began: now, running: 0, slowest: Duration::ZERO, measured: now, slow_until: now }
     }
 
     /// When the next step may begin. The end of the running step can bring this forward.
     pub(super) fn next_step(&self) -> Instant {
         self.began + if self.running > 0 { LONGEST_CYCLE } else { LONGEST_CYCLE.min(self.slowest * CYCLE) }
+    }
+
+    /// As [`Self::next_step`], for a copy that is too large for a pack.
+    pub(super) fn next_file_step(&self) -> Instant {
+        self.next_step().max(self.slow_until.min(self.began + SLOW_FILE_CYCLE))
     }
 
     /// The size of the step that begins at this instant, if one does. More parts can join it.
@@ -67,6 +81,9 @@ impl DutyCycle {
         let kept = MEMORY.saturating_sub(now - self.measured).div_duration_f64(MEMORY);
         self.slowest = self.slowest.mul_f64(kept).max(now - self.began);
         self.measured = now;
+        if now - self.began > SLOW_STEP {
+            self.slow_until = now + SLOW_FOR;
+        }
     }
 }
 
@@ -101,6 +118,18 @@ mod tests {
             elapsed += cycle(&mut duty, 2 * MS);
         }
         assert_eq!(cycle(&mut duty, 2 * MS), 6 * MS);
+    }
+
+    #[test]
+    fn one_slow_step_limits_the_rate_of_files_for_a_while() {
+        let start = Instant::now();
+        let mut duty = DutyCycle::new(start);
+        for (at, takes, expected) in [(0, 2, 6), (1, 30, 200), (29, 2, 200), (33, 2, 6)] {
+            let began = start + Duration::from_secs(at);
+            duty.begin(1, began);
+            duty.end(1, began, began + takes * MS);
+            assert_eq!(duty.next_file_step() - began, expected * MS, "at {at} s");
+        }
     }
 
     #[test]
