@@ -19,9 +19,8 @@ const MEMORY: Duration = Duration::from_secs(3);
 const SLOW_STEP: Duration = Duration::from_millis(20);
 /// How long a disk counts as slow after such a step. Finding out again can stall users for 100 ms, which is under 1 % of this.
 const SLOW_FOR: Duration = Duration::from_secs(30);
-/// The shortest cycle of a slow disk before a copy with its own file. Such a copy takes about five operations, so this is a sixth
-/// of a disk with 150 a second.
-const SLOW_FILE_CYCLE: Duration = Duration::from_millis(200);
+/// The shortest cycle of a slow disk. A step takes about five operations, so this is a sixth of a disk with 150 a second.
+const SLOW_CYCLE: Duration = Duration::from_millis(200);
 
 /// The steps on one disk. A step consists of parts that begin at the same instant.
 #[derive(Clone, Copy, Debug)]
@@ -44,12 +43,8 @@ impl DutyCycle {
 
     /// When the next step may begin. The end of the running step can bring this forward.
     pub(super) fn next_step(&self) -> Instant {
-        self.began + if self.running > 0 { LONGEST_CYCLE } else { LONGEST_CYCLE.min(self.slowest * CYCLE) }
-    }
-
-    /// As [`Self::next_step`], for a copy that is too large for a pack.
-    pub(super) fn next_file_step(&self) -> Instant {
-        self.next_step().max(self.slow_until.min(self.began + SLOW_FILE_CYCLE))
+        let cycle = if self.running > 0 { LONGEST_CYCLE } else { LONGEST_CYCLE.min(self.slowest * CYCLE) };
+        (self.began + cycle).max(self.slow_until.min(self.began + SLOW_CYCLE))
     }
 
     /// The size of the step that begins at this instant, if one does. More parts can join it.
@@ -109,26 +104,28 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_slows_the_following_steps_and_is_forgotten_within_seconds() {
+    fn a_stall_slows_the_following_steps_and_is_then_forgotten() {
         let mut duty = DutyCycle::new(Instant::now());
         cycle(&mut duty, 100 * MS);
         let mut elapsed = cycle(&mut duty, 2 * MS);
         assert!(elapsed > 250 * MS, "{elapsed:?}");
-        while elapsed < 5 * MEMORY {
-            elapsed += cycle(&mut duty, 2 * MS);
+        for (after, expected) in [(MEMORY, SLOW_CYCLE), (SLOW_FOR, 6 * MS)] {
+            while elapsed < after {
+                elapsed += cycle(&mut duty, 2 * MS);
+            }
+            assert_eq!(cycle(&mut duty, 2 * MS), expected);
         }
-        assert_eq!(cycle(&mut duty, 2 * MS), 6 * MS);
     }
 
     #[test]
-    fn one_slow_step_limits_the_rate_of_files_for_a_while() {
+    fn one_slow_step_limits_the_rate_of_steps_for_a_while() {
         let start = Instant::now();
         let mut duty = DutyCycle::new(start);
         for (at, takes, expected) in [(0, 2, 6), (1, 30, 200), (29, 2, 200), (33, 2, 6)] {
             let began = start + Duration::from_secs(at);
             duty.begin(1, began);
             duty.end(1, began, began + takes * MS);
-            assert_eq!(duty.next_file_step() - began, expected * MS, "at {at} s");
+            assert_eq!(duty.next_step() - began, expected * MS, "at {at} s");
         }
     }
 

@@ -301,8 +301,7 @@ impl State {
     fn next_step(&self, servers: &[ServerId], slots: u64, now: Instant) -> Option<Instant> {
         let cycles = servers.iter().filter_map(|id| self.duty.get(id));
         let closed = cycles.filter(|duty| duty.beginning(now).is_none_or(|taken| taken + slots > SLOTS_OF_A_STEP));
-        let next = if slots == SLOTS_OF_A_FAST_CALL { DutyCycle::next_file_step } else { DutyCycle::next_step };
-        closed.map(next).max().filter(|at| *at > now)
+        closed.map(DutyCycle::next_step).max().filter(|at| *at > now)
     }
 
     /// Takes a place, and says how fast it may be used.

@@ -192,8 +192,7 @@ async fn beside_users_small_copies_run_in_steps_for_at_most_a_third_of_the_time(
     for (size, step) in [(4096, 32), (MAX_COPY_BYTES, 8), (MAX_COPY_BYTES + 1, 1), (SMALL_BYTES, 1)] {
         let (at_once, copies) = throughput(&yielding(), size, SOON).await;
         assert_eq!(at_once, step, "copies of {size} bytes");
-        let steps = if size > MAX_COPY_BYTES { 49..=50 } else { 60..=67 };
-        assert!(steps.contains(&copies.div_ceil(step)), "{copies} copies of {size} bytes");
+        assert!((49..=50).contains(&copies.div_ceil(step)), "{copies} copies of {size} bytes");
     }
 }
 
