@@ -23,7 +23,7 @@ use super::tables::{self, Ending};
 use super::terms::Operation;
 use super::{
     ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection, RejectionKind, Schema, Scope, Scoped,
-    Store, audit, idempotency, restored, rules,
+    Store, audit, feed, idempotency, restored, rules,
 };
 
 /// The furthest end of a node's name from now: 60 days. Eyeballed. A node counts on while nothing is written, but a new
@@ -103,6 +103,7 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
         Err(refused) => Err(refused),
     };
     if answer.is_ok() {
+        feed::record(&seen, &mut overlay, stamped)?;
         for (table, key, value) in overlay.into_changes() {
             match value {
                 Some(value) => store.put(table, &key, &value)?,

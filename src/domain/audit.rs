@@ -11,6 +11,7 @@ use sha2::Digest as _;
 
 use super::change::Change;
 use super::command::SetVersion;
+use super::posix::{ChildRef, InodeKind};
 use super::record::Record as _;
 use super::rows::AuditRow;
 use super::rows::VersionId;
@@ -207,6 +208,8 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
             };
             of(set.user, what, placed(&set.at), format!("{value} {}", version(set.version)).trim().to_owned())
         }
+        Command::Unlink(unlink) => of(unlink.user, "delete", child(&unlink.at), none()),
+        Command::SetNotifications(set) => of(set.user, "bucket.set", named(&set.bucket), "notifications".to_owned()),
         Command::DeleteFolder(delete) => {
             of(delete.user, "delete", named(&delete.directory), "folder object".to_owned())
         }
@@ -256,12 +259,21 @@ fn filed(command: &Command, outcome: &Outcome) -> Option<Told> {
         Command::RestoreTrashed(restore) => (restore.user, "trash.restore", String::new()),
         Command::SetProperties(set) => (set.user, "file.properties", String::new()),
         Command::SetTags(set) => (set.user, "file.tags", String::new()),
+        Command::MakeInode(make) if make.kind == InodeKind::Directory => (make.user, "directory.make", String::new()),
+        Command::MakeInode(make) => (make.user, "file.write", stored(outcome)),
+        Command::Patch(patch) => (patch.user, "file.write", stored(outcome)),
+        Command::SetInode(set) => (set.user, "file.attributes", String::new()),
+        Command::Rename(rename) => (rename.user, "file.move", format!("from {}", child(&rename.from))),
         Command::SetRetention(set) => (set.user, "directory.retention", String::new()),
         _ => return None,
     };
     let on = match (outcome, command) {
         (Outcome::Stat(stat), _) => format!("{}:{}", stat.owner, stat.path),
         (_, Command::SetProperties(set)) => named(&set.file),
+        (_, Command::MakeInode(make)) => child(&make.at),
+        (_, Command::Patch(patch)) => named(&patch.file),
+        (_, Command::SetInode(set)) => named(&set.file),
+        (_, Command::Rename(rename)) => child(&rename.to),
         (_, Command::SetTags(set)) => named(&set.file),
         (_, Command::SetVersion(set)) => placed(&set.at),
         (_, Command::SetRetention(set)) => named(&set.directory),
@@ -281,18 +293,22 @@ fn version(id: Option<VersionId>) -> String {
 }
 
 fn stored(outcome: &Outcome) -> String {
+    if let Outcome::Inode { inode, .. } = outcome {
+        return format!("version {}, {} bytes", inode.posix.version, inode.size);
+    }
     let Outcome::Stat(stat) = outcome else { return String::new() };
     stat.content.as_ref().map_or_else(String::new, |now| format!("version {}, {} bytes", now.version, now.size))
 }
 
 /// What was deleted because something else came to its place.
 fn replaced(command: &Command) -> Option<Told> {
-    let (by, at, detail) = match command {
-        Command::Move(moved) => (moved.user, &moved.to, "move"),
-        Command::CopyFile(copy) => (copy.user, &copy.to, "copy"),
+    let (by, on, detail) = match command {
+        Command::Move(moved) => (moved.user, placed(&moved.to), "move"),
+        Command::Rename(rename) => (rename.user, child(&rename.to), "move"),
+        Command::CopyFile(copy) => (copy.user, placed(&copy.to), "copy"),
         _ => return None,
     };
-    Some(Told { by, what: "delete", on: placed(at), detail: detail.to_owned() })
+    Some(Told { by, what: "delete", on, detail: detail.to_owned() })
 }
 
 const fn permission(permission: Permission) -> &'static str {
@@ -307,6 +323,10 @@ fn named(file: &FileRef) -> String {
         FileRef::Id(id) => format!("id:{id}"),
         FileRef::Path(at) => placed(at),
     }
+}
+
+fn child(at: &ChildRef) -> String {
+    format!("id:{}/{}", at.parent, at.name)
 }
 
 fn placed(at: &PathRef) -> String {

@@ -5,9 +5,10 @@
 //! where the command itself is made anew for each attempt, the request has a form of its own. `src/domain/tests/golden/requests.txt`
 //! holds them.
 
+use super::command::{Patch, PatchDraft};
 use super::record::Record;
 use super::record::declare::{choice, record};
-use super::terms::{FileRef, NewContent, Policy, SignupMode};
+use super::terms::{FileRef, NewContent, NewExtent, Policy, SignupMode};
 use super::{BlobId, Command, ContentId, Permission, Proposal, Schema, Sha256, WallTime};
 
 choice! {
@@ -146,9 +147,20 @@ fn stripped(mut command: Command, strip: impl FnOnce(&mut NewContent)) -> Propos
         // The node chooses these for each attempt.
         Command::BeginUpload(begin) => (begin.upload_id, begin.idle_ms, begin.hash) = (ContentId(0), 0, Vec::new()),
         Command::BeginParts(begin) => (begin.upload_id, begin.idle_ms) = (ContentId(0), 0),
+        Command::Patch(Patch { edit, .. }) | Command::PatchDraft(PatchDraft { edit, .. }) => {
+            edit.max_size = 0;
+            forget_copies(&mut edit.data);
+        }
+        Command::MakeInode(make) => forget_copies(&mut make.data),
         _ => {}
     }
     Proposal { operation: None, key: None, session: None, permit: None, command }
+}
+
+fn forget_copies(data: &mut Option<NewExtent>) {
+    if let Some(data) = data {
+        (data.blob_id, data.receipts) = (BlobId(0), Vec::new());
+    }
 }
 
 #[cfg(test)]

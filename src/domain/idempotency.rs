@@ -106,7 +106,7 @@ pub(super) fn keep(answer: &CommandResult, user: UserId, command: &Command) -> K
 
 /// Nothing where it could not be told again.
 fn keep_entry(stat: &Stat, user: UserId, said: &Said<'_>) -> Option<KeptEntry> {
-    if stat.lock.as_ref().is_some_and(|lock| lock.shared || !said.lock) {
+    if stat.posix.is_some() || stat.lock.as_ref().is_some_and(|lock| lock.shared || !said.lock) {
         return None;
     }
     let place = KeptPlace { owner: stat.owner_id, path: stat.path.clone() };
@@ -217,6 +217,7 @@ fn tell(store: &dyn ReadStore, user: UserId, kept: &KeptEntry, said: &Said<'_>) 
         content,
         lock,
         implicit: false,
+        posix: None,
     }))
 }
 

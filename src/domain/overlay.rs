@@ -39,6 +39,11 @@ impl<'a> Overlay<'a> {
         self.changes.into_iter().flat_map(|(table, rows)| rows.into_iter().map(move |(key, value)| (table, key, value)))
     }
 
+    /// The changed rows of one table.
+    pub(crate) fn changes(&self, table: Table) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        self.changes.get(&table).into_iter().flatten().map(|(key, value)| (key.as_slice(), value.as_deref()))
+    }
+
     fn set(&mut self, table: Table, key: &[u8], value: Option<Vec<u8>>) {
         self.changes.entry(table).or_default().insert(key.to_vec(), value);
     }

@@ -7,7 +7,7 @@
 //! does not know that schema stops before it stores an entry that it cannot read. A leader takes a follower's proposal
 //! into an entry as the bytes that came: nothing is decoded and encoded again, so nothing can be lost on the way.
 
-use super::command::{Command, Delete};
+use super::command::{Command, Delete, Patch, PatchDraft};
 use super::record::declare::record;
 use super::record::wire::{push_varint, take_varint};
 use super::record::{self, Field, Record, Schema, Wire, Writer, bad};
@@ -20,6 +20,8 @@ pub const MAX_ROWS: usize = 1000;
 const ROWS: usize = 8;
 /// What a command names in so many bytes is another row.
 const BYTES_OF_ROW: usize = 32;
+/// One path through the tree of a heavily patched file.
+const ROWS_OF_RANGE: usize = 60;
 
 record! {
     /// One entry of the log: proposals in their order, and the two times that the leader stamped them with.
@@ -130,7 +132,13 @@ pub fn admit(proposal: &[u8], schema: Schema) -> Result<Admitted, Fault> {
     if !matches!(command, Command::RaiseSchema(_)) {
         taken_by(schema, needs)?;
     }
-    let rows = if works_off(&command) { MAX_ROWS } else { ROWS + proposal.len() / BYTES_OF_ROW };
+    let rows = match &command {
+        Command::Patch(Patch { edit, .. }) | Command::PatchDraft(PatchDraft { edit, .. }) => {
+            MAX_ROWS.min(ROWS_OF_RANGE * (edit.writes.len() + edit.holes.len()).max(1))
+        }
+        command if works_off(command) => MAX_ROWS,
+        _ => ROWS + proposal.len() / BYTES_OF_ROW,
+    };
     let frees_room = command.is_taken_while_full()
         || matches!(&command, Command::DeleteObject(delete) if delete.never_adds_marker());
     Ok(Admitted { schema: schema.max(needs), rows, frees_room })
@@ -142,6 +150,8 @@ const fn works_off(command: &Command) -> bool {
         command,
         Command::AddPieces(_)
             | Command::ApplyLifecycle(_)
+            | Command::Compact(_)
+            | Command::EndLease(_)
             | Command::EmptyTrash(_)
             | Command::Expire(_)
             | Command::HandOver(_)

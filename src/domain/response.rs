@@ -1,6 +1,7 @@
 //! What `apply` and the queries answer. A rejection is a normal, replicated answer; a fault (`store::Fault`) is none.
 
 use super::attributes::Attributes;
+use super::posix::{Inode, Posix};
 use super::record::Record;
 use super::record::declare::{choice, numbered, record};
 use super::terms::VersionId;
@@ -78,6 +79,16 @@ choice! {
             id: Option<VersionId> = 1,
             marker: bool = 2,
         } = 30,
+        /// The entry that a command acted on, and the directories whose times it changed.
+        Inode {
+            inode: Box<Inode> = 1,
+            parents: Vec<Inode> = 2,
+        } = 31,
+        /// A draft with its size, or a lease.
+        Handle {
+            id: u64 = 1,
+            size: u64 = 2,
+        } = 32,
     }
 }
 
@@ -124,6 +135,8 @@ numbered! {
         ChangeUnderWay = 30,
         /// Rows lead nowhere. Never stored: it is no answer to what was asked.
         Astray = 21,
+        /// A patch would make a file larger than the limit.
+        TooLarge = 31,
     }
 }
 
@@ -171,6 +184,8 @@ record! {
         pub lock: Option<LockStat> = 9,
         /// A directory that goes with the last thing in it.
         pub implicit: bool = 10,
+        /// The attributes in effect, if a client has ever set any.
+        pub posix: Option<Box<Posix>> = 11 since crate::Schema::SECOND,
     }
 }
 

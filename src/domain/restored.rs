@@ -13,7 +13,7 @@ use super::path::{self, MAX_COMPONENTS, MAX_PATH_BYTES};
 use super::record::{self, Record};
 use super::rows::{
     BIN, Bucket, BucketDocument, Content, ContentState, DOOMED, Entry, EntryKind, Extent, FIRST_FILE_ID, File,
-    FileVersion, Grant, GrantRow, Group, Layout, NO_PARENT, Number, OldVersion, ProgramKey, PropertyRow,
+    FileVersion, Grant, GrantRow, Group, Layout, NO_PARENT, Notifications, Number, OldVersion, ProgramKey, PropertyRow,
     PublicAccessBlock, PublishedName, Retention, Span, Trashed, Usage, User,
 };
 use super::stop::{Stop, reject};
@@ -37,7 +37,7 @@ pub const RESTORING: &str =
 pub(crate) const MAX_LEFT_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 /// The tables whose rows a restore sends, in this order: a row follows the rows that it refers to. Contents precede them all.
-pub const TABLES: [Table; 15] = [
+pub const TABLES: [Table; 16] = [
     Table::Meta,
     Table::Policy,
     Table::Entries,
@@ -49,6 +49,7 @@ pub const TABLES: [Table; 15] = [
     Table::Buckets,
     Table::BucketDocuments,
     Table::BucketNames,
+    Table::Notifications,
     Table::Properties,
     Table::Groups,
     Table::Grants,
@@ -76,6 +77,7 @@ pub enum Piece {
     BucketDocument(FileId, Box<BucketDocument>),
     BucketName(String, PublishedName),
     PublicAccessBlock(PublicAccessBlock),
+    Notifications(UserId, FileId, Notifications),
     User(User),
     /// After its members.
     Group(GroupId, Box<Group>),
@@ -94,7 +96,14 @@ pub enum Piece {
 impl Piece {
     /// Whether it is a row of bucket settings. `RestoreDone` counts these among the retention rules.
     pub const fn is_of_buckets(&self) -> bool {
-        matches!(self, Self::Bucket(..) | Self::BucketDocument(..) | Self::BucketName(..) | Self::PublicAccessBlock(_))
+        matches!(
+            self,
+            Self::Bucket(..)
+                | Self::BucketDocument(..)
+                | Self::BucketName(..)
+                | Self::PublicAccessBlock(_)
+                | Self::Notifications(..)
+        )
     }
 }
 
@@ -135,6 +144,10 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
             Piece::BucketName(String::from_utf8_lossy(key).into_owned(), PublishedName::from_bytes(value)?)
         }
         Table::Meta if key == tables::CLUSTER_BLOCK => Piece::PublicAccessBlock(PublicAccessBlock::from_bytes(value)?),
+        Table::Notifications => {
+            let (owner, bucket) = keys::read_pair(key, table)?;
+            Piece::Notifications(UserId(owner), FileId(bucket), Notifications::from_bytes(value)?)
+        }
         Table::Users => {
             let user = User::from_bytes(value)?;
             if key != keys::user(user.user_id) {
@@ -164,6 +177,7 @@ pub(crate) fn schema_of(table: Table, key: &[u8], value: &[u8]) -> Result<Schema
         record::read::<R>(R::message_of(value)?).map(|(_, schema)| schema)
     }
     match table {
+        Table::Contents => needs::<Content>(value),
         Table::Entries => needs::<Entry>(value),
         Table::Versions => needs::<OldVersion>(value),
         Table::AccessKeys => needs::<ProgramKey>(value),
@@ -228,14 +242,15 @@ pub fn is_backed_up(store: &dyn ReadStore, value: &[u8]) -> Result<bool, Fault> 
     Ok(content.part_of.is_none() && tables::is_kept(store, &content)?)
 }
 
-/// The blobs of a content, in the order of its bytes, by its row; nothing where it does not belong to a backup.
+/// The blobs of a content, in the order of its bytes, by its row; `None` if it does not belong to a backup, or is a
+/// node of a patched content, which is restored as a row.
 ///
 /// # Errors
 /// When a row cannot be read.
 pub fn blobs(store: &dyn ReadStore, key: &[u8], value: &[u8]) -> Result<Option<(ContentId, Vec<BlobId>)>, Fault> {
     let id = keys::read_content(key)?;
     let content = Content::from_bytes(value)?;
-    if content.part_of.is_some() || !tables::is_kept(store, &content)? {
+    if content.part_of.is_some() || content.is_patched() || !tables::is_kept(store, &content)? {
         return Ok(None);
     }
     let mut blobs = Vec::new();
@@ -247,6 +262,7 @@ fn list_blobs(store: &dyn ReadStore, id: ContentId, layout: Layout, blobs: &mut 
     let mut from = 0;
     match layout {
         Layout::One(extent) => blobs.push(extent.blob_id),
+        Layout::Slices(_) => {}
         Layout::Many(_) => loop {
             let page = tables::extents_of(store, id, from, 1000)?;
             let Some((last, _)) = page.last() else { break };
@@ -357,6 +373,7 @@ pub(crate) fn check_entry(entry: &Entry) -> Result<(), Stop> {
     let has_marker = entry.file().is_none_or(|file| file.current.marker == entry.deleted);
     let is_consistent = has_marker && (!entry.deleted || is_file_id(entry.parent));
     fit(is_consistent, "an entry is marked as deleted without a delete marker, or the reverse")?;
+    fit(entry.has_valid_posix(), "an entry has invalid POSIX attributes")?;
     if let Some(metadata) = &entry.folder {
         fit(entry.is_folder_object(), "a file or an implicit directory has the metadata of a folder object")?;
         rules::check_folder(metadata)?;
@@ -406,7 +423,7 @@ pub(crate) fn check_content(content: &Content) -> Result<(), Stop> {
 
 /// Whether a version is what its content is.
 pub(crate) fn check_named(file: &FileVersion, content: &Content) -> Result<(), Stop> {
-    let same = file.size == content.size() && (file.sha256.is_none() || file.sha256 == content.sha256());
+    let same = content.fits(file.size, file.sha256.or(content.sha256()));
     fit(same, "a file and its content differ in size or digest")
 }
 

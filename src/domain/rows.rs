@@ -6,17 +6,21 @@ mod bucket_policy;
 mod buckets;
 mod clock_steps;
 mod contents;
+mod feeds;
 mod folders;
 mod groups;
 mod idempotency;
+mod leases;
 mod lifecycle;
 mod maintenance;
 mod member_keys;
 mod parts;
+mod posix;
 mod properties;
 mod retention;
 mod secrets;
 mod servers;
+mod slices;
 mod uploads;
 mod versions;
 
@@ -26,9 +30,11 @@ pub use bucket_policy::*;
 pub use buckets::*;
 pub(crate) use clock_steps::ClockSteps;
 pub use contents::*;
+pub use feeds::*;
 pub use folders::*;
 pub use groups::*;
 pub use idempotency::*;
+pub use leases::*;
 pub use lifecycle::*;
 pub use maintenance::*;
 pub use member_keys::*;
@@ -37,6 +43,7 @@ pub use properties::*;
 pub use retention::*;
 pub use secrets::*;
 pub use servers::*;
+pub use slices::*;
 pub use uploads::*;
 pub use versions::*;
 
@@ -90,6 +97,8 @@ record! {
         pub deleted: bool = 22 since super::Schema::SECOND,
         /// How often it has moved to `DeletedNames`. Each time ends the access keys and links that are bound to it.
         pub deletions: u64 = 23 since super::Schema::SECOND,
+        /// As a client last set them. [`Entry::posix()`] has the attributes in effect.
+        pub posix: Option<Box<super::posix::Posix>> = 24 since super::Schema::SECOND,
     }
 }
 

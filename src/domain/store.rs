@@ -136,6 +136,20 @@ tables! {
     BucketNames = "bucket_names",
     /// parent file_id, name, kind → file_id: files whose newest version is a delete marker, and directories with only such files
     DeletedNames = "deleted_names",
+    /// user_id → the state of that tree's change feed
+    Feeds = "feeds",
+    /// user_id, number → event
+    Events = "events",
+    /// user_id, file_id of a bucket → notification rules, and how far each target has come
+    Notifications = "notifications",
+    /// file_id → when it was last patched: the files that await compaction or a digest
+    Patched = "patched",
+    /// user_id, draft id → content
+    Drafts = "drafts",
+    /// user_id, lease id → expiry and locked files
+    Leases = "leases",
+    /// file_id → advisory locks
+    RangeLocks = "range_locks",
     /// file_id → label
     #[cfg(feature = "next-schema")]
     Labels = "labels",
@@ -158,7 +172,17 @@ impl Table {
     /// The schema from which the table has rows. Older releases do not know its name.
     pub const fn since(self) -> Schema {
         match self {
-            Self::Buckets | Self::BucketDocuments | Self::BucketNames | Self::DeletedNames => Schema::SECOND,
+            Self::Buckets
+            | Self::BucketDocuments
+            | Self::BucketNames
+            | Self::DeletedNames
+            | Self::Feeds
+            | Self::Events
+            | Self::Notifications
+            | Self::Patched
+            | Self::Drafts
+            | Self::Leases
+            | Self::RangeLocks => Schema::SECOND,
             _ => Schema::FIRST,
         }
     }
@@ -166,7 +190,7 @@ impl Table {
     /// Whether commands read the same few of its rows again and again: who acts, where, and what that user has.
     pub const fn is_read_again(self) -> bool {
         use Table::*;
-        matches!(self, Users | Tokens | AccessKeys | GroupsOf | Usage | Entries | Children)
+        matches!(self, Users | Tokens | AccessKeys | GroupsOf | Usage | Entries | Children | Feeds)
     }
 
     /// Whether it has few rows whatever the cluster holds: as many as there are file servers, or a few thousand. They are

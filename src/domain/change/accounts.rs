@@ -47,6 +47,7 @@ impl Change<'_> {
             folder: None,
             deleted: false,
             deletions: 0,
+            posix: None,
         };
         tables::put_entry(self.store, &directory)?;
         Ok(Outcome::User { user_id, username: user.username, admin })

@@ -56,6 +56,9 @@ impl Change<'_> {
                 tables::delete_content(self.store, id)?;
                 return Ok(1 + rows_of(extent));
             }
+            if matches!(&content.layout, Layout::Slices(root) if root.size == 0 && root.slices.is_empty()) {
+                return tables::delete_content(self.store, id).map(|()| rows);
+            }
             content.state = ContentState::Dead;
             let due = self.now.plus_ms(self.policy.garbage_linger_ms);
             tables::put_dead(self.store, due, id, &Dead { since: self.now, from: 0 })?;
@@ -69,8 +72,10 @@ impl Change<'_> {
     /// last of them: their copies have lingered meanwhile. How many rows it took, and what is left; nothing where the content
     /// is gone.
     pub(crate) fn bury(&mut self, id: ContentId, dead: Dead, rows: usize) -> Result<(usize, Option<Dead>), Fault> {
-        if let Some(Layout::Pieces(_)) = tables::content(self.store, id)?.map(|content| content.layout) {
-            return self.bury_pieces(id, dead, rows);
+        match tables::content(self.store, id)?.map(|content| content.layout) {
+            Some(Layout::Pieces(_)) => return self.bury_pieces(id, dead, rows),
+            Some(Layout::Slices(node)) => return Ok((self.bury_node(id, &node, dead.since, rows)?, None)),
+            _ => {}
         }
         let page = rows.clamp(LEAST_ROWS, MOST_ROWS) / LEAST_ROWS;
         let extents = tables::extents_of(self.store, id, dead.from, page)?;

@@ -19,7 +19,8 @@ impl Change<'_> {
         {
             self.check_not_in_handover(&spot.above)?;
             let known = tables::known_entry(self.store, id)?;
-            let mut entry = Entry { implicit: false, created_at: self.wall, modified_at: self.wall, ..known };
+            let mut entry =
+                Entry { implicit: false, created_at: self.wall, modified_at: self.wall, posix: None, ..known };
             self.revive(&mut entry)?;
             return Ok(entry);
         }
@@ -67,7 +68,7 @@ impl Change<'_> {
             let stays = self.keeps_parents && !deleted;
             if let Some(id) = tables::deleted_child(self.store, parent, directory, true)? {
                 self.check_not_in_handover(&spot.above)?;
-                let mut entry = Entry { stays, ..tables::known_entry(self.store, id)? };
+                let mut entry = Entry { stays, posix: None, ..tables::known_entry(self.store, id)? };
                 self.revive(&mut entry)?;
                 self.raise_span(entry, span)?;
                 parent = id;
@@ -118,6 +119,7 @@ impl Change<'_> {
             folder: None,
             deleted: false,
             deletions: 0,
+            posix: None,
         })
     }
 

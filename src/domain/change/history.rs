@@ -101,19 +101,22 @@ impl Change<'_> {
             return Ok(tables::put_entry(self.store, &entry)?);
         }
         let older = if file.kept > 0 { tables::versions_below(self.store, id, version, 1)?.pop() } else { None };
-        let Some(older) = older else {
+        let Some(mut older) = older else {
             rules::check_destroy(&file.current, self.clocks(), bypass_governance)?;
             // The reaper may finish the removal, and knows nothing of the bypass.
             file.current.edit(|attributes| (attributes.retain_until, attributes.legal_hold) = (None, None));
             self.discard(entry)?;
             return Ok(self.prune(&above)?);
         };
-        self.release_version(owner, &file.current, bypass_governance)?;
+        self.release_version(id, owner, &file.current, bypass_governance)?;
+        // The release has charged the older version in full.
+        older.file.shared = 0;
         let is_null = file.null_version == Some(older.file.version);
         self.unlist_version(id, file, &older)?;
         file.highest = file.highest.or(Some(version));
         file.current = older.file;
         file.current.edit(|attributes| attributes.versioned = !is_null);
+        self.list_patched(id, &file.current)?;
         let is_marker = file.current.marker;
         entry.modified_at = older.made_at;
         match (entry.deleted, is_marker) {

@@ -2,7 +2,7 @@
 
 use super::Change;
 use crate::restored::{self, GAP};
-use crate::rows::{Children, Entry, FileVersion, NO_PARENT, Restore};
+use crate::rows::{Children, Content, Entry, FileVersion, NO_PARENT, Restore};
 use crate::stop::{Stop, reject, require};
 use crate::tables::{self, Counter};
 use crate::{ClusterTime, ContentId, Fault, Fence, RejectionKind, Sha256, rules};
@@ -91,6 +91,25 @@ impl Change<'_> {
         Ok(tables::put_content(self.store, id, &content)?)
     }
 
+    /// Restores a node of a patched content. Its children precede it.
+    pub(crate) fn restore_node(&mut self, id: ContentId, content: Content, restore: &mut Restore) -> Result<(), Stop> {
+        if tables::content(self.store, id)?.is_some() {
+            return Ok(());
+        }
+        restored::check_content(&content)?;
+        let node = tables::as_tree(id, content.clone());
+        if !rules::is_valid_node(self.store, &node)? {
+            return Err(restored::unfit("a patched content is malformed, or precedes its parts"));
+        }
+        for slice in &node.slices {
+            let is_first = self.name_content(slice.content_id)?.refs == 1;
+            restore.unnamed = restore.unnamed.saturating_sub(u64::from(is_first));
+        }
+        restore.contents = restore.contents.saturating_add(1);
+        restore.unnamed = restore.unnamed.saturating_add(1);
+        Ok(tables::put_content(self.store, id, &Content { refs: 0, ..content })?)
+    }
+
     /// A version has come that names a content, which came before. What had no digest because it came in parts has one now:
     /// a restore sends it in order.
     pub(crate) fn name_restored(
@@ -110,7 +129,7 @@ impl Change<'_> {
         let early = || restored::unfit("a file precedes its content");
         let content = tables::content(self.store, file.content_id)?.ok_or_else(early)?;
         restored::check_named(file, &content)?;
-        file.sha256 = content.sha256();
+        file.sha256 = content.sha256().or(file.sha256);
         if content.refs == 0 {
             restore.unnamed = restore.unnamed.saturating_sub(1);
         }

@@ -2,7 +2,7 @@
 
 use super::{Change, Deletion};
 use crate::response::Access;
-use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion, Span};
+use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion, PatchedFile, Span};
 use crate::rules::{Found, Reached, Retained, Spot};
 use crate::stop::{Stop, astray, require, settle};
 use crate::terms::{LockProof, NewContent, NewLock};
@@ -66,6 +66,9 @@ impl Change<'_> {
                 (entry, path, access, above)
             }
         };
+        if let Some(file) = entry.file() {
+            self.list_patched(entry.file_id, &file.current)?;
+        }
         if let Some(new) = locked {
             self.take_lock(user, &mut entry, above.into_iter(), new)?;
         }
@@ -84,7 +87,7 @@ impl Change<'_> {
             self.check_not_in_handover(&spot.above)?;
             self.make_parents(spot, Span::default())?;
             self.drop_properties(&entry)?;
-            (entry.properties, entry.created_at) = (None, self.wall);
+            (entry.properties, entry.posix, entry.created_at) = (None, None, self.wall);
             self.push_version(&mut entry, history, |version| FileVersion { version, ..first })?;
             self.use_room(spot.owner, size, 0)?;
             self.revive(&mut entry)?;
@@ -112,6 +115,7 @@ impl Change<'_> {
         let (mut entry, path, access) =
             self.place_file(destination, None, user, |version| from.current.copied(version, user))?;
         self.copy_properties(&source.entry, &mut entry)?;
+        self.copy_posix(&source.entry, &mut entry)?;
         let is_versioned = rules::history(self.store, source.directories())?.is_some();
         let permanently = !is_versioned && !self.keep_only_history(&mut source.entry, from)?;
         let how = Deletion { recursive: false, permanently, precondition: None, lock, break_locks };
@@ -137,6 +141,7 @@ impl Change<'_> {
         };
         let next = from.current.copied(to.next_version(), user);
         self.name_content(next.content_id)?;
+        self.list_patched(destination.entry.file_id, &next)?;
         self.copy_properties(&source.entry, &mut destination.entry)?;
         let permanently = !self.keep_only_history(&mut source.entry, from)?;
         self.delete(user, source, &Deletion { recursive: false, permanently, precondition: None, lock, break_locks })?;
@@ -156,8 +161,8 @@ impl Change<'_> {
         let newest = tables::versions_below(self.store, entry.file_id, file.current.version, 1)?.pop();
         let Some(newest) = newest.filter(|old| file.kept > 1 || old.file.size > 0) else { return Ok(false) };
         tables::delete_version(self.store, entry.file_id, &newest)?;
-        self.release_version(entry.owner, &file.current, false)?;
-        file.current = FileVersion { version: file.current.version.next(), ..newest.file };
+        self.release_version(entry.file_id, entry.owner, &file.current, false)?;
+        file.current = FileVersion { version: file.current.version.next(), shared: 0, ..newest.file };
         file.kept -= 1;
         if file.kept == 0 {
             file.oldest = Version(0);
@@ -170,7 +175,7 @@ impl Change<'_> {
 
     /// Gives a file a new version and keeps the previous one as its retention allows. `charge` adds the new bytes to the owner's
     /// usage. Writes the entry's row; the caller writes the content's.
-    fn supersede(
+    pub(super) fn supersede(
         &mut self,
         entry: &mut Entry,
         file: &mut File,
@@ -194,7 +199,7 @@ impl Change<'_> {
             let old = OldVersion { file: before, made_at: entry.modified_at, until, wall_until };
             tables::put_version(self.store, id, &old)?;
         } else {
-            self.release_version(owner, &before, false)?;
+            self.release_version(id, owner, &before, false)?;
         }
         charge(self, owner, size, 0)?;
         self.drop_versions(id, owner, file, keep, MAX_DROPPED)?;
@@ -250,7 +255,8 @@ impl Change<'_> {
         }
         // The oldest are too far away to be found by their numbers: from the other end.
         let newest = tables::versions_below(self.store, id, file.current.version, most)?;
-        for old in &newest {
+        // Oldest first, because releasing a version can change the row of the one before it.
+        for old in newest.iter().rev() {
             self.drop_version(id, owner, file, old, false)?;
         }
         if newest.is_empty() {
@@ -268,7 +274,7 @@ impl Change<'_> {
         old: &OldVersion,
         bypass_governance: bool,
     ) -> Result<(), Stop> {
-        self.release_version(owner, &old.file, bypass_governance)?;
+        self.release_version(id, owner, &old.file, bypass_governance)?;
         Ok(self.unlist_version(id, file, old)?)
     }
 
@@ -285,6 +291,7 @@ impl Change<'_> {
     /// Releases the content and the quota of a version that ends, unless its object lock forbids that.
     pub(super) fn release_version(
         &mut self,
+        id: FileId,
         owner: UserId,
         version: &FileVersion,
         bypass_governance: bool,
@@ -294,7 +301,29 @@ impl Change<'_> {
             return Ok(());
         }
         self.drop_content(version.content_id)?;
-        Ok(self.free_room(owner, version.size, 0)?)
+        // The next older version may hold the same bytes, and is charged for them from now on.
+        let mut inherited = 0;
+        if version.origin() < version.version
+            && version.charged() > 0
+            && let Some(mut older) = tables::versions_below(self.store, id, version.version, 1)?.pop()
+            && older.file.shared > 0
+        {
+            inherited = older.file.shared.min(version.charged());
+            older.file.shared -= inherited;
+            tables::put_version(self.store, id, &older)?;
+        }
+        Ok(self.free_room(owner, version.charged() - inherited, 0)?)
+    }
+
+    /// Lists a file for compaction and hashing if its new current version is patched and has no digest.
+    pub(crate) fn list_patched(&mut self, id: FileId, current: &FileVersion) -> Result<(), Fault> {
+        if current.sha256.is_some()
+            || !tables::content(self.store, current.content_id)?.is_some_and(|it| it.is_patched())
+        {
+            return Ok(());
+        }
+        let patches = tables::patched(self.store, id)?.map_or(0, |row| row.patches).saturating_add(1);
+        tables::put_patched(self.store, id, &PatchedFile { patched_at: self.now, patches })
     }
 
     /// The timer of an old version has fired. If its bucket has become versioned since, or the version is locked, only
@@ -303,7 +332,7 @@ impl Change<'_> {
         let Some(old) = tables::version(self.store, id, version)? else { return Ok(()) };
         let Some(mut entry) = tables::entry(self.store, id)? else { return Ok(()) };
         let is_versioned = rules::history(self.store, rules::ancestors(self.store, &entry)?.into_iter())?.is_some();
-        if is_versioned || settle(self.release_version(entry.owner, &old.file, false))?.is_err() {
+        if is_versioned || settle(self.release_version(id, entry.owner, &old.file, false))?.is_err() {
             return tables::put_version(self.store, id, &OldVersion::indefinite(old.file, old.made_at));
         }
         let EntryKind::File(file) = &mut entry.kind else { return tables::delete_version(self.store, id, &old) };

@@ -7,7 +7,7 @@ use super::{Report, parts};
 use crate::record::Record;
 use crate::rows::{Content, ContentState, Extent, Layout, Placement, Tally};
 use crate::tables::{self, MAX_COPIES, keys};
-use crate::{ExtentAt, Fault, ReadStore, ServerId, Table};
+use crate::{ExtentAt, Fault, ReadStore, ServerId, Table, rules};
 
 /// What the extents name at one server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,8 +21,8 @@ pub(super) struct Named {
 
 type Held = BTreeMap<ServerId, Named>;
 
-/// `named` is what names contents, as `versions` has found it.
-pub(super) fn check(report: &mut Report<'_>, named: &Refs) -> Result<Held, Fault> {
+/// `named` has all references to contents except those of slices.
+pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fault> {
     let (mut held, mut refs) = (Held::new(), Refs::default());
     let (mut dead_contents, mut listed) = (Refs::default(), Refs::default());
     let restoring = tables::restore(report.store)?.is_some_and(|restore| !restore.done);
@@ -66,10 +66,17 @@ pub(super) fn check(report: &mut Report<'_>, named: &Refs) -> Result<Held, Fault
                 report.expect("contents_have_their_extents", whole, || format!("content {id}: {run:?}, {extents}"));
                 Ok(())
             }
+            Layout::Slices(node) => {
+                node.slices.iter().for_each(|slice| named.add(slice.content_id, 1));
+                report.expect("slices_fit_their_sources", rules::is_valid_node(store, node)?, || {
+                    format!("content {id}: {node:?}")
+                });
+                Ok(())
+            }
             Layout::Pieces(pieces) => parts::check_pieces(report, store, id, (&content, pieces)),
         }
     })?;
-    report.expect("refs_add_up", refs == *named, || {
+    report.expect("refs_add_up", refs == named, || {
         "the reference counts of contents are wrong: restore from a backup, or report a bug".to_owned()
     });
     report.each(Table::Extents, |report, store, key, _| {

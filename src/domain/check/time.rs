@@ -35,6 +35,9 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
             Ending::Invite(hash) => tables::invite(store, hash)?.is_some_and(|invite| invite.expires_at == at),
             Ending::Key(key) => tables::program_key(store, *key)?.is_some_and(|row| row.expires_at == Some(at)),
             Ending::Unused(user) => tables::user(store, *user)?.is_some_and(|user| user.unused_until == Some(at)),
+            Ending::Lease(user, id) => tables::lease(store, *user, *id)?.is_some_and(|row| row.expires_at == at),
+            Ending::Draft(user, id) => tables::draft(store, *user, *id)?.is_some_and(|row| row.expires_at == at),
+            Ending::Feed(owner) => tables::feed(store, *owner)?.is_some_and(|row| row.expires_at == at),
             Ending::Hold(id) => tables::hold(store, *id)?.is_some_and(|hold| hold.expires_at == at),
         };
         report.expect("expiries_end_something", holds, || format!("{ending:?} at {at}"));

@@ -15,7 +15,9 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
     let (mut refs, mut sums) = (Refs::default(), Sums::new());
     report.each(Table::Entries, |report, store, _, value| {
         let entry = Entry::from_bytes(value)?;
+        report.expect("posix_attributes_are_valid", entry.has_valid_posix(), || format!("entry {}", entry.file_id));
         let Some(file) = entry.file() else { return Ok(()) };
+        report.expect("current_versions_count_in_full", file.current.shared == 0, || format!("file {}", entry.file_id));
         version(report, store, entry.file_id, &file.current)?;
         refs.add(file.current.content_id, u64::from(!file.current.marker));
         let sum = sums.entry(payer(store, entry.owner)?).or_default();
@@ -50,7 +52,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
         if let Some(entry) = entry {
             history::version(report, store, &entry, &old.file)?;
             let sum = sums.entry(payer(store, entry.owner)?).or_default();
-            sum.bytes = sum.bytes.saturating_add(old.file.size);
+            sum.bytes = sum.bytes.saturating_add(old.file.charged());
         }
         let ends = store.get(Table::Expiries, &keys::expiry(old.until, &Ending::Version(id, number)))?.is_some();
         report.expect("old_versions_end", ends == old.expires(), || format!("version {number} of file {id}"));
@@ -87,9 +89,7 @@ fn version(report: &mut Report<'_>, store: &dyn ReadStore, id: FileId, file: &Fi
     let empty = file.attributes.as_deref() == Some(&Attributes::default());
     report.expect("versions_are_described_within_bounds", described && !empty, || format!("file {id}: {file:?}"));
     let content = tables::content(store, file.content_id)?;
-    let holds = content
-        .as_ref()
-        .is_some_and(|content| !content.is_dead() && (content.size(), content.sha256()) == (file.size, file.sha256));
+    let holds = content.as_ref().is_some_and(|content| !content.is_dead() && content.fits(file.size, file.sha256));
     report.expect("versions_name_live_contents", holds, || format!("file {id}: {file:?}, {content:?}"));
     Ok(())
 }

@@ -50,6 +50,7 @@ impl Act for CopyFile {
         let copy = |version| FileVersion { version, made_by: self.user, ..copy };
         let (mut entry, path, access) = change.place_file(found, None, self.user, copy)?;
         change.copy_properties(&source.entry, &mut entry)?;
+        change.copy_posix(&source.entry, &mut entry)?;
         change.stat(&entry, path, access)
     }
 }
@@ -105,7 +106,7 @@ impl CopyFile {
 
     /// The source, as the copy is to describe itself.
     fn described(&self, source: &FileVersion) -> FileVersion {
-        let mut copy = source.clone();
+        let mut copy = FileVersion { lineage: None, shared: 0, ..source.clone() };
         let mut said = copy.attributes.take().map(|said| *said).unwrap_or_default();
         if let Some(Description { content_type, mtime, headers }) = &self.described {
             copy.content_type.clone_from(content_type);

@@ -1,5 +1,5 @@
 use super::{Act, Schema};
-use crate::change::Change;
+use crate::change::{Change, EVENTS_REMOVED_AT_ONCE};
 use crate::record::declare::record;
 use crate::stop::Stop;
 use crate::tables::{self, Class, Ending};
@@ -68,7 +68,9 @@ const fn rows_of(class: Class) -> usize {
         Class::Retries => 1,
         Class::Holds | Class::Operations | Class::Garbage | Class::Pins | Class::Invites => 2,
         // Its content goes with it.
-        Class::Versions => 24,
+        Class::Versions | Class::Drafts => 24,
+        Class::Leases => 2 + tables::MAX_LEASED_FILES,
+        Class::Feeds => 4 + EVENTS_REMOVED_AT_ONCE,
         Class::Trash => 8,
         Class::Uploads => 5,
         // A row of the audit lets go of some before it.
@@ -118,6 +120,9 @@ fn end(change: &mut Change<'_>, at: ClusterTime, ending: &Ending) -> Result<(), 
                 tables::delete_program_key(change.store, *key, &row)?;
             }
         }
+        Ending::Lease(user, id) => tables::delete_lease(change.store, *user, *id)?,
+        Ending::Draft(user, id) => change.end_draft(*user, *id)?,
+        Ending::Feed(owner) => change.expire_feed(*owner)?,
         Ending::Unused(user) => change.end_unused(*user)?,
         Ending::Pin(id, user) => {
             if let Some(pin) = tables::pin(change.store, *id, *user)? {

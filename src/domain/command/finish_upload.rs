@@ -191,6 +191,8 @@ impl Taken<'_> {
             made_by: self.user,
             attributes: self.attributes.clone(),
             marker: false,
+            lineage: None,
+            shared: 0,
         }
     }
 

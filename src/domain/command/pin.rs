@@ -42,6 +42,7 @@ impl Act for PinContent {
         let whole = match closed.map(|content| content.layout) {
             Some(Layout::Many(_)) => tables::extent(change.store, id.start())?.is_some(),
             Some(Layout::Pieces(_)) => !tables::pieces_of(change.store, id, 0, 1)?.is_empty(),
+            Some(Layout::Slices(root)) => root.size > 0,
             Some(Layout::One(_)) | None => false,
         };
         require(whole, RejectionKind::NotFound, "the file content was deleted during the read: read the file again")?;

@@ -88,6 +88,14 @@ fn put(change: &mut Change<'_>, piece: Piece, taken_at: ClusterTime, restore: &m
             let last = tables::last_fence(change.store)?.max(Fence(restored::beyond(last)?));
             Ok(tables::put_last_fence(change.store, last)?)
         }
+        Piece::Notifications(owner, bucket, row) => {
+            if tables::notifications(change.store, owner, bucket)?.rules.is_empty() && !row.rules.is_empty() {
+                change.set_notifications(owner, bucket, &row.rules)?;
+                restore.bucket_rows = restore.bucket_rows.saturating_add(1);
+            }
+            Ok(())
+        }
+        Piece::Content(id, content) if content.is_patched() => change.restore_node(id, *content, restore),
         Piece::Content(..) | Piece::Left => {
             let detail = "this kind of row cannot be restored directly: use `ringmaster restore` of this release";
             Err(reject(RejectionKind::InvalidRequest, detail))
@@ -107,8 +115,9 @@ fn put_entry(
     // Counted as they come.
     entry.properties = None;
     if let EntryKind::File(file) = &mut entry.kind {
-        (file.kept, file.oldest) = (0, Version(0));
+        (file.kept, file.oldest, file.current.shared) = (0, Version(0), 0);
         change.name_restored(&mut file.current, taken_at, restore)?;
+        change.list_patched(entry.file_id, &file.current)?;
         change.count_room(entry.owner, file.current.size, 1)?;
     }
     change.link_restored(&entry)?;
@@ -130,13 +139,20 @@ fn put_version(
     if tables::version(change.store, id, old.file.version)?.is_some() {
         return Ok(());
     }
+    if old.file.shared > 0 {
+        // Versions arrive newest first. The one that it shared bytes with may have been skipped as damaged.
+        let newer = if file.kept > 0 { tables::version(change.store, id, file.oldest)? } else { None };
+        let newer = newer.as_ref().map_or(&file.current, |newer| &newer.file);
+        let is_patch = (newer.origin()..newer.version).contains(&old.file.version);
+        old.file.shared = if is_patch { old.file.shared.min(old.file.size).min(newer.size) } else { 0 };
+    }
     change.name_restored(&mut old.file, taken_at, restore)?;
     file.oldest = if file.kept == 0 { old.file.version } else { file.oldest.min(old.file.version) };
     file.kept = file.kept.saturating_add(1);
     if old.expires() {
         old.until = change.restored_until(old.until, taken_at);
     }
-    change.count_room(entry.owner, old.file.size, 0)?;
+    change.count_room(entry.owner, old.file.charged(), 0)?;
     tables::put_version(change.store, id, &old)?;
     tables::put_entry(change.store, &entry)?;
     restore.versions = restore.versions.saturating_add(1);

@@ -33,6 +33,8 @@ impl DeletedExtents {
             let extents = match content.layout {
                 Layout::One(extent) => vec![(id.start(), extent)],
                 Layout::Many(_) => tables::extents_of(store, id, 0, left)?,
+                // Its sources are released, and counted here, after it has been reaped.
+                Layout::Slices(_) => Vec::new(),
                 Layout::Pieces(_) => {
                     contents.extend(exclusive_parts(store, id, &mut left)?);
                     Vec::new()

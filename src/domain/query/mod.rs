@@ -7,6 +7,7 @@ mod audit;
 mod backup;
 mod buckets;
 mod budget;
+mod changes;
 mod cluster;
 mod cursor;
 mod deleted;
@@ -14,6 +15,7 @@ mod erasure;
 mod files;
 mod folders;
 mod groups;
+mod inodes;
 mod inventory;
 mod keys;
 mod lifecycle;
@@ -30,6 +32,7 @@ mod retention;
 mod search;
 mod secrets;
 mod shares;
+mod slices;
 #[cfg(test)]
 mod tests;
 mod uploads;
@@ -49,6 +52,10 @@ pub use buckets::{
     BucketName, BucketPage, BucketSettings, PublicAcl, ResolvedBucket, bucket, bucket_cors, bucket_names,
     bucket_settings, buckets, cluster_public_access_block, public_files, resolve_bucket,
 };
+pub use changes::{
+    ChangePage, Changes, FeedPosition, NotifyingBucket, changes, feed, feed_events, notification_rules,
+    notifying_buckets,
+};
 pub use cluster::{
     ServerSignal, Signal, cluster_info, cluster_time, due, member_key, policy, ring, server, servers, signal,
     trash_pending,
@@ -62,6 +69,7 @@ pub use files::label;
 pub use files::{access, extent, precheck_update, precheck_write, stat, stored_spelling};
 pub use folders::folder;
 pub use groups::{GroupPage, GroupStat, MemberStat, group_members, groups, groups_of};
+pub use inodes::{InodePage, conflicting_lock, inode, inodes, lookup};
 pub use inventory::{BlobRange, Held, HeldCopy, Missing, Reporter, Surplus, agrees, missing, surplus};
 pub use keys::{KeyStat, StandingKey, access_key, access_keys};
 pub use lifecycle::{
@@ -88,6 +96,7 @@ pub use secrets::{data_key, rotation, users_from};
 pub use shares::{
     GivenPage, GivenShare, ShareStat, WaitingShare, given_shares, reachable_shares, shared, shares, waiting,
 };
+pub use slices::{PatchedStat, content, draft, patched_files, precheck_patch, slices};
 pub use uploads::{
     ExtentPage, ExtentStat, UploadPage, UploadStat, extents, file_extents, finished, has_upload, losses, upload,
     uploads,

@@ -1,7 +1,7 @@
 //! Contents, and the extents that they are made of. Names never reach down here, and servers never reach further up: a
 //! repair rewrites rows of this page alone, and a copy of a file is one more reference.
 
-use super::{BlobId, ContentId, FileId, Pieces, Replica, Sha256};
+use super::{BlobId, ContentId, FileId, Pieces, Replica, Sha256, Slices};
 use crate::record::declare::{choice, numbered, record};
 use crate::{CopyId, ExtentAt};
 
@@ -41,6 +41,8 @@ choice! {
         Many(Run) = 5,
         /// In those of other contents.
         Pieces(Pieces) = 6,
+        /// In ranges of other contents, as the result of patches.
+        Slices(Slices) = 8,
     }
 }
 
@@ -78,23 +80,38 @@ impl Content {
             Layout::One(extent) => extent.size,
             Layout::Many(run) => run.size,
             Layout::Pieces(pieces) => pieces.size,
+            Layout::Slices(root) => root.size,
         }
     }
 
-    /// Nothing where the bytes came in parts.
+    /// `None` for a multipart content, and for a patched one, whose digest is stored in its versions.
     pub fn sha256(&self) -> Option<Sha256> {
         match &self.layout {
             Layout::One(extent) => Some(extent.sha256),
             Layout::Many(run) => run.sha256,
-            Layout::Pieces(_) => None,
+            Layout::Pieces(_) | Layout::Slices(_) => None,
         }
     }
 
+    /// The extents of a patched content are not counted. It reports 2, because it can never be read as a single blob.
     pub fn extents(&self) -> u64 {
         match &self.layout {
             Layout::One(_) => 1,
             Layout::Many(run) => run.extents,
             Layout::Pieces(pieces) => pieces.extents,
+            Layout::Slices(_) => 2,
+        }
+    }
+
+    pub const fn is_patched(&self) -> bool {
+        matches!(self.layout, Layout::Slices(_))
+    }
+
+    /// Whether a version with this size and digest can refer to it.
+    pub(crate) fn fits(&self, size: u64, sha256: Option<Sha256>) -> bool {
+        match &self.layout {
+            Layout::Slices(root) => root.size == size && root.slices.last().is_none_or(|last| last.end() <= size),
+            _ => (self.size(), self.sha256()) == (size, sha256),
         }
     }
 

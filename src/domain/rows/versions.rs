@@ -1,6 +1,6 @@
 //! What a file is and was, what waits in the trash, and how much of it is whose.
 
-use super::{ClusterTime, ContentId, Fence, FilePath, Sha256, UserId, Version, WallTime};
+use super::{ClusterTime, ContentId, Fence, FilePath, Lineage, Sha256, UserId, Version, WallTime};
 use crate::attributes::{Attributes, joined};
 use crate::record::declare::record;
 use crate::terms::{Etag, NewContent, VersionId};
@@ -67,6 +67,9 @@ record! {
         pub attributes: Option<Box<Attributes>> = 7,
         /// A delete marker, which has no content: `content_id` and `size` are 0.
         pub marker: bool = 8 since Schema::SECOND,
+        pub lineage: Option<Lineage> = 9 since Schema::SECOND,
+        /// Bytes that the next newer version is known to share with it, and that are charged there. 0 in a current version.
+        pub shared: u64 = 10 since Schema::SECOND,
     }
 }
 
@@ -81,13 +84,25 @@ impl FileVersion {
             made_by,
             attributes: None,
             marker: true,
+            lineage: None,
+            shared: 0,
         }
     }
 
     /// A new version with the same content and description, but without the ACL and the object lock.
     pub(crate) fn copied(&self, version: Version, made_by: UserId) -> Self {
         let attributes = self.attributes.clone().and_then(|attributes| attributes.inherited().kept());
-        Self { version, made_by, attributes, ..self.clone() }
+        Self { version, made_by, attributes, lineage: None, shared: 0, ..self.clone() }
+    }
+
+    /// The version that created the file or last replaced it as a whole.
+    pub(crate) fn origin(&self) -> Version {
+        self.lineage.map_or(self.version, |lineage| lineage.origin)
+    }
+
+    /// The bytes that count towards the owner's usage.
+    pub const fn charged(&self) -> u64 {
+        self.size.saturating_sub(self.shared)
     }
 
     pub(crate) fn is_versioned(&self) -> bool {
@@ -114,6 +129,8 @@ impl NewContent {
             made_by,
             attributes: joined(self.attributes.as_deref(), None),
             marker: false,
+            lineage: None,
+            shared: 0,
         }
     }
 }
@@ -156,8 +173,7 @@ record! {
 }
 
 record! {
-    /// How much of a user there is, and how much there may be. Each version counts in full, shared or not, and what is in
-    /// the trash does.
+    /// A user's usage and quota. Copies, old versions and the trash count in full, except for bytes that a patch left unchanged.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Usage as "usage" {
         pub bytes: u64 = 1,

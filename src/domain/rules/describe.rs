@@ -35,6 +35,7 @@ impl<'a> Describer<'a> {
             content: entry.file().map(|file| self.content(&file.current)).transpose()?,
             lock,
             implicit: entry.implicit,
+            posix: entry.posix.is_some().then(|| Box::new(entry.posix())),
         })
     }
 

@@ -17,6 +17,7 @@ mod lifecycle;
 pub(crate) mod limits;
 mod object_lock;
 mod parts;
+mod patches;
 mod properties;
 mod quota;
 pub(crate) mod reach;
@@ -40,7 +41,7 @@ pub(crate) use buckets::{
     check_object_lock_settings, check_stored_bucket, is_stored_name, is_top_level, own_bucket, public_access_block,
     published_bucket, resolve_bucket,
 };
-pub(crate) use denial::hides_names;
+pub(crate) use denial::{Denials, hides_names};
 pub(crate) use describe::Describer;
 pub(crate) use destination::place;
 pub(crate) use folders::has_settings;
@@ -68,11 +69,15 @@ pub(crate) use object_lock::{
     Clocks, changed_retain_until, check_destroy, check_lock_enabled, check_requested_lock, initial_retain_until,
 };
 pub(crate) use parts::{check_list, check_listed, check_open_for, check_part_number, gone, known_parts, other_list};
+pub use patches::slices_digest;
+pub(crate) use patches::{
+    acting_key, check_edit, child_path, is_valid_node, own_draft, own_lease, still_shared, tree_owner,
+};
 pub(crate) use properties::{check_properties, check_property_name, check_property_sum};
 pub(crate) use quota::{check_room, room};
 pub(crate) use reach::check_not_denied;
 pub(crate) use reach::{
-    Reached, access_below, account, caller, find, not_found, reach, reach_id, reach_or_pass, top, trace,
+    Reached, access_below, account, caller, find, listable, not_found, reach, reach_id, reach_or_pass, top, trace,
 };
 pub(crate) use receiver::{Receiver, waits_for_answer};
 pub(crate) use retention::{Retained, check_more_retention, check_retention, retained, retaining};

@@ -302,6 +302,14 @@ pub(crate) fn reach_or_pass(
     Ok((Reached { access: Access::Read, inherited: None, ..passed }, Some(next)))
 }
 
+/// An entry that the user may read and, if it is a directory, list in full.
+pub(crate) fn listable(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Reached, Stop> {
+    match reach_or_pass(store, user, file)? {
+        (reached, None) => Ok(reached),
+        (_, Some(_)) => Err(not_found()),
+    }
+}
+
 /// Where all begins that is the user's own, or what an access key is bound to. Nothing where that is out of
 /// reach.
 pub(crate) fn top(store: &dyn ReadStore, user: UserId) -> Result<Option<Reached>, Stop> {

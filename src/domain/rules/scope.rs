@@ -49,5 +49,9 @@ pub(crate) fn check_by_key(command: &Command, scope: &Scope) -> Result<(), Stop>
     let is_allowed = !scope.upload_only || super::upload_link::only_adds_a_file(command);
     require(is_allowed, RejectionKind::Forbidden, "an upload link can only add new files")?;
     let detail = "this access key is read-only: create a key with write permission";
-    require(scope.permission == Permission::Write, RejectionKind::Forbidden, detail)
+    let is_for_readers = matches!(
+        command,
+        Command::Subscribe(_) | Command::RenewLease(_) | Command::EndLease(_) | Command::SetRangeLock(_)
+    );
+    require(is_for_readers || scope.permission == Permission::Write, RejectionKind::Forbidden, detail)
 }

@@ -32,8 +32,8 @@ fn extent_in(store: &dyn ReadStore, content: Option<Content>, at: ExtentAt) -> R
     Ok(match content.map(|content| content.layout) {
         Some(Layout::One(extent)) => (at.offset == 0).then_some(extent),
         Some(Layout::Many(_)) => read(store, Table::Extents, &keys::extent(at))?,
-        // They are its pieces'.
-        Some(Layout::Pieces(_)) | None => None,
+        // They belong to the contents that it refers to.
+        Some(Layout::Pieces(_) | Layout::Slices(_)) | None => None,
     })
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn put_extent(store: &mut dyn Store, at: ExtentAt, new: &Extent) -> R
             put_content(store, at.content_id, &content)
         }
         Layout::Many(_) => write(store, Table::Extents, &keys::extent(at), new),
-        Layout::Pieces(_) => Ok(()),
+        Layout::Pieces(_) | Layout::Slices(_) => Ok(()),
     }
 }
 
@@ -146,8 +146,8 @@ pub(crate) fn extents_after(
             match Content::from_bytes(value)?.layout {
                 Layout::One(extent) => found.push((id.start(), extent)),
                 Layout::Many(_) => found.extend(extents_of(store, id, 0, limit.saturating_sub(found.len()))?),
-                // Its pieces' contents are met by themselves.
-                Layout::Pieces(_) => {}
+                // The scan reaches the contents that it refers to.
+                Layout::Pieces(_) | Layout::Slices(_) => {}
             }
             if found.len() >= limit {
                 return Ok((found, false));

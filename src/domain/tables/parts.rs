@@ -1,9 +1,10 @@
 //! `Parts` and `Pieces`.
 
 use super::contents::start_of;
-use super::{content, extent, keys, read, stretch, write};
+use super::{content, extent, keys, read, slices_in, stretch, write};
 use crate::record::Record;
 use crate::rows::{Content, Extent, Layout, Part, Piece};
+use crate::stop::settle;
 use crate::{ContentId, ExtentAt, Fault, ReadStore, Store, Table};
 
 pub(crate) fn part(store: &dyn ReadStore, upload: ContentId, number: u32) -> Result<Option<Part>, Fault> {
@@ -62,7 +63,7 @@ pub(crate) fn pieces_from(store: &dyn ReadStore, at: ExtentAt, limit: usize) -> 
     }
 }
 
-/// The extent with the first byte of a content, whatever it is made of.
+/// The first extent of a content, or of the first source of a patched content.
 pub(crate) fn first_extent(store: &dyn ReadStore, id: ContentId, content: &Content) -> Result<Option<Extent>, Fault> {
     match &content.layout {
         Layout::One(extent) => Ok(Some(extent.clone())),
@@ -71,6 +72,12 @@ pub(crate) fn first_extent(store: &dyn ReadStore, id: ContentId, content: &Conte
             Some((_, piece)) => extent(store, piece.content_id.start()),
             None => Ok(None),
         },
+        Layout::Slices(root) => {
+            let slices = settle(slices_in(store, root, &(0..root.size), 1))?.unwrap_or_default();
+            let Some(id) = slices.first().map(|first| first.content_id) else { return Ok(None) };
+            let source = super::content(store, id)?.filter(|source| !source.is_patched());
+            source.map_or(Ok(None), |source| first_extent(store, id, &source))
+        }
     }
 }
 

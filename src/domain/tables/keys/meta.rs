@@ -24,6 +24,9 @@ pub(crate) const PINS_EXPIRED_THROUGH: &[u8] = b"expired_through.pins";
 pub(crate) const INVITES_EXPIRED_THROUGH: &[u8] = b"expired_through.invites";
 pub(crate) const KEYS_EXPIRED_THROUGH: &[u8] = b"expired_through.keys";
 pub(crate) const ACCOUNTS_EXPIRED_THROUGH: &[u8] = b"expired_through.accounts";
+pub(crate) const LEASES_EXPIRED_THROUGH: &[u8] = b"expired_through.leases";
+pub(crate) const DRAFTS_EXPIRED_THROUGH: &[u8] = b"expired_through.drafts";
+pub(crate) const FEEDS_EXPIRED_THROUGH: &[u8] = b"expired_through.feeds";
 /// Where the audit stands.
 pub(crate) const AUDIT: &[u8] = b"audit";
 /// Raised whenever copies may have stopped counting.

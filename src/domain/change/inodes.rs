@@ -1,0 +1,52 @@
+//! Changes of POSIX attributes.
+
+use super::Change;
+use crate::posix::{Inode, Nanos, Posix, PosixChange};
+use crate::response::Access;
+use crate::rows::{Entry, EntryKind};
+use crate::stop::{Stop, require};
+use crate::{Fault, FileId, RejectionKind, Version, tables};
+
+impl Change<'_> {
+    /// Stores `base` with `set` applied as the attributes of the entry's current version, and writes the entry's row.
+    pub(crate) fn set_posix(&mut self, entry: &mut Entry, base: Posix, set: &PosixChange) -> Result<(), Stop> {
+        entry.posix = Some(Box::new(Posix {
+            mode: set.mode.or(base.mode),
+            uid: set.uid.or(base.uid),
+            gid: set.gid.or(base.gid),
+            atime: set.atime.unwrap_or(base.atime),
+            mtime: set.mtime.unwrap_or(base.mtime),
+            ctime: set.ctime.unwrap_or_else(|| self.wall.into()),
+            version: entry.file().map_or(Version(0), |file| file.current.version),
+            ..base
+        }));
+        require(entry.has_valid_posix(), RejectionKind::InvalidRequest, "a mode must be from 0 to 4095 (octal 7777)")?;
+        // The other APIs show the version's own modification time.
+        if let (EntryKind::File(file), Some(mtime)) = (&mut entry.kind, set.mtime) {
+            file.current.edit(|attributes| attributes.mtime = mtime.to_wall());
+        }
+        (entry.implicit, entry.stays) = (false, false);
+        Ok(tables::put_entry(self.store, entry)?)
+    }
+
+    /// Notes that a mount changes the names in a directory. The directory stays when it becomes empty.
+    pub(crate) fn touch_directory(&mut self, id: FileId, access: Access, at: Option<Nanos>) -> Result<Inode, Stop> {
+        let mut directory = tables::known_entry(self.store, id)?;
+        let (base, now) = (directory.posix(), Some(at.unwrap_or_else(|| self.wall.into())));
+        self.set_posix(&mut directory, base, &PosixChange { mtime: now, ctime: now, ..PosixChange::default() })?;
+        Ok(directory.inode(access))
+    }
+
+    /// Gives the copy of a file's current version the attributes of its source, so that a symbolic link stays one.
+    pub(crate) fn copy_posix(&mut self, from: &Entry, to: &mut Entry) -> Result<(), Fault> {
+        let content = |entry: &Entry| entry.file().map(|file| file.current.content_id);
+        if from.posix.is_none() || content(from) != content(to) {
+            return Ok(());
+        }
+        let stated = |entry: &Entry| entry.file()?.current.attributes.as_ref()?.mtime;
+        let (source, own) = (from.posix(), to.posix());
+        let mtime = if stated(from) == stated(to) { source.mtime } else { own.mtime };
+        to.posix = Some(Box::new(Posix { mtime, ctime: own.ctime, version: own.version, ..source }));
+        tables::put_entry(self.store, to)
+    }
+}

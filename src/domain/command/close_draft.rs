@@ -1,0 +1,28 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Outcome, UserId, rules};
+
+record! {
+    /// Discards a draft.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct CloseDraft as "end of a draft" {
+        pub user: UserId = 1,
+        pub draft: u64 = 2,
+    }
+}
+
+impl Act for CloseDraft {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = true;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        rules::own_draft(change.store, self.user, self.draft)?;
+        change.end_draft(self.user, self.draft)?;
+        Ok(Outcome::Done)
+    }
+}

@@ -1,0 +1,54 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::posix::{ByteRange, Edit, MAX_COMPACTED_SLICES};
+use crate::record::declare::record;
+use crate::rows::EntryKind;
+use crate::stop::{Stop, reject};
+use crate::terms::NewExtent;
+use crate::{ContentId, FileId, Outcome, RejectionKind, Sha256, rules, tables};
+
+record! {
+    /// Replaces a range of a file's current content by one blob with the same bytes. The version and the ETag stay, and patches
+    /// outside the range do not interfere.
+    ///
+    /// A repetition is rejected although the blob is in use, so a rejection is no evidence that the blob can be deleted.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Compact as "compaction" {
+        pub file_id: FileId = 1,
+        pub offset: u64 = 2,
+        /// The `slices_digest` of the range as it was read.
+        pub replaces: Sha256 = 3,
+        pub data: NewExtent = 4,
+    }
+}
+
+impl Act for Compact {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = true;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = false;
+    const BY_KEY: bool = false;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let stale = || reject(RejectionKind::StaleState, "the file has changed since it was read for compaction");
+        let mut entry = tables::entry(change.store, self.file_id)?.filter(|entry| !entry.deleted).ok_or_else(stale)?;
+        let EntryKind::File(file) = &mut entry.kind else { return Err(stale()) };
+        let (old, write) = (file.current.content_id, ByteRange { offset: self.offset, length: self.data.size });
+        let root = tables::as_tree(old, tables::known_content(change.store, old)?);
+        let slices = tables::slices_in(change.store, &root, &write.range(), MAX_COMPACTED_SLICES + 1)?;
+        let fits = write.range().end <= root.size && slices.len() <= MAX_COMPACTED_SLICES;
+        if !fits || rules::slices_digest(&slices) != self.replaces {
+            return Err(stale());
+        }
+        let edit = Edit { writes: vec![write], data: Some(self.data.clone()), ..Edit::default() };
+        let built = change.edit_content(Some(old), &edit, self.file_id)?;
+        let stored = tables::extent(change.store, ContentId::of(self.data.blob_id).start())?;
+        if stored.is_none_or(|extent| extent.owed.is_some()) {
+            return Err(reject(RejectionKind::StaleState, "the compacted data is not fully replicated"));
+        }
+        change.drop_content(old)?;
+        (file.current.content_id, file.current.sha256) = (built.content_id, built.sha256.or(file.current.sha256));
+        tables::put_entry(change.store, &entry)?;
+        Ok(Outcome::Done)
+    }
+}

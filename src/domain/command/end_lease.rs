@@ -1,0 +1,28 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Outcome, UserId, rules, tables};
+
+record! {
+    /// Ends a lease and releases its locks.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct EndLease as "end of a lease" {
+        pub user: UserId = 1,
+        pub lease: u64 = 2,
+    }
+}
+
+impl Act for EndLease {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = true;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        rules::own_lease(change.store, self.user, self.lease)?;
+        tables::delete_lease(change.store, self.user, self.lease)?;
+        Ok(Outcome::Done)
+    }
+}

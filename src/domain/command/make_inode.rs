@@ -1,0 +1,78 @@
+use super::{Act, Schema};
+use crate::change::Built;
+use crate::change::Change;
+use crate::posix::{ChildRef, Edit, InodeKind, MAX_LINK_BYTES, Posix, PosixChange};
+use crate::record::declare::record;
+use crate::rows::{EntryKind, FileVersion, Lineage, Span};
+use crate::rules::Found;
+use crate::stop::{Stop, require};
+use crate::terms::NewExtent;
+use crate::{Outcome, RejectionKind, UserId, rules, tables};
+
+record! {
+    /// Creates an entry of any kind with its attributes, under a name that must be free.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct MakeInode as "new inode" {
+        pub user: UserId = 1,
+        pub at: ChildRef = 2,
+        pub kind: InodeKind = 3,
+        pub rdev: u32 = 4,
+        pub set: PosixChange = 5,
+        /// The target of a symbolic link, or the content of a file. Never empty.
+        pub data: Option<NewExtent> = 6,
+        pub content_type: String = 7,
+        /// See `Lineage::writer`.
+        pub writer: u64 = 8,
+    }
+}
+
+impl Act for MakeInode {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = false;
+    const BY_KEY: bool = true;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let size = self.data.as_ref().map_or(0, |data| data.size);
+        let fits = match self.kind {
+            InodeKind::File => true,
+            InodeKind::Symlink => (1..=MAX_LINK_BYTES).contains(&size),
+            _ => self.data.is_none(),
+        };
+        let detail =
+            "a symbolic link needs a target of 1 to 4,095 bytes; directories and special files have no content";
+        require(fits, RejectionKind::InvalidRequest, detail)?;
+        let (parent, at) = rules::child_path(change.store, self.user, &self.at)?;
+        let spot = rules::spot(change.store, self.user, &at, &change.shown)?;
+        change.check_held(self.user)?;
+        let access = spot.access;
+        let mut entry = if self.kind == InodeKind::Directory {
+            change.create(&spot, EntryKind::Directory(Span::default()))?
+        } else {
+            rules::check_content_type(&self.content_type)?;
+            let edit = Edit { append: size, data: self.data.clone(), max_size: size, ..Edit::default() };
+            let Built { content_id, size, sha256 } = change.edit_content(None, &edit, self.at.parent)?;
+            let first = |version| FileVersion {
+                content_id,
+                size,
+                sha256,
+                content_type: self.content_type.clone(),
+                marker: false,
+                ..FileVersion::delete_marker(version, self.user)
+            };
+            change.place_file(Found::Nothing(spot), None, self.user, first)?.0
+        };
+        if let EntryKind::File(file) = &mut entry.kind {
+            // Both are known only now: a name with a delete marker keeps its id and continues its version numbers.
+            file.current.lineage = Some(Lineage { origin: file.current.version, writer: self.writer });
+            let mut content = tables::known_content(change.store, file.current.content_id)?;
+            content.made_for = entry.file_id;
+            tables::put_content(change.store, file.current.content_id, &content)?;
+        }
+        let base = Posix { kind: self.kind, rdev: self.rdev, ..entry.posix() };
+        change.set_posix(&mut entry, base, &self.set)?;
+        let parents = vec![change.touch_directory(self.at.parent, parent.access, self.set.ctime)?];
+        Ok(Outcome::Inode { inode: Box::new(entry.inode(access)), parents })
+    }
+}

@@ -1,0 +1,59 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::posix::Edit;
+use crate::record::declare::record;
+use crate::rows::Draft;
+use crate::stop::{Stop, reject, require};
+use crate::tables::Counter;
+use crate::terms::{FileRef, Precondition};
+use crate::{Outcome, RejectionKind, UserId, rules, tables};
+
+record! {
+    /// Opens a draft of a file that the user may write.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct OpenDraft as "new draft" {
+        pub user: UserId = 1,
+        pub file: FileRef = 2,
+        /// It starts empty, and can therefore be committed whatever is patched meanwhile.
+        pub empty: bool = 3,
+        pub precondition: Option<Precondition> = 4,
+    }
+}
+
+impl Act for OpenDraft {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = true;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let reached = rules::reach(change.store, self.user, &self.file)?;
+        let detail = "you have read-only access to this file: ask its owner for write permission";
+        require(reached.may_write(), RejectionKind::Forbidden, detail)?;
+        let entry = &reached.entry;
+        let file =
+            entry.file().ok_or_else(|| reject(RejectionKind::InvalidRequest, "this is a directory, not a file"))?;
+        rules::check_precondition(entry, self.precondition.as_ref())?;
+        let (base, content_id, size) = if self.empty {
+            (None, change.edit_content(None, &Edit::default(), entry.file_id)?.content_id, 0)
+        } else {
+            change.name_content(file.current.content_id)?;
+            (Some(file.current.version), file.current.content_id, file.current.size)
+        };
+        let draft = Draft {
+            key: rules::acting_key(change.store),
+            file_id: entry.file_id,
+            owner: entry.owner,
+            base,
+            content_id,
+            size,
+            shared: size,
+            shared_end: size,
+            losses: tables::losses(change.store)?,
+            expires_at: change.now,
+        };
+        let id = Counter::File.take(change.store)?;
+        change.save_draft(self.user, id, draft, false)
+    }
+}

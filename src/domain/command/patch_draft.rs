@@ -1,0 +1,42 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::posix::Edit;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::{Outcome, UserId, rules, tables};
+
+record! {
+    /// Changes and renews a draft. An empty edit only renews it.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct PatchDraft as "patch of a draft" {
+        pub user: UserId = 1,
+        pub draft: u64 = 2,
+        pub edit: Edit = 3,
+    }
+}
+
+impl Act for PatchDraft {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = false;
+    const BY_KEY: bool = true;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let mut draft = rules::own_draft(change.store, self.user, self.draft)?;
+        tables::delete_draft(change.store, self.user, self.draft, &draft)?;
+        let current = tables::entry(change.store, draft.file_id)?.and_then(|entry| Some(entry.file()?.current.version));
+        if current != draft.base {
+            draft.shared = 0;
+        }
+        let held = draft.size.saturating_sub(draft.shared);
+        if self.edit != (Edit { max_size: self.edit.max_size, ..Edit::default() }) {
+            let built = change.edit_content(Some(draft.content_id), &self.edit, draft.file_id)?;
+            change.drop_content(draft.content_id)?;
+            (draft.content_id, draft.size) = (built.content_id, built.size);
+            (draft.shared, draft.shared_end) = rules::still_shared(&self.edit, draft.shared, draft.shared_end);
+        }
+        let grows = draft.size.saturating_sub(draft.shared) > held;
+        change.save_draft(self.user, self.draft, draft, grows)
+    }
+}

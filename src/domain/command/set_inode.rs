@@ -1,0 +1,35 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::posix::PosixChange;
+use crate::record::declare::record;
+use crate::stop::Stop;
+use crate::terms::{FileRef, LockProof};
+use crate::{Outcome, UserId, rules};
+
+record! {
+    /// Changes POSIX attributes without making a version.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct SetInode as "attributes of an inode" {
+        pub user: UserId = 1,
+        pub file: FileRef = 2,
+        pub set: PosixChange = 3,
+        pub lock: Option<LockProof> = 4,
+    }
+}
+
+impl Act for SetInode {
+    const SINCE: Schema = Schema::SECOND;
+    const REPEATABLE: bool = false;
+    const WHILE_RESTORING: bool = false;
+    const WHILE_FULL: bool = false;
+    const BY_KEY: bool = true;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        let mut reached = rules::reach(change.store, self.user, &self.file)?;
+        rules::check_update(change.store, self.user, &reached, None, change.tokens(self.lock.as_ref()))?;
+        change.end_void_lock(&reached.entry)?;
+        let base = reached.entry.posix();
+        change.set_posix(&mut reached.entry, base, &self.set)?;
+        Ok(Outcome::Inode { inode: Box::new(reached.entry.inode(reached.access)), parents: Vec::new() })
+    }
+}

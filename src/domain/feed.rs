@@ -1,0 +1,178 @@
+//! Derives the events of the change feed from the rows that a command changed, so that no command can forget to report one.
+
+use std::collections::BTreeMap;
+
+use super::path::MAX_COMPONENTS;
+use super::rows::{Entry, Event, EventCause, EventFile, EventKind, EventPlace, NO_PARENT};
+use super::tables::{self, keys};
+use super::{Command, Fault, FileId, FilePath, Overlay, ReadStore, Stamped, Table, UserId, rules};
+
+/// A feed keeps at most this many events, and about this many bytes of them.
+const MAX_EVENTS: u64 = 100_000;
+const MAX_BYTES: u64 = 32 << 20;
+/// Old events that one new event can displace, which bounds the rows of a command.
+const DISPLACED: usize = 4;
+
+/// What changed beside an entry's own row.
+#[derive(Default)]
+struct Touched {
+    attributes: bool,
+    grants: bool,
+    revoked: Vec<UserId>,
+}
+
+/// An entry that a path leads to.
+struct Visible<'a> {
+    entry: &'a Entry,
+    tree: UserId,
+    place: EventPlace,
+}
+
+/// Appends the events of a command that turned `before` into `after`.
+pub(crate) fn record(before: &dyn ReadStore, after: &mut Overlay<'_>, stamped: &Stamped) -> Result<(), Fault> {
+    let command = &stamped.proposal.command;
+    if matches!(command, Command::Reap(_) | Command::Restore(_)) || tables::count_feeds(before)? == 0 {
+        return Ok(());
+    }
+    let mut events = Vec::new();
+    for (id, touched) in touched(before, after)? {
+        let (old, new) = (tables::entry(before, id)?, tables::entry(after, id)?);
+        let Some(latest) = new.as_ref().or(old.as_ref()) else { continue };
+        if !is_watched(after, latest.owner)? {
+            continue;
+        }
+        let event = |kind, at: &Visible<'_>| Event {
+            kind,
+            file_id: id,
+            place: at.place.clone(),
+            from: None,
+            file: describe(latest),
+            at: stamped.wall,
+            by: stamped.proposal.operation.as_ref().map_or(UserId(0), |it| rules::author(before, it.user)),
+            cause: cause(command),
+            revoked: Vec::new(),
+        };
+        match (locate(before, old.as_ref())?, locate(after, new.as_ref())?) {
+            (Some(old), Some(new)) if old.tree == new.tree => {
+                if let Some(kind) = difference(old.entry, new.entry, &touched, command) {
+                    let from = (kind == EventKind::Moved).then_some(old.place);
+                    events.push((new.tree, Event { from, ..event(kind, &new) }));
+                }
+                if touched.grants {
+                    events.push((new.tree, Event { revoked: touched.revoked, ..event(EventKind::Grants, &new) }));
+                }
+            }
+            (old, new) => {
+                events.extend(old.map(|old| (old.tree, event(EventKind::Deleted, &old))));
+                events.extend(new.map(|new| (new.tree, event(EventKind::Created, &new))));
+            }
+        }
+    }
+    sort(&mut events);
+    for (tree, event) in &events {
+        let Some(mut feed) = tables::live_feed(after, *tree)? else { continue };
+        for _ in 0..DISPLACED {
+            if feed.first < feed.next && (feed.next - feed.first >= MAX_EVENTS || feed.bytes > MAX_BYTES) {
+                tables::pop_event(after, *tree, &mut feed)?;
+            }
+        }
+        tables::push_event(after, *tree, &mut feed, event)?;
+        tables::put_feed(after, *tree, &feed)?;
+    }
+    Ok(())
+}
+
+fn touched(before: &dyn ReadStore, after: &Overlay<'_>) -> Result<BTreeMap<FileId, Touched>, Fault> {
+    let mut found: BTreeMap<FileId, Touched> = BTreeMap::new();
+    for (key, _) in after.changes(Table::Entries) {
+        found.entry(FileId(keys::read_u64(key, Table::Entries)?)).or_default();
+    }
+    for (key, _) in after.changes(Table::Properties) {
+        found.entry(keys::read_property(key)?.0).or_default().attributes = true;
+    }
+    for (key, value) in after.changes(Table::Grants) {
+        if before.get(Table::Grants, key)?.as_deref() != value {
+            let (grantee, file) = keys::read_pair(key, Table::Grants)?;
+            let touched = found.entry(FileId(file)).or_default();
+            touched.grants = true;
+            touched.revoked.extend(value.is_none().then_some(UserId(grantee)));
+        }
+    }
+    Ok(found)
+}
+
+/// During a handover, entries in the heir's tree still have their old owner.
+fn is_watched(store: &dyn ReadStore, owner: UserId) -> Result<bool, Fault> {
+    Ok(tables::live_feed(store, owner)?.is_some() || tables::removal(store, owner)?.is_some())
+}
+
+/// `None` if the entry is deleted, in the trash, or below one that is.
+fn locate<'a>(store: &dyn ReadStore, entry: Option<&'a Entry>) -> Result<Option<Visible<'a>>, Fault> {
+    let Some(entry) = entry.filter(|entry| !entry.deleted) else { return Ok(None) };
+    let (mut above, mut names) = (Vec::new(), Vec::new());
+    let (mut parent, mut name, mut tree) = (entry.parent, entry.name.clone(), entry.owner);
+    while parent != NO_PARENT {
+        let Some(directory) = tables::entry(store, parent)?.filter(|_| above.len() <= MAX_COMPONENTS) else {
+            return Ok(None);
+        };
+        above.push(parent);
+        names.push(name);
+        (parent, name, tree) = (directory.parent, directory.name, directory.owner);
+    }
+    above.reverse();
+    names.reverse();
+    Ok(FilePath::from_components(names).map(|path| Visible { entry, tree, place: EventPlace { path, above } }))
+}
+
+fn difference(old: &Entry, new: &Entry, touched: &Touched, command: &Command) -> Option<EventKind> {
+    let [was, is] = [old, new].map(|entry| entry.file().map(|file| &file.current));
+    if (old.parent, &old.name) != (new.parent, &new.name) {
+        return Some(EventKind::Moved);
+    }
+    if was.map(|file| file.version) != is.map(|file| file.version) {
+        return Some(EventKind::Updated);
+    }
+    // The times of a directory also follow its children, which have their own events.
+    let differs = (matches!(command, Command::SetInode(_)) && old.posix != new.posix)
+        || was.map(|file| &file.attributes) != is.map(|file| &file.attributes)
+        || old.folder != new.folder;
+    (differs || touched.attributes).then_some(EventKind::Attributes)
+}
+
+fn describe(entry: &Entry) -> Option<EventFile> {
+    let file = entry.file()?;
+    let (current, attributes) = (&file.current, file.current.attributes.as_deref());
+    Some(EventFile {
+        version: current.version,
+        size: current.size,
+        md5: attributes.and_then(|it| it.md5),
+        parts: attributes.map_or(0, |it| it.parts),
+        version_id: file.id_of(entry.file_id, current.version),
+        marker: current.marker,
+    })
+}
+
+const fn cause(command: &Command) -> Option<EventCause> {
+    match command {
+        Command::CopyFile(_) | Command::RestoreVersion(_) => Some(EventCause::Copy),
+        Command::ApplyLifecycle(_) => Some(EventCause::Lifecycle),
+        Command::DeleteObject(delete) if delete.version.is_some() => Some(EventCause::DeletedVersion),
+        _ => None,
+    }
+}
+
+/// Orders one command's events so that a consumer can replay them: a name is freed before it is taken, a directory is created
+/// before its children, and is deleted after they have left.
+fn sort(events: &mut [(UserId, Event)]) {
+    let sources = events.iter().filter_map(|(_, event)| event.from.as_ref());
+    let left: Vec<FileId> = sources.flat_map(|from| from.above.iter().copied()).collect();
+    events.sort_by_key(|(_, event)| {
+        let depth = event.place.above.len();
+        match event.kind {
+            EventKind::Deleted if left.contains(&event.file_id) => (3, usize::MAX - depth),
+            EventKind::Deleted => (0, usize::MAX - depth),
+            EventKind::Created => (1, depth),
+            _ => (2, depth),
+        }
+    });
+}

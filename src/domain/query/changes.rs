@@ -1,0 +1,197 @@
+//! Reads the change feed: for a user, who sees one entry and what is below it, and for the delivery of bucket notifications.
+
+use super::budget::Budget;
+use super::{Asked, MAX_PAGE};
+use crate::record::Record as _;
+use crate::rows::{Event, EventKind, EventPlace, FEED_MS, Feed, NotificationRule, Notifications};
+use crate::rules::{self, Reached};
+use crate::stop::{Stop, settle};
+use crate::tables::{self, MAX_NOTIFYING_BUCKETS, keys};
+use crate::terms::FileRef;
+use crate::{ClusterTime, Fault, FileId, FilePath, ReadStore, Table, UserId, recovery};
+
+/// A place in a feed. Clients must not be able to forge one: an earlier place reveals changes from before they had access.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FeedPosition {
+    pub generation: u32,
+    pub epoch: u64,
+    /// The entry that is watched.
+    pub file_id: FileId,
+    pub next: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Changes {
+    /// The request has no position and the tree has no feed: propose `Subscribe`, and ask again.
+    Unsubscribed,
+    /// Events since the position are lost or may not be shown: the client must list again.
+    Expired,
+    Page(ChangePage),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChangePage {
+    /// Their paths start with the watched entry's present path. A move into it is a creation, and one out of it a deletion.
+    pub events: Vec<Event>,
+    pub position: FeedPosition,
+    /// The feed has further events, even if this page is empty.
+    pub more: bool,
+    /// The feed ends within half of its lifetime unless `Subscribe` renews it.
+    pub renew: bool,
+    /// The owner of the feed, for [`feed`].
+    pub tree: UserId,
+}
+
+/// The changes of an entry and below it since `from`. Without a position, an empty page with the current one.
+///
+/// # Errors
+/// When the storage fails.
+pub fn changes(
+    store: &dyn ReadStore,
+    user: UserId,
+    file: &FileRef,
+    from: Option<FeedPosition>,
+    now: ClusterTime,
+    limit: usize,
+) -> Asked<Changes> {
+    settle(page(&Budget::new(store), user, file, from, now, limit.clamp(1, MAX_PAGE)))
+}
+
+fn page(
+    store: &Budget<'_>,
+    user: UserId,
+    file: &FileRef,
+    from: Option<FeedPosition>,
+    now: ClusterTime,
+    limit: usize,
+) -> Result<Changes, Stop> {
+    let watched = rules::listable(store, user, file)?;
+    let tree = rules::tree_owner(store, &watched)?;
+    let Some(feed) = tables::live_feed(store, tree)? else {
+        return Ok(if from.is_some() { Changes::Expired } else { Changes::Unsubscribed });
+    };
+    let (generation, next) = (recovery::generation_counter(store)?, from.map_or(feed.next, |from| from.next));
+    let mut position = FeedPosition { generation, epoch: feed.epoch, file_id: watched.entry.file_id, next };
+    if from.is_some_and(|from| from != position) || !(feed.first..=feed.next).contains(&next) {
+        return Ok(Changes::Expired);
+    }
+    let (viewer, mut events) = (Viewer { store, user, tree, watched }, Vec::new());
+    for (number, event) in if next < feed.next { tables::events(store, tree, next, limit)? } else { Vec::new() } {
+        if number != position.next || viewer.may_have_lost_access(&event)? {
+            return Ok(Changes::Expired);
+        }
+        events.extend(viewer.view(event)?);
+        position.next = number.saturating_add(1);
+        if store.is_spent() {
+            break;
+        }
+    }
+    let renew = feed.expires_at < now.plus_ms(FEED_MS / 2);
+    Ok(Changes::Page(ChangePage { events, position, more: position.next < feed.next, renew, tree }))
+}
+
+struct Viewer<'a> {
+    store: &'a dyn ReadStore,
+    user: UserId,
+    tree: UserId,
+    watched: Reached,
+}
+
+impl Viewer<'_> {
+    /// Whether the events that follow may stem from a time at which the viewer could not see the watched entry.
+    fn may_have_lost_access(&self, event: &Event) -> Result<bool, Fault> {
+        let id = self.watched.entry.file_id;
+        if event.file_id != id && !self.watched.above.contains(&event.file_id) {
+            return Ok(false);
+        }
+        let follows_moves =
+            self.watched.is_own && self.store.scope().and_then(|it| it.bound_to).is_none_or(|top| top == id);
+        Ok(match (event.kind, &event.from) {
+            (EventKind::Moved, Some(from)) => !follows_moves && from.above != event.place.above,
+            (EventKind::Grants, _) if !self.watched.is_own => {
+                let groups = tables::groups_of(self.store, self.user)?.into_iter().map(|group| group.grantee());
+                groups.chain([self.user]).any(|grantee| event.revoked.contains(&grantee))
+            }
+            _ => false,
+        })
+    }
+
+    fn view(&self, event: Event) -> Result<Option<Event>, Fault> {
+        if event.kind == EventKind::Grants && !self.watched.is_owner() {
+            return Ok(None);
+        }
+        let from = event.from.as_ref().map(|from| self.place(event.file_id, from)).transpose()?.flatten();
+        let (kind, place, from) = match (from, self.place(event.file_id, &event.place)?) {
+            (None, None) => return Ok(None),
+            // The watched entry itself has moved.
+            (Some(from), Some(to)) if from == to => return Ok(None),
+            (Some(from), None) => (EventKind::Deleted, from, None),
+            (None, Some(to)) if event.from.is_some() => (EventKind::Created, to, None),
+            (from, Some(to)) => (event.kind, to, from),
+        };
+        Ok(Some(Event { kind, place, from, revoked: Vec::new(), ..event }))
+    }
+
+    /// A place as the viewer knows it, with `above` starting at the watched entry; `None` if it is hidden.
+    fn place(&self, file: FileId, place: &EventPlace) -> Result<Option<EventPlace>, Fault> {
+        let Some(depth) = place.above.iter().chain([&file]).position(|id| *id == self.watched.entry.file_id) else {
+            return Ok(None);
+        };
+        let top = self.watched.path.components();
+        let names: Vec<String> = top.iter().chain(place.path.components().iter().skip(depth)).cloned().collect();
+        // By id, because the bucket may have been renamed since.
+        if let Some(bucket) = place.above.get(1)
+            && let Some(denials) = rules::Denials::of(self.store, self.user, self.tree, *bucket)?
+            && (top.len().max(1)..names.len()).any(|end| denials.denies_listing(&names[..end]))
+        {
+            return Ok(None);
+        }
+        Ok(FilePath::from_components(names).map(|path| EventPlace { path, above: place.above[depth..].to_vec() }))
+    }
+}
+
+/// The feed of a tree, if its changes are being recorded.
+///
+/// # Errors
+/// When the storage fails.
+pub fn feed(store: &dyn ReadStore, tree: UserId) -> Result<Option<Feed>, Fault> {
+    tables::live_feed(store, tree)
+}
+
+/// At most `limit` events of a tree from the number `from` on, with their numbers. They are not filtered for any user.
+///
+/// # Errors
+/// When the storage fails.
+pub fn feed_events(store: &dyn ReadStore, tree: UserId, from: u64, limit: usize) -> Result<Vec<(u64, Event)>, Fault> {
+    tables::events(store, tree, from, limit)
+}
+
+/// # Errors
+/// When the storage fails.
+pub fn notification_rules(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Asked<Vec<NotificationRule>> {
+    let read = |bucket: Reached| Ok(tables::notifications(store, user, bucket.entry.file_id)?.rules);
+    settle(rules::own_bucket(store, user, bucket).and_then(read))
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NotifyingBucket {
+    pub owner: UserId,
+    pub bucket: FileId,
+    pub row: Notifications,
+    /// The bucket was removed or has another owner. `AdvanceNotifications` deletes the row when all is delivered.
+    pub is_gone: bool,
+}
+
+/// All buckets with notification rules.
+///
+/// # Errors
+/// When the storage fails.
+pub fn notifying_buckets(store: &dyn ReadStore) -> Result<Vec<NotifyingBucket>, Fault> {
+    let describe = |(key, value): (Vec<u8>, Vec<u8>)| {
+        let (owner, bucket) = keys::read_pair(&key, Table::Notifications)?;
+        let (owner, bucket) = (UserId(owner), FileId(bucket));
+        let is_gone = tables::entry(store, bucket)?.is_none_or(|entry| entry.owner != owner);
+        Ok(NotifyingBucket { owner, bucket, row: Notifications::from_bytes(&value)?, is_gone })
+    };
+    store.scan(Table::Notifications, &[], None, MAX_NOTIFYING_BUCKETS)?.into_iter().map(describe).collect()
+}

@@ -1,0 +1,218 @@
+//! The keys of `Expiries`.
+
+use super::{
+    access_key, bad, garbage, hold, lock, meta, operation, pair, pin, read_access_key, read_digest, read_garbage,
+    read_pair, read_pin, read_trashed, read_u64, read_upload, read_version, split_u64, trashed, upload, user, version,
+};
+use crate::{
+    AccessKey, BlobId, ClusterTime, ContentId, CopyId, Fault, FileId, HoldId, ServerId, Sha256, Table, UserId, Version,
+};
+
+/// What ends at a time, with the key of its row.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Ending {
+    Lock(FileId),
+    Session(Sha256),
+    Operation(UserId, String),
+    /// An operation whose name a node made. This row has the outcome, and there is no other.
+    Retry(UserId, String),
+    Garbage(ServerId, BlobId, CopyId),
+    Hold(HoldId),
+    Version(FileId, Version),
+    Trash(UserId, ClusterTime, FileId),
+    Upload(UserId, ContentId),
+    Pin(ContentId, UserId),
+    Invite(Sha256),
+    Key(AccessKey),
+    /// An account that a stranger made is looked at.
+    Unused(UserId),
+    Lease(UserId, u64),
+    Draft(UserId, u64),
+    Feed(UserId),
+}
+
+/// A class of endings. Each has a stretch of `Expiries` of its own, so that a million remembered operations which are due
+/// keep no lock waiting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Class {
+    Locks,
+    Holds,
+    Sessions,
+    Operations,
+    Retries,
+    Garbage,
+    Versions,
+    Trash,
+    Uploads,
+    Pins,
+    Invites,
+    Keys,
+    Accounts,
+    Leases,
+    Drafts,
+    Feeds,
+}
+
+impl Class {
+    /// The most urgent first: somebody waits for a lock's end, and for a hold's.
+    pub(crate) const ALL: [Self; 16] = [
+        Self::Locks,
+        Self::Leases,
+        Self::Holds,
+        Self::Pins,
+        Self::Sessions,
+        Self::Invites,
+        Self::Keys,
+        Self::Operations,
+        Self::Retries,
+        Self::Garbage,
+        Self::Versions,
+        Self::Trash,
+        Self::Uploads,
+        Self::Accounts,
+        Self::Drafts,
+        Self::Feeds,
+    ];
+
+    const fn tag(self) -> u8 {
+        match self {
+            Self::Locks => 1,
+            Self::Holds => 2,
+            Self::Sessions => 3,
+            Self::Operations => 4,
+            Self::Garbage => 5,
+            Self::Versions => 6,
+            Self::Trash => 7,
+            Self::Uploads => 8,
+            Self::Pins => 9,
+            Self::Retries => 10,
+            Self::Invites => 20,
+            Self::Keys => 30,
+            Self::Accounts => 40,
+            Self::Leases => 50,
+            Self::Drafts => 51,
+            Self::Feeds => 52,
+        }
+    }
+
+    /// The row of `Meta` that holds how far it was worked off.
+    pub(crate) const fn mark(self) -> &'static [u8] {
+        match self {
+            Self::Locks => meta::LOCKS_EXPIRED_THROUGH,
+            Self::Holds => meta::HOLDS_EXPIRED_THROUGH,
+            Self::Sessions => meta::SESSIONS_EXPIRED_THROUGH,
+            Self::Operations => meta::OPERATIONS_EXPIRED_THROUGH,
+            Self::Retries => meta::RETRIES_EXPIRED_THROUGH,
+            Self::Garbage => meta::GARBAGE_EXPIRED_THROUGH,
+            Self::Versions => meta::VERSIONS_EXPIRED_THROUGH,
+            Self::Trash => meta::TRASH_EXPIRED_THROUGH,
+            Self::Uploads => meta::UPLOADS_EXPIRED_THROUGH,
+            Self::Pins => meta::PINS_EXPIRED_THROUGH,
+            Self::Invites => meta::INVITES_EXPIRED_THROUGH,
+            Self::Keys => meta::KEYS_EXPIRED_THROUGH,
+            Self::Accounts => meta::ACCOUNTS_EXPIRED_THROUGH,
+            Self::Leases => meta::LEASES_EXPIRED_THROUGH,
+            Self::Drafts => meta::DRAFTS_EXPIRED_THROUGH,
+            Self::Feeds => meta::FEEDS_EXPIRED_THROUGH,
+        }
+    }
+}
+
+impl Ending {
+    pub(crate) const fn class(&self) -> Class {
+        match self {
+            Self::Lock(_) => Class::Locks,
+            Self::Hold(_) => Class::Holds,
+            Self::Session(_) => Class::Sessions,
+            Self::Operation(..) => Class::Operations,
+            Self::Retry(..) => Class::Retries,
+            Self::Garbage(..) => Class::Garbage,
+            Self::Version(..) => Class::Versions,
+            Self::Trash(..) => Class::Trash,
+            Self::Upload(..) => Class::Uploads,
+            Self::Pin(..) => Class::Pins,
+            Self::Invite(_) => Class::Invites,
+            Self::Key(_) => Class::Keys,
+            Self::Unused(_) => Class::Accounts,
+            Self::Lease(..) => Class::Leases,
+            Self::Draft(..) => Class::Drafts,
+            Self::Feed(_) => Class::Feeds,
+        }
+    }
+}
+
+/// `Expiries`: class (1), time (8), key. What is due of one class is one stretch. With the time first all classes would
+/// be one queue, and a lock would end behind whatever else had run out before it.
+pub(crate) fn expiry(at: ClusterTime, ending: &Ending) -> Vec<u8> {
+    let key = match ending {
+        Ending::Lock(file) => lock(*file).to_vec(),
+        Ending::Session(hash) | Ending::Invite(hash) => hash.0.to_vec(),
+        Ending::Operation(user, id) | Ending::Retry(user, id) => operation(*user, id),
+        Ending::Garbage(server, blob, copy) => garbage(*server, *blob, *copy),
+        Ending::Hold(id) => hold(*id).to_vec(),
+        Ending::Version(file, at) => version(*file, *at).to_vec(),
+        Ending::Trash(owner, deleted_at, file) => trashed(*owner, *deleted_at, *file),
+        Ending::Upload(user, id) => upload(*user, *id),
+        Ending::Pin(id, user) => pin(*id, *user),
+        Ending::Key(key) => access_key(*key).to_vec(),
+        Ending::Unused(id) | Ending::Feed(id) => user(*id).to_vec(),
+        Ending::Lease(user, id) | Ending::Draft(user, id) => pair(user.0, *id).to_vec(),
+    };
+    [&expiries(ending.class(), at)[..], &key].concat()
+}
+
+/// Where the endings of a class at a time begin.
+pub(crate) fn expiries(class: Class, at: ClusterTime) -> [u8; 9] {
+    let mut key = [class.tag(); 9];
+    key[1..].copy_from_slice(&at.0.to_be_bytes());
+    key
+}
+
+/// Where those behind the class begin.
+pub(crate) const fn expiries_end(class: Class) -> [u8; 1] {
+    [class.tag() + 1]
+}
+
+pub(crate) fn read_expiry(key: &[u8]) -> Result<(ClusterTime, Ending), Fault> {
+    let fault = || bad(Table::Expiries);
+    let (tag, rest) = key.split_first().ok_or_else(fault)?;
+    let class = Class::ALL.into_iter().find(|class| class.tag() == *tag).ok_or_else(fault)?;
+    let (at, rest) = split_u64(rest, Table::Expiries)?;
+    let ending = match class {
+        Class::Locks => Ending::Lock(FileId(read_u64(rest, Table::Expiries)?)),
+        Class::Holds => Ending::Hold(HoldId(rest.try_into().map(u128::from_be_bytes).map_err(|_| fault())?)),
+        Class::Sessions => Ending::Session(read_digest(rest, Table::Expiries)?),
+        Class::Invites => Ending::Invite(read_digest(rest, Table::Expiries)?),
+        Class::Keys => Ending::Key(read_access_key(rest, Table::Expiries)?),
+        Class::Accounts => Ending::Unused(UserId(read_u64(rest, Table::Expiries)?)),
+        Class::Operations | Class::Retries => {
+            let (user, id) = split_u64(rest, Table::Expiries)?;
+            let (user, id) = (UserId(user), String::from_utf8(id.to_vec()).map_err(|_| fault())?);
+            if class == Class::Retries { Ending::Retry(user, id) } else { Ending::Operation(user, id) }
+        }
+        Class::Feeds => Ending::Feed(UserId(read_u64(rest, Table::Expiries)?)),
+        Class::Leases => read_pair(rest, Table::Expiries).map(|(user, id)| Ending::Lease(UserId(user), id))?,
+        Class::Drafts => read_pair(rest, Table::Expiries).map(|(user, id)| Ending::Draft(UserId(user), id))?,
+        Class::Garbage => {
+            let (server, blob, copy) = read_garbage(rest)?;
+            Ending::Garbage(server, blob, copy)
+        }
+        Class::Versions => {
+            let (file, version) = read_version(rest)?;
+            Ending::Version(file, version)
+        }
+        Class::Trash => {
+            let (owner, deleted_at, file) = read_trashed(rest)?;
+            Ending::Trash(owner, deleted_at, file)
+        }
+        Class::Uploads => {
+            let (user, id) = read_upload(rest, Table::Expiries)?;
+            Ending::Upload(user, id)
+        }
+        Class::Pins => {
+            let (id, user) = read_pin(rest, Table::Expiries)?;
+            Ending::Pin(id, user)
+        }
+    };
+    Ok((ClusterTime(at), ending))
+}

@@ -1,0 +1,79 @@
+//! The trees of patched contents, `Patched` and `Drafts`.
+
+use std::ops::Range;
+
+use super::{Ending, delete_expiry, keys, known_content, put_expiry, read, stretch, write};
+use crate::record::Record;
+use crate::rows::{Content, Draft, Layout, PatchedFile, Slice, Slices};
+use crate::stop::{Stop, astray};
+use crate::{ContentId, Fault, FileId, ReadStore, Store, Table, UserId};
+
+/// Per user.
+pub(crate) const MAX_DRAFTS: usize = 512;
+
+/// Any content as the root of a tree: an unpatched one is a single slice of itself.
+pub(crate) fn as_tree(id: ContentId, content: Content) -> Slices {
+    let size = content.size();
+    if let Layout::Slices(root) = content.layout {
+        return root;
+    }
+    let whole = Slice { offset: 0, length: size, content_id: id, from: 0 };
+    Slices { size, level: 1, slices: if size > 0 { vec![whole] } else { Vec::new() } }
+}
+
+/// A node that its parent refers to. A missing node must not read as a hole.
+pub(crate) fn tree_node(store: &dyn ReadStore, id: ContentId, level: u32) -> Result<Slices, Stop> {
+    match known_content(store, id)?.layout {
+        Layout::Slices(node) if node.level == level => Ok(node),
+        _ => Err(astray(format!("content {id} is not a node of level {level}"))),
+    }
+}
+
+/// The first `limit` data slices below a node that overlap `range`, cut to that range.
+pub(crate) fn slices_in(
+    store: &dyn ReadStore,
+    node: &Slices,
+    range: &Range<u64>,
+    limit: usize,
+) -> Result<Vec<Slice>, Stop> {
+    let mut found = Vec::new();
+    for slice in node.slices.iter().filter_map(|slice| slice.within(range.clone())) {
+        if found.len() >= limit {
+            break;
+        }
+        if node.level <= 1 {
+            found.push(slice);
+        } else {
+            let child = tree_node(store, slice.content_id, node.level - 1)?;
+            found.extend(slices_in(store, &child, range, limit - found.len())?);
+        }
+    }
+    Ok(found)
+}
+
+pub(crate) fn patched(store: &dyn ReadStore, file: FileId) -> Result<Option<PatchedFile>, Fault> {
+    read(store, Table::Patched, &keys::entry(file))
+}
+
+pub(crate) fn put_patched(store: &mut dyn Store, file: FileId, row: &PatchedFile) -> Result<(), Fault> {
+    write(store, Table::Patched, &keys::entry(file), row)
+}
+
+pub(crate) fn draft(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Option<Draft>, Fault> {
+    read(store, Table::Drafts, &keys::pair(user.0, id))
+}
+
+pub(crate) fn drafts_of(store: &dyn ReadStore, user: UserId) -> Result<Vec<Draft>, Fault> {
+    let rows = stretch(store, Table::Drafts, &keys::user(user), &[], MAX_DRAFTS)?;
+    rows.iter().map(|(_, value)| Draft::from_bytes(value)).collect()
+}
+
+pub(crate) fn put_draft(store: &mut dyn Store, user: UserId, id: u64, draft: &Draft) -> Result<(), Fault> {
+    write(store, Table::Drafts, &keys::pair(user.0, id), draft)?;
+    put_expiry(store, draft.expires_at, &Ending::Draft(user, id))
+}
+
+pub(crate) fn delete_draft(store: &mut dyn Store, user: UserId, id: u64, draft: &Draft) -> Result<(), Fault> {
+    store.delete(Table::Drafts, &keys::pair(user.0, id))?;
+    delete_expiry(store, draft.expires_at, &Ending::Draft(user, id))
+}
