@@ -264,6 +264,8 @@ impl Converter<'_> {
                     made_by: owner,
                     attributes: None,
                     marker: false,
+                    lineage: None,
+                    shared: 0,
                 };
                 let file = new::File { last_fence: content.last_fence, ..new::File::new(current) };
                 new::EntryKind::File(Box::new(file))
@@ -283,6 +285,7 @@ impl Converter<'_> {
             folder: None,
             deleted: false,
             deletions: 0,
+            posix: None,
         };
         self.set(Table::Entries, &keys::entry(file_id), &entry.to_bytes())?;
         if parent == NO_PARENT { Ok(()) } else { self.link(&entry) }

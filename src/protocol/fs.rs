@@ -1,0 +1,187 @@
+//! The JSON of `/patch` and of the `/fs` routes, which a mount uses. Times are nanoseconds since 1970.
+
+use serde::{Deserialize, Serialize};
+
+/// The most `writes` and `holes` of one patch together.
+pub const MAX_PATCH_RANGES: usize = 16;
+/// The largest body of a patch.
+pub const MAX_PATCH_BYTES: u64 = 64 << 20;
+/// A lease ends after this many seconds without renewal.
+pub const LEASE_SECS: u64 = 30;
+/// A draft ends after this many seconds without a patch.
+pub const DRAFT_SECS: u64 = 600;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum InodeKind {
+    #[default]
+    File,
+    Directory,
+    /// Its content is its target.
+    Symlink,
+    Fifo,
+    Socket,
+    CharDevice,
+    BlockDevice,
+}
+
+/// POSIX attributes. They never grant access on the server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Posix {
+    pub kind: InodeKind,
+    /// The twelve permission bits. This and the ids are null if no client has set them.
+    pub mode: Option<u32>,
+    pub uid: Option<u32>,
+    pub gid: Option<u32>,
+    pub rdev: u32,
+    pub atime_ns: i64,
+    pub mtime_ns: i64,
+    pub ctime_ns: i64,
+}
+
+/// The attributes to set. `ctime_ns` defaults to the time of the commit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct PosixChange {
+    pub mode: Option<u32>,
+    pub uid: Option<u32>,
+    pub gid: Option<u32>,
+    pub atime_ns: Option<i64>,
+    pub mtime_ns: Option<i64>,
+    pub ctime_ns: Option<i64>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inode {
+    pub file_id: u64,
+    pub name: String,
+    pub posix: Posix,
+    pub size: u64,
+    /// 0 for a directory. One version of one file always has the same bytes.
+    pub version: u64,
+    /// The version that created the file or last replaced it as a whole.
+    pub origin: u64,
+    pub writable: bool,
+    pub has_properties: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InodePage {
+    pub inodes: Vec<Inode>,
+    /// The `after` of the next page.
+    pub next: Option<String>,
+}
+
+/// The entry that a change acted on, and the directories whose times it changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Changed {
+    pub inode: Inode,
+    pub parents: Vec<Inode>,
+}
+
+/// A name in the directory with the id `parent`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Child {
+    pub parent: u64,
+    pub name: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Create {
+    pub at: Child,
+    pub kind: InodeKind,
+    #[serde(default)]
+    pub set: PosixChange,
+    #[serde(default)]
+    pub rdev: u32,
+    /// Of a symbolic link.
+    pub target: Option<String>,
+    /// See [`Patch::writer`].
+    #[serde(default)]
+    pub writer: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Unlink {
+    pub at: Child,
+    #[serde(default)]
+    pub directory: bool,
+    /// The parent's new modification time.
+    pub time_ns: Option<i64>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Rename {
+    pub from: Child,
+    pub to: Child,
+    #[serde(default)]
+    pub no_replace: bool,
+    /// The parents' new modification time.
+    pub time_ns: Option<i64>,
+}
+
+/// A change of some bytes, sent as query parameters. The fields take effect in their order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Edit {
+    /// The new size, smaller or larger.
+    pub truncate: Option<u64>,
+    /// Ranges that become zeros.
+    pub holes: Vec<std::ops::Range<u64>>,
+    /// The destinations of consecutive parts of the body.
+    pub writes: Vec<std::ops::Range<u64>>,
+    /// A shorter file grows to this size.
+    pub extend: u64,
+    /// The rest of the body is appended, at an offset that the commit chooses.
+    pub append: bool,
+}
+
+/// The query parameters of `/patch`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Patch {
+    pub edit: Edit,
+    /// Commit this draft, with `edit` applied to it.
+    pub draft: Option<u64>,
+    pub set: PosixChange,
+    /// A random name for an open file, or 0. A patch drops the previous version if the same writer made it.
+    pub writer: u64,
+    /// The file must still have this [`Inode::origin`].
+    pub origin: Option<u64>,
+    /// This lease must not have ended.
+    pub lease: Option<u64>,
+}
+
+/// A draft with its size, or a lease.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Handle {
+    pub id: u64,
+    pub size: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LockType {
+    Shared,
+    Exclusive,
+    Unlock,
+}
+
+/// An advisory lock on the bytes `start..end`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeLock {
+    pub file_id: u64,
+    /// This and `holder` are 0 in the description of a conflicting lock.
+    pub lease: u64,
+    /// The client's name for the process or open file.
+    pub holder: u64,
+    /// Locks of `flock` and of `fcntl` do not affect each other.
+    pub flock: bool,
+    pub start: u64,
+    pub end: u64,
+    #[serde(rename = "type")]
+    pub kind: LockType,
+    pub pid: u32,
+}
