@@ -37,6 +37,7 @@ pub enum Takes {
     Origins,
     /// A list of strings, separated by commas in an environment variable.
     Texts,
+    Webhooks,
 }
 
 impl Takes {
@@ -55,6 +56,7 @@ impl Takes {
             Self::Networks => "a list of addresses and networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".into(),
             Self::Origins => "a list of origins, such as [\"https://photos.example.org\"], or [\"*\"]".into(),
             Self::Texts => "a list of strings, such as [\"one\", \"two\"]".into(),
+            Self::Webhooks => "a list of webhooks, such as [{name=\"app\", url=\"https://app.example/events\"}]".into(),
             Self::Choice(choices) => {
                 choices.iter().map(|choice| format!("\"{choice}\"")).collect::<Vec<_>>().join(" or ")
             }
@@ -81,6 +83,7 @@ impl Takes {
             Self::Networks => "list of addresses and networks".into(),
             Self::Origins => "list of origins".into(),
             Self::Texts => "list of strings".into(),
+            Self::Webhooks => "list of `{name, url, token_file, ca_file, users}`".into(),
         }
     }
 }
@@ -284,6 +287,7 @@ const DIRECTORY: &[Key] = &[
     s3::CORS_ORIGINS,
     s3::RETENTION,
     s3::SIGNATURE_V2,
+    s3::WEBHOOKS,
     oidc::ISSUER,
     oidc::CLIENT_ID,
     oidc::CLIENT_SECRET_FILE,

@@ -16,6 +16,7 @@ mod s3;
 mod sources;
 mod units;
 mod values;
+mod webhooks;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -33,6 +34,7 @@ pub use s3::{BucketRetention, Origins, S3};
 pub use sources::{environment, environment_of};
 pub use units::{has_capital_m, parse_duration, parse_size};
 pub use values::BaseUrl;
+pub use webhooks::Webhook;
 
 use ringmaster_domain::NodeId;
 use ringmaster_domain::placement::LevelBy;

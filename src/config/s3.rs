@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error};
 
+use super::webhooks::{self, Webhook};
 use super::{BaseUrl, DirectoryConfig};
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -19,6 +20,8 @@ pub struct S3 {
     pub retention: BucketRetention,
     /// Whether AWS Signature Version 2 is accepted.
     pub signature_v2: bool,
+    #[serde(default, deserialize_with = "webhooks::list")]
+    pub webhooks: Vec<Webhook>,
 }
 
 impl DirectoryConfig {

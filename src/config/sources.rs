@@ -161,7 +161,7 @@ fn read_text(key: &Key, text: &str) -> Result<Value, String> {
             let urls: Vec<&str> = text.split(',').map(str::trim).filter(|url| !url.is_empty()).collect();
             Ok(Value::from(urls))
         }
-        Takes::Members => match text.parse::<Value>() {
+        Takes::Members | Takes::Webhooks => match text.parse::<Value>() {
             Ok(list @ Value::Array(..)) => Ok(list),
             _ => Err(wrong()),
         },

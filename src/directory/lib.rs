@@ -13,6 +13,7 @@
 //! | `transfer` | streaming file contents to and from file servers |
 //! | `placement` | choosing file servers for new data |
 //! | `repair` | the leader's jobs: restoring copies, rebalancing, garbage collection, expiry, lifecycle rules |
+//! | `notifications`, `feed_watch` | delivery of bucket notifications; waiting for the change feed |
 //! | `health` | failure detection for file servers, and clock comparison between nodes |
 //! | `membership` | calls from file servers, other nodes and operators |
 //! | `security` | the cluster secret, certificates, the setup code |
@@ -21,11 +22,13 @@
 //! | `simulation`, `hooks` | the entry points of the simulator, and its hooks in the other modules |
 
 pub mod error;
+mod feed_watch;
 mod health;
 mod hooks;
 pub mod membership;
 pub mod metrics;
 pub mod node;
+mod notifications;
 pub mod placement;
 mod repair;
 mod security;
@@ -189,6 +192,7 @@ async fn start_on(
     });
     let users_certificate = users_certificate.transpose()?;
     let tls = users_certificate.as_ref().map(|certificate| Tls::users(certificate.handshake()));
+    let webhooks = notifications::webhooks::Webhooks::new(&config.s3.webhooks, &metrics)?;
     let progress = Arc::new(Progress::new(&metrics));
     let reads = Reads::default();
     let told = (progress.clone(), reads.clone());
@@ -251,6 +255,8 @@ async fn start_on(
         touches: Touches::default(),
         unfinished: Budget::new(config.connections.unfinished, &metrics),
         shedding: Shedding::new(&config.shedding, &metrics),
+        feeds: Arc::new(feed_watch::FeedWatch::new(&metrics)),
+        webhooks,
         metrics,
         handle: OnceLock::from(handle.clone()),
         index_streams: Arc::new(tokio::sync::Semaphore::new(2)),
@@ -290,6 +296,8 @@ fn start_loops(node: &App, lookout: Arc<HealthMonitor>) -> Vec<JoinHandle<()>> {
         task::spawn(vital("the failure detector", node.clone(), health::detection::run(node.clone(), lookout))),
         task::spawn(vital("the clock synchronization task", node.clone(), health::timekeeping::run(node.clone()))),
         task::spawn(vital("the secret rotation task", node.clone(), security::rotation::run(node.clone()))),
+        task::spawn(vital("the change feed watcher", node.clone(), node.feeds.clone().run(node.handle().clone()))),
+        task::spawn(vital("the notification task", node.clone(), notifications::leader::run(node.clone()))),
         task::spawn(security::setup_code::tell(node.clone())),
         task::spawn(security::audit_head::run(node.clone())),
         task::spawn(membership::generation::watch(node.clone())),

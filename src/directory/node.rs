@@ -9,11 +9,13 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::error::ApiResult;
+use super::feed_watch::FeedWatch;
 use super::health::clocks::Clocks;
 use super::health::monitor::{HealthMonitor, ServerWatch};
 use super::health::server_list::ServerListCache;
 use super::metrics::gauges::{HealthGauges, MaintenanceGauges, RefusalGauges, StepDowns};
 use super::metrics::requests::{Asked, RequestMetrics};
+use super::notifications::webhooks::Webhooks;
 use super::placement::allocator::Allocator;
 use super::repair::progress::Progress;
 use super::repair::suspects::Suspects;
@@ -93,6 +95,8 @@ pub struct Node {
     pub(super) touches: Touches,
     pub unfinished: Budget,
     pub shedding: Shedding,
+    pub(super) feeds: Arc<FeedWatch>,
+    pub(super) webhooks: Webhooks,
     /// Whole states that are streamed to somebody: each keeps an old state of the database alive.
     pub(super) index_streams: Arc<Semaphore>,
     pub(super) stopping: AtomicBool,
@@ -267,5 +271,6 @@ impl Node {
 
     pub(crate) fn stop(&self) {
         self.stopping.store(true, Ordering::Relaxed);
+        self.feeds.stopping.cancel();
     }
 }

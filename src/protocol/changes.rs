@@ -1,8 +1,15 @@
 //! The JSON of `GET /changes`.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::api::Kind;
+
+/// The problem code of status 410. It is not a variant of `problem::Code`, which released programs may match exhaustively.
+pub const CURSOR_EXPIRED: &str = "cursor_expired";
+/// The longest `wait`.
+pub const MAX_WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -103,6 +103,10 @@ fn of_write(operation: &str) -> Option<(Names, &'static [Names])> {
             (&["lifecycle"], &[CHECKSUMS, &["x-amz-transition-default-minimum-object-size"]])
         }
         "DeleteBucketLifecycle" => (&["lifecycle"], &[]),
+        // No test event is sent to a destination in either case.
+        "PutBucketNotificationConfiguration" => {
+            (&["notification"], &[CHECKSUMS, &["x-amz-skip-destination-validation"]])
+        }
         "PutBucketOwnershipControls" => (&["ownershipControls"], &[CHECKSUMS]),
         "DeleteBucketOwnershipControls" => (&["ownershipControls"], &[]),
         "PutPublicAccessBlock" => (&["publicAccessBlock"], &[CHECKSUMS]),

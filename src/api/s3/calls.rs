@@ -100,7 +100,10 @@ calls! {
         |door, request| door.soon(settings_unset::empty(door, request.input.bucket));
     get_bucket_notification_configuration:
         GetBucketNotificationConfigurationInput => GetBucketNotificationConfigurationOutput,
-        |door, request| door.soon(settings_unset::empty(door, request.input.bucket));
+        |door, request| door.soon(super::notifications::get(door, request.input.bucket));
+    put_bucket_notification_configuration:
+        PutBucketNotificationConfigurationInput => PutBucketNotificationConfigurationOutput,
+        |door, request| door.soon(super::notifications::put(door, request.input));
     get_bucket_encryption: GetBucketEncryptionInput => GetBucketEncryptionOutput,
         |door, request| door.soon(settings_unset::encryption(door, request.input.bucket));
     get_bucket_replication: GetBucketReplicationInput => GetBucketReplicationOutput,

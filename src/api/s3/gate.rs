@@ -77,6 +77,7 @@ fn need(operation: &str) -> Option<Need> {
         "GetBucketEncryption" => Need::Bucket(GetEncryptionConfiguration),
         "GetBucketLogging" => Need::Bucket(GetBucketLogging),
         "GetBucketNotificationConfiguration" => Need::Bucket(GetBucketNotification),
+        "PutBucketNotificationConfiguration" => Need::Bucket(PutBucketNotification),
         "GetBucketReplication" => Need::Bucket(GetReplicationConfiguration),
         "GetBucketRequestPayment" => Need::Bucket(GetBucketRequestPayment),
         "GetBucketWebsite" => Need::Bucket(GetBucketWebsite),

@@ -35,6 +35,7 @@ mod lifecycle;
 mod listing;
 mod metadata;
 mod names;
+mod notifications;
 mod object_lock;
 mod owners;
 mod parts;

@@ -52,7 +52,7 @@ pub(super) async fn change(door: &S3Session, bucket: &str, change: BucketChange)
 }
 
 /// `invalid` is the code of a setting that the state machine rejects as invalid.
-fn refusal(error: ApiError, invalid: S3ErrorCode) -> S3Error {
+pub(super) fn refusal(error: ApiError, invalid: S3ErrorCode) -> S3Error {
     match error.code {
         Code::InvalidRequest => S3Error::with_message(invalid, error.detail),
         Code::AlreadyExists => S3Error::with_message(S3ErrorCode::BucketAlreadyExists, error.detail),

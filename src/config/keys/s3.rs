@@ -1,7 +1,7 @@
 //! The keys for the port at which S3 is spoken.
 
 use super::DefaultValue::{Absent, Value};
-use super::Takes::{Address, Boolean, Choice, Origins, Text};
+use super::Takes::{Address, Boolean, Choice, Origins, Text, Webhooks};
 use super::{Key, key};
 
 pub(super) const LISTEN: Key =
@@ -10,6 +10,8 @@ pub(super) const DOMAIN: Key = key("s3.domain", Text, Value(""), "base domain fo
 pub(super) const CORS_ORIGINS: Key =
     key("s3.cors_origins", Origins, Value(""), "CORS origins for S3 and WebDAV; `*` for all");
 pub(super) const SIGNATURE_V2: Key = key("s3.signature_v2", Boolean, Value("true"), "accept AWS Signature Version 2");
+pub(super) const WEBHOOKS: Key =
+    key("s3.webhooks", Webhooks, Absent("none"), "targets of bucket notifications; same on all nodes");
 pub(super) const RETENTION: Key = key(
     "s3.retention",
     Choice(&["none", "inherit"]),

@@ -6,6 +6,7 @@
 pub mod accounts;
 pub(crate) mod admin;
 pub mod caller;
+pub mod changes;
 pub mod cors;
 pub mod files;
 pub(crate) mod logins;

@@ -70,6 +70,8 @@ MANAGED: dict[str, dict[str, Any]] = {
     "PutBucketCors": {"CORSConfiguration": {"CORSRules": [{"AllowedMethods": ["GET"], "AllowedOrigins": ["*"]}]}},
     "PutBucketLifecycle": {"LifecycleConfiguration": RULES},
     "PutBucketLifecycleConfiguration": {"LifecycleConfiguration": RULES},
+    "PutBucketNotification": {},
+    "PutBucketNotificationConfiguration": {},
     "PutBucketOwnershipControls": {},
     "PutBucketPolicy": {"Policy": POLICY},
     "PutBucketTagging": {},

@@ -1,0 +1,140 @@
+//! Translates events of the change feed into Amazon's "Event message structure".
+//!
+//! Only files are reported. A move is a removal and a copy, as an S3 client would perform it.
+
+use serde_json::{Value, json};
+
+use ringmaster_domain::FileId;
+use ringmaster_domain::query::key_segment;
+use ringmaster_domain::rows::{Event, EventCause, EventFile, EventKind, EventPlace, NotificationRule, VersionId};
+use ringmaster_protocol::api;
+
+const PUT: &str = "ObjectCreated:Put";
+const COPY: &str = "ObjectCreated:Copy";
+const MULTIPART: &str = "ObjectCreated:CompleteMultipartUpload";
+const DELETE: &str = "ObjectRemoved:Delete";
+const MARKER: &str = "ObjectRemoved:DeleteMarkerCreated";
+const EXPIRED: &str = "LifecycleExpiration:Delete";
+const EXPIRED_MARKER: &str = "LifecycleExpiration:DeleteMarkerCreated";
+const NAMES: [&str; 7] = [PUT, COPY, MULTIPART, DELETE, MARKER, EXPIRED, EXPIRED_MARKER];
+
+fn selects(pattern: &str, name: &str) -> bool {
+    let Some((family, action)) = pattern.strip_prefix("s3:").and_then(|rest| rest.split_once(':')) else {
+        return false;
+    };
+    name.split_once(':').is_some_and(|name| name.0 == family && (action == "*" || name.1 == action))
+}
+
+/// Refuses a rule that asks for events that would never be sent.
+pub(crate) fn check_names(patterns: &[String]) -> Result<(), String> {
+    if patterns.is_empty() {
+        return Err("a notification rule needs at least one event".to_owned());
+    }
+    for pattern in patterns {
+        if pattern == "s3:ObjectCreated:Post" {
+            if !patterns.iter().any(|other| selects(other, PUT)) {
+                return Err(format!("form uploads are reported as s3:{PUT}: add that event to the rule"));
+            }
+        } else if !NAMES.iter().any(|name| selects(pattern, name)) {
+            return Err(format!(
+                "the event `{pattern:.64}` is not supported: use s3:ObjectCreated:*, s3:ObjectRemoved:*, \
+                 s3:LifecycleExpiration:* or one of their events (with mc: --event put,delete)"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// A bucket, with its rules for one target.
+pub(super) struct Source<'a> {
+    pub(super) bucket: FileId,
+    pub(super) owner: &'a str,
+    pub(super) epoch: u64,
+    pub(super) rules: &'a [NotificationRule],
+}
+
+/// A change of one key, and the first rule that selects it.
+pub(super) struct Match<'a> {
+    name: &'static str,
+    bucket: &'a str,
+    key: String,
+    rule: &'a str,
+    file: &'a EventFile,
+}
+
+fn name(event: &Event, file: &EventFile) -> Option<&'static str> {
+    Some(match (event.kind, event.cause) {
+        (EventKind::Attributes | EventKind::Grants, _) => return None,
+        (_, Some(EventCause::DeletedVersion)) => DELETE,
+        (_, Some(EventCause::Lifecycle)) if file.marker => EXPIRED_MARKER,
+        (_, Some(EventCause::Lifecycle)) => EXPIRED,
+        (EventKind::Deleted, _) if file.marker => MARKER,
+        (EventKind::Deleted, _) => DELETE,
+        (EventKind::Moved, _) | (_, Some(EventCause::Copy)) => COPY,
+        (_, Some(EventCause::Multipart)) => MULTIPART,
+        _ => PUT,
+    })
+}
+
+pub(super) fn matches<'a>(source: &Source<'a>, event: &'a Event) -> Vec<Match<'a>> {
+    let Some(file) = &event.file else { return Vec::new() };
+    let select = |(place, name): (&'a EventPlace, &'static str)| {
+        place.above.get(1).filter(|id| **id == source.bucket)?;
+        let [bucket, directories @ .., last] = place.path.components() else { return None };
+        let segments = directories.iter().map(|directory| key_segment(directory));
+        let key = segments.chain([last.as_str()]).collect::<Vec<_>>().join("/");
+        let rule = source.rules.iter().find(|rule| {
+            let has_key = key.starts_with(&rule.prefix) && key.ends_with(&rule.suffix);
+            has_key && rule.events.iter().any(|pattern| selects(pattern, name))
+        })?;
+        Some(Match { name, bucket, key, rule: &rule.id, file })
+    };
+    let removal = event.from.as_ref().map(|from| (from, DELETE));
+    removal.into_iter().chain(name(event, file).map(|name| (&event.place, name))).filter_map(select).collect()
+}
+
+/// The body of one request. The feed has no client addresses or request ids, so those fields hold placeholders.
+pub(super) fn message(
+    source: &Source<'_>,
+    number: u64,
+    event: &Event,
+    found: &Match<'_>,
+    author: Option<&str>,
+) -> Value {
+    let (file, sequencer) = (found.file, format!("{:016X}{number:016X}", source.epoch));
+    let key = url::form_urlencoded::byte_serialize(found.key.as_bytes()).collect::<String>().replace("%2F", "/");
+    let mut object = json!({"key": key, "sequencer": sequencer});
+    if matches!(found.name, PUT | COPY | MULTIPART) {
+        object["size"] = file.size.into();
+        if let Some(md5) = file.md5 {
+            let parts = if file.parts == 0 { String::new() } else { format!("-{}", file.parts) };
+            object["eTag"] = format!("{:032x}{parts}", md5.0).into();
+        }
+    }
+    // If a deletion uncovers an older version, the event describes that one and not the deleted one.
+    let uncovers = event.cause == Some(EventCause::DeletedVersion) && (event.kind != EventKind::Deleted || file.marker);
+    if file.version_id != VersionId::Null && !uncovers {
+        object["versionId"] = file.version_id.to_string().into();
+    }
+    let is_lifecycle = event.cause == Some(EventCause::Lifecycle);
+    json!({"Records": [{
+        "eventVersion": if is_lifecycle { "2.3" } else { "2.1" },
+        "eventSource": "aws:s3",
+        "awsRegion": "us-east-1",
+        "eventTime": api::time(event.at),
+        "eventName": found.name,
+        "userIdentity": {"principalId": if is_lifecycle { "s3.amazonaws.com" } else { author.unwrap_or("Anonymous") }},
+        "requestParameters": {"sourceIPAddress": "0.0.0.0"},
+        "responseElements": {"x-amz-request-id": sequencer, "x-amz-id-2": sequencer},
+        "s3": {
+            "s3SchemaVersion": "1.0",
+            "configurationId": found.rule,
+            "bucket": {
+                "name": found.bucket,
+                "ownerIdentity": {"principalId": source.owner},
+                "arn": format!("arn:aws:s3:::{}", found.bucket),
+            },
+            "object": object,
+        },
+    }]})
+}

@@ -1,0 +1,42 @@
+//! Keeps one delivery task per bucket and target while this node leads.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio_util::task::AbortOnDropHandle;
+
+use super::delivery::{self, Route};
+use crate::node::App;
+use crate::placement::allocator::leads;
+use ringmaster_consensus::QueryKind;
+use ringmaster_domain::query;
+use ringmaster_platform::task;
+
+/// How soon a new rule or a new leader starts to deliver.
+const TICK: Duration = Duration::from_millis(500);
+/// A node without webhooks looks for rules only to report that it cannot serve them.
+const UNCONFIGURED_TICK: Duration = Duration::from_secs(60);
+
+/// Runs until it is aborted.
+pub(crate) async fn run(node: App) {
+    let mut tasks: BTreeMap<Route, AbortOnDropHandle<()>> = BTreeMap::new();
+    loop {
+        tokio::time::sleep(if node.webhooks.is_empty() { UNCONFIGURED_TICK } else { TICK }).await;
+        if !leads(node.handle()) {
+            tasks.clear();
+            continue;
+        }
+        tasks.retain(|_, task| !task.is_finished());
+        let buckets = node.handle().read_local_as(QueryKind::Job, |store| query::notifying_buckets(store)).await;
+        let buckets =
+            buckets.inspect_err(|error| tracing::warn!(%error, "cannot read the notification rules; retrying"));
+        for found in buckets.unwrap_or_default() {
+            for stored in found.row.deliveries {
+                let route = Route { owner: found.owner, bucket: found.bucket, target: stored.target };
+                let start =
+                    |route: &Route| AbortOnDropHandle::new(task::spawn(delivery::run(node.clone(), route.clone())));
+                tasks.entry(route).or_insert_with_key(start);
+            }
+        }
+    }
+}
