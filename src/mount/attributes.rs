@@ -1,0 +1,117 @@
+//! The attributes of an entry, their age, and their form for the kernel.
+
+use std::sync::LazyLock;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use fuser::{FileAttr, FileType, INodeNo};
+use ringmaster_protocol::fs::{Inode, InodeKind, Posix, PosixChange};
+use rustix::process::{getegid, geteuid};
+use tokio::time::Instant;
+
+/// The promised second, less a margin for the kernel's coarse clock.
+pub(crate) const TTL: Duration = Duration::from_millis(950);
+pub(crate) const SET_GID: u32 = 0o2000;
+const SET_UID: u32 = 0o4000;
+/// The buffer size that programs are advised to use. Every `write` is a round trip to this process.
+const IO_BYTES: u32 = 128 << 10;
+
+/// The owner of entries that have none.
+static MOUNTER: LazyLock<(u32, u32)> = LazyLock::new(|| (geteuid().as_raw(), getegid().as_raw()));
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attributes {
+    pub file_id: u64,
+    pub posix: Posix,
+    pub size: u64,
+    pub version: u64,
+    pub origin: u64,
+    pub writable: bool,
+    pub has_properties: bool,
+    pub linked: bool,
+    /// The start of the query or the end of the change that returned them, so that a slow query never undoes a change.
+    pub as_of: Instant,
+}
+
+impl Attributes {
+    pub(crate) const fn new(inode: &Inode, as_of: Instant) -> Self {
+        let Inode { file_id, posix, size, version, origin, writable, has_properties, .. } = *inode;
+        Self { file_id, posix, size, version, origin, writable, has_properties, linked: true, as_of }
+    }
+
+    pub(crate) fn is_newer_than(&self, other: &Self) -> bool {
+        (self.version, self.as_of) > (other.version, other.as_of)
+    }
+
+    pub(crate) fn is_directory(&self) -> bool {
+        self.posix.kind == InodeKind::Directory
+    }
+
+    pub(crate) fn mode(&self) -> u32 {
+        let default = if self.is_directory() { 0o755 } else { 0o644 };
+        self.posix.mode.unwrap_or(if self.writable { default } else { default & 0o555 })
+    }
+
+    /// The mode after a write by an unprivileged user, if that changes it.
+    pub(crate) fn unprivileged_mode(&self) -> Option<u32> {
+        let mode = self.mode();
+        let cleared = if mode & 0o010 == 0 { SET_UID } else { SET_UID | SET_GID };
+        (mode & cleared != 0).then_some(mode & !cleared)
+    }
+
+    pub(crate) fn gid(&self) -> u32 {
+        self.posix.gid.unwrap_or(MOUNTER.1)
+    }
+
+    pub(crate) fn apply(&mut self, set: &PosixChange) {
+        let old = self.posix;
+        self.posix = Posix {
+            mode: set.mode.or(old.mode),
+            uid: set.uid.or(old.uid),
+            gid: set.gid.or(old.gid),
+            atime_ns: set.atime_ns.unwrap_or(old.atime_ns),
+            mtime_ns: set.mtime_ns.unwrap_or(old.mtime_ns),
+            ctime_ns: set.ctime_ns.unwrap_or(old.ctime_ns),
+            ..old
+        };
+    }
+
+    pub(crate) fn for_kernel(&self, ino: u64) -> FileAttr {
+        FileAttr {
+            ino: INodeNo(ino),
+            size: self.size,
+            blocks: self.size.div_ceil(512),
+            atime: to_time(self.posix.atime_ns),
+            mtime: to_time(self.posix.mtime_ns),
+            ctime: to_time(self.posix.ctime_ns),
+            crtime: UNIX_EPOCH,
+            kind: match self.posix.kind {
+                InodeKind::File => FileType::RegularFile,
+                InodeKind::Directory => FileType::Directory,
+                InodeKind::Symlink => FileType::Symlink,
+                InodeKind::Fifo => FileType::NamedPipe,
+                InodeKind::Socket => FileType::Socket,
+                InodeKind::CharDevice => FileType::CharDevice,
+                InodeKind::BlockDevice => FileType::BlockDevice,
+            },
+            perm: (self.mode() & 0o7777) as u16,
+            // For a directory, 1 means that subdirectories are not counted, as on Btrfs.
+            nlink: self.linked.into(),
+            uid: self.posix.uid.unwrap_or(MOUNTER.0),
+            gid: self.gid(),
+            rdev: self.posix.rdev,
+            blksize: IO_BYTES,
+            flags: 0,
+        }
+    }
+}
+
+fn to_time(nanos: i64) -> SystemTime {
+    let distance = Duration::from_nanos(nanos.unsigned_abs());
+    if nanos < 0 { UNIX_EPOCH - distance } else { UNIX_EPOCH + distance }
+}
+
+/// Clamps to the years that can be stored.
+pub(crate) fn to_nanos(time: SystemTime) -> i64 {
+    let nanos = |distance: Duration| i64::try_from(distance.as_nanos()).unwrap_or(i64::MAX);
+    time.duration_since(UNIX_EPOCH).map_or_else(|before| -nanos(before.duration()), nanos)
+}

@@ -1,0 +1,179 @@
+//! Reads committed bytes: from recent blocks in memory, from the cache folder, or from the cluster with read-ahead.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
+use ringmaster_platform::task;
+use tokio::sync::Semaphore;
+
+use crate::cache::{BlockKey, Cache, Content};
+use crate::ranges::{indexes, overlap};
+use crate::remote::{Remote, stale_if_missing};
+use crate::{Result, locked};
+
+const BLOCK: u64 = 2 << 20;
+/// 64 MiB.
+const BLOCKS_IN_MEMORY: usize = 32;
+/// Blocks ahead of one reader; all readers together may have twice as many in flight.
+const READ_AHEAD: usize = 6;
+/// Whole blocks are fetched after this many sequential bytes, and for files up to this size.
+const SEQUENTIAL: u64 = 256 << 10;
+/// Blocks that may wait for the cache disk. Further ones are not cached, so a slow disk does not slow reads.
+const PENDING_STORES: usize = 4;
+
+#[derive(Clone)]
+pub(crate) struct Fetched {
+    pub bytes: Bytes,
+    /// False if the file has changed, and some bytes belong to another version than the requested one.
+    pub is_exact: bool,
+}
+
+type Fetch = Shared<BoxFuture<'static, Result<Fetched>>>;
+
+/// Detects sequential reading through one descriptor.
+#[derive(Default)]
+pub(crate) struct Streak {
+    end: u64,
+    bytes: u64,
+}
+
+impl Streak {
+    /// Returns the bytes that were read in sequence before. The kernel's parallel requests may arrive out of order.
+    pub(crate) fn advance(&mut self, range: &Range<u64>) -> u64 {
+        let length = range.end - range.start;
+        let before = if range.start.abs_diff(self.end) <= 4 * length { self.bytes } else { 0 };
+        *self = Self { end: range.end, bytes: before + length };
+        before
+    }
+}
+
+pub(crate) struct Blocks {
+    remote: Arc<Remote>,
+    cache: Arc<Cache>,
+    recent: Mutex<VecDeque<(BlockKey, Fetch)>>,
+    read_ahead: Arc<Semaphore>,
+    stores: Arc<Semaphore>,
+}
+
+impl Blocks {
+    pub(crate) fn new(remote: Arc<Remote>, cache: Arc<Cache>) -> Arc<Self> {
+        let (read_ahead, stores) = (Semaphore::new(2 * READ_AHEAD).into(), Semaphore::new(PENDING_STORES).into());
+        Arc::new(Self { remote, cache, recent: Mutex::default(), read_ahead, stores })
+    }
+
+    /// Reads a non-empty range within the `size` bytes of a content.
+    pub(crate) async fn read(
+        self: &Arc<Self>,
+        content: Content,
+        size: u64,
+        range: Range<u64>,
+        streak: u64,
+    ) -> Result<Fetched> {
+        let numbers = range.start / BLOCK..range.end.div_ceil(BLOCK);
+        for number in (numbers.end..size.div_ceil(BLOCK)).take(READ_AHEAD.min((streak / (BLOCK / 2)) as usize)) {
+            self.prefetch((content, number));
+        }
+        let mut parts = Vec::new();
+        for number in numbers {
+            let part = self
+                .part((content, number), overlap(&range, &extent(number)), size <= SEQUENTIAL || streak >= SEQUENTIAL)
+                .await?;
+            if !part.is_exact {
+                return download(&self.remote, content, &range).await;
+            }
+            parts.push(part.bytes);
+        }
+        Ok(Fetched { bytes: if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() }, is_exact: true })
+    }
+
+    async fn part(&self, key: BlockKey, range: Range<u64>, whole_block: bool) -> Result<Fetched> {
+        let within = indexes(&range, key.1 * BLOCK);
+        if !self.is_recent(key) {
+            if let Some(bytes) = self.load(key, within.clone()).await {
+                return Ok(Fetched { bytes, is_exact: true });
+            }
+            if !whole_block {
+                return download(&self.remote, key.0, &range).await;
+            }
+        }
+        let Fetched { bytes, is_exact } = self.finish(key, self.fetch(key)).await?;
+        Ok(Fetched { bytes: bytes.slice(within.start.min(bytes.len())..within.end.min(bytes.len())), is_exact })
+    }
+
+    async fn load(&self, key: BlockKey, within: Range<usize>) -> Option<Bytes> {
+        let path = self.cache.has_block(key).then(|| self.cache.block_path(key))?;
+        let read = move || {
+            let mut bytes = vec![0; within.len()];
+            File::open(path).ok()?.read_exact_at(&mut bytes, within.start as u64).ok()?;
+            Some(bytes.into())
+        };
+        task::spawn_blocking(read).await.ok()?
+    }
+
+    fn is_recent(&self, key: BlockKey) -> bool {
+        locked(&self.recent).iter().any(|(other, _)| *other == key)
+    }
+
+    fn prefetch(self: &Arc<Self>, key: BlockKey) {
+        if !self.is_recent(key)
+            && !self.cache.has_block(key)
+            && let Ok(permit) = self.read_ahead.clone().try_acquire_owned()
+        {
+            let (blocks, fetch) = (self.clone(), self.fetch(key));
+            task::spawn(async move {
+                blocks.finish(key, fetch).await.ok();
+                drop(permit);
+            });
+        }
+    }
+
+    /// Failures are not cached.
+    async fn finish(&self, key: BlockKey, fetch: Fetch) -> Result<Fetched> {
+        fetch.await.inspect_err(|_| locked(&self.recent).retain(|(other, _)| *other != key))
+    }
+
+    fn fetch(&self, key: BlockKey) -> Fetch {
+        let mut recent = locked(&self.recent);
+        if let Some((_, fetch)) = recent.iter().find(|(other, _)| *other == key) {
+            return fetch.clone();
+        }
+        let (remote, cache, stores) = (self.remote.clone(), self.cache.clone(), self.stores.clone());
+        let fetch = async move {
+            let fetched = download(&remote, key.0, &extent(key.1)).await?;
+            if fetched.is_exact
+                && let Ok(permit) = stores.try_acquire_owned()
+            {
+                let bytes = fetched.bytes.clone();
+                task::spawn_blocking(move || {
+                    cache.store_block(key, &bytes);
+                    drop(permit);
+                });
+            }
+            Ok(fetched)
+        };
+        let fetch = fetch.boxed().shared();
+        recent.push_front((key, fetch.clone()));
+        recent.truncate(BLOCKS_IN_MEMORY);
+        fetch
+    }
+}
+
+const fn extent(number: u64) -> Range<u64> {
+    number * BLOCK..(number + 1) * BLOCK
+}
+
+async fn download(remote: &Remote, content: Content, range: &Range<u64>) -> Result<Fetched> {
+    let block = if content.is_draft {
+        remote.call(|it| async move { it.read_draft(content.id, range.clone()).await }).await
+    } else {
+        remote.call(|it| async move { it.read_at(content.id, range.clone()).await }).await
+    };
+    let block = block.map_err(stale_if_missing)?;
+    Ok(Fetched { bytes: block.bytes, is_exact: content.is_draft || block.version == content.version })
+}

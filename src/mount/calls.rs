@@ -1,0 +1,129 @@
+//! Runs each request of the kernel as a task, and decides when a signal ends the caller's wait.
+//!
+//! Programs do not expect `EINTR` from a disk, and many receive signals all the time. An interrupted request therefore keeps
+//! its caller waiting through a failover, unless the signal asks the process to end. The work itself is never cancelled:
+//! it would leave a commit half done.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use fuser::{Errno, Request, RequestId};
+use ringmaster_platform::task;
+use rustix::process::Signal;
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::{Result, locked};
+
+const POLL: Duration = Duration::from_millis(500);
+/// Longer than a failover.
+const GRACE: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(crate) struct Call {
+    /// The caller has received a signal.
+    pub interrupted: CancellationToken,
+    abandoned: AtomicBool,
+}
+
+impl Call {
+    /// Fails once the caller has been sent `EINTR`.
+    pub(crate) fn check(&self) -> Result<()> {
+        if self.abandoned.load(Relaxed) { Err(Errno::EINTR) } else { Ok(()) }
+    }
+
+    async fn abandonment(&self, pid: u32, progress: &Progress) {
+        let started = Instant::now();
+        loop {
+            sleep(POLL).await;
+            let is_stuck = started.elapsed() >= GRACE && progress.is_stalled();
+            let is_over = if self.interrupted.is_cancelled() {
+                is_stuck || is_asked_to_end(pid)
+            } else {
+                // A process that closes its files on exit no longer receives signals.
+                is_stuck && is_exiting(pid)
+            };
+            if is_over {
+                return self.abandoned.store(true, Relaxed);
+            }
+        }
+    }
+}
+
+/// When data was last uploaded. It distinguishes a long commit from an outage.
+#[derive(Default)]
+pub(crate) struct Progress(Mutex<Option<Instant>>);
+
+impl Progress {
+    pub(crate) fn note(&self) {
+        *locked(&self.0) = Some(Instant::now());
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        locked(&self.0).is_none_or(|at| at.elapsed() >= GRACE)
+    }
+}
+
+pub(crate) struct Calls {
+    runtime: Handle,
+    progress: Arc<Progress>,
+    running: Mutex<HashMap<RequestId, Arc<Call>>>,
+}
+
+impl Calls {
+    pub(crate) fn new(progress: Arc<Progress>) -> Arc<Self> {
+        Arc::new(Self { runtime: Handle::current(), progress, running: Mutex::default() })
+    }
+
+    pub(crate) fn spawn<T: Send, F>(
+        self: &Arc<Self>,
+        request: &Request,
+        work: impl FnOnce(Arc<Call>) -> F,
+        reply: impl FnOnce(Result<T>) + Send + 'static,
+    ) where
+        F: Future<Output = Result<T>> + Send + 'static,
+    {
+        let (calls, call, id, pid) = (self.clone(), Arc::<Call>::default(), request.request_id(), request.pid());
+        locked(&self.running).insert(id, call.clone());
+        let mut work = Box::pin(work(call.clone()));
+        let _runtime = self.runtime.enter();
+        task::spawn(async move {
+            reply(tokio::select! {
+                biased;
+                result = &mut work => result,
+                () = call.abandonment(pid, &calls.progress) => Err(Errno::EINTR),
+            });
+            locked(&calls.running).remove(&id);
+            if call.check().is_err() {
+                work.await.ok();
+            }
+        });
+    }
+
+    pub(crate) fn interrupt(&self, id: RequestId) {
+        if let Some(call) = locked(&self.running).get(&id) {
+            call.interrupted.cancel();
+        }
+    }
+}
+
+/// The kernel shows any fatal signal without a core dump as a pending `SIGKILL`.
+fn is_asked_to_end(pid: u32) -> bool {
+    let signals = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::ABORT, Signal::KILL, Signal::TERM];
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    status
+        .lines()
+        .filter_map(|line| line.strip_prefix("SigPnd:").or_else(|| line.strip_prefix("ShdPnd:")))
+        .filter_map(|mask| u64::from_str_radix(mask.trim(), 16).ok())
+        .any(|pending| signals.iter().any(|signal| pending & (1 << (signal.as_raw() - 1)) != 0))
+}
+
+/// An exiting process has released its memory. `/proc/PID/stat` says so directly, but blocks while the process is in `exec`.
+/// Kernel threads, the children of process 2, never have memory.
+fn is_exiting(pid: u32) -> bool {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
+    status.is_ok_and(|status| !status.contains("\nVmSize:") && !status.contains("\nPPid:\t2\n"))
+}

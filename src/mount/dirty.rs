@@ -1,0 +1,250 @@
+//! The uncommitted changes of one file, and the edits that commit them.
+
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ringmaster_protocol::fs::{Edit, MAX_PATCH_RANGES, PosixChange};
+use tempfile::NamedTempFile;
+use tokio::time::Instant;
+
+use crate::cache::Cache;
+use crate::ranges::{Ranges, indexes, overlap};
+
+/// The largest body of a patch. It is held in memory until the response arrives.
+pub(crate) const PATCH_BYTES: u64 = 16 << 20;
+/// Bounds the memory for one file's ranges, and the patches of one commit.
+const MAX_RANGES: usize = 16_384;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Change<'a> {
+    Write(u64, &'a [u8]),
+    Append(&'a [u8]),
+    Truncate(u64),
+    /// `fallocate`: zeroes a range, which may be empty, and sets a minimum size.
+    Allocate {
+        zero: &'a Range<u64>,
+        extend: u64,
+    },
+}
+
+/// The fields apply in the order of [`Edit`], to whichever version is current at the commit.
+pub(crate) struct Dirty {
+    cache: Arc<Cache>,
+    /// The smallest size that the file was truncated to.
+    pub truncate: Option<u64>,
+    holes: Ranges,
+    written: Ranges,
+    extend: u64,
+    appended: u64,
+    /// A sparse file with either the written bytes at their offsets or the appended bytes at its start.
+    spool: Option<NamedTempFile>,
+    /// Bytes counted against the cache.
+    charged: u64,
+    pub set: PosixChange,
+    pub writer: u64,
+    pub since: Instant,
+}
+
+impl Dirty {
+    pub(crate) fn new(cache: Arc<Cache>) -> Self {
+        Self {
+            cache,
+            truncate: None,
+            holes: Ranges::default(),
+            written: Ranges::default(),
+            extend: 0,
+            appended: 0,
+            spool: None,
+            charged: 0,
+            set: PosixChange::default(),
+            writer: 0,
+            since: Instant::now(),
+        }
+    }
+
+    /// The size of the file, given the size of the committed version.
+    pub(crate) fn size(&self, base: u64) -> u64 {
+        self.truncate.unwrap_or(base).max(self.extend) + self.appended
+    }
+
+    /// Whether the change can join this commit. Appended bytes have no offsets yet, so they mix with no later change.
+    pub(crate) fn admits(&self, change: Change<'_>) -> bool {
+        let ranges = self.written.count() + self.holes.count();
+        let fits = |data: &[u8]| self.charged == 0 || self.cache.dirty_bytes() + data.len() as u64 <= self.cache.limit;
+        match change {
+            Change::Append(data) => ranges == 0 && self.appended + data.len() as u64 <= PATCH_BYTES && fits(data),
+            Change::Write(_, data) if !fits(data) => false,
+            _ => self.appended == 0 && ranges < MAX_RANGES,
+        }
+    }
+
+    pub(crate) fn apply(&mut self, change: Change<'_>) -> io::Result<()> {
+        match change {
+            Change::Write(offset, data) => {
+                self.store(offset, data)?;
+                let (range, before) = (offset..offset + data.len() as u64, self.written.bytes());
+                self.extend = self.extend.max(range.end);
+                self.holes.remove(&range);
+                self.written.insert(range);
+                self.charge(self.written.bytes() - before);
+            }
+            Change::Append(data) => {
+                self.store(self.appended, data)?;
+                self.appended += data.len() as u64;
+                self.charge(data.len() as u64);
+            }
+            Change::Truncate(size) => {
+                (self.truncate, self.extend) = (Some(size.min(self.truncate.unwrap_or(size))), size);
+                self.written.remove(&(size..u64::MAX));
+                self.holes.remove(&(size..u64::MAX));
+            }
+            Change::Allocate { zero, extend } => {
+                self.extend = self.extend.max(extend);
+                self.written.remove(zero);
+                self.holes.insert(zero.clone());
+            }
+        }
+        Ok(())
+    }
+
+    fn charge(&mut self, bytes: u64) {
+        self.charged += bytes;
+        self.cache.add_dirty(bytes);
+    }
+
+    fn store(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let spool = match &mut self.spool {
+            Some(spool) => spool,
+            none => none.insert(self.cache.new_spool()?),
+        };
+        disk_io(data.len(), || spool.as_file().write_all_at(data, offset))
+    }
+
+    fn load(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        let spool = self.spool.as_ref().ok_or(io::ErrorKind::NotFound)?;
+        disk_io(buffer.len(), || spool.as_file().read_exact_at(buffer, offset))
+    }
+
+    /// The start of `range` that has to be read from the committed version.
+    pub(crate) fn needed(&self, range: Range<u64>) -> Range<u64> {
+        let kept = overlap(&range, &(0..self.truncate.unwrap_or(u64::MAX)));
+        if self.written.contains(&kept) { 0..0 } else { kept }
+    }
+
+    /// Applies the changes to the `needed` bytes of a range within the file.
+    pub(crate) fn overlay(&self, base: u64, range: &Range<u64>, committed: &[u8]) -> io::Result<Bytes> {
+        let mut buffer = vec![0; indexes(range, range.start).end];
+        buffer[..committed.len()].copy_from_slice(committed);
+        for hole in self.holes.overlapping(range) {
+            buffer[indexes(&overlap(&hole, range), range.start)].fill(0);
+        }
+        for part in self.written.overlapping(range).map(|written| overlap(&written, range)) {
+            self.load(part.start, &mut buffer[indexes(&part, range.start)])?;
+        }
+        let tail = self.size(base) - self.appended..self.size(base);
+        let part = overlap(&tail, range);
+        if !part.is_empty() {
+            self.load(part.start - tail.start, &mut buffer[indexes(&part, range.start)])?;
+        }
+        Ok(buffer.into())
+    }
+
+    /// The first edit, and further ones that may follow it in any order.
+    pub(crate) fn edits(&self) -> (Edit, Vec<Edit>) {
+        let mut edit =
+            Edit { truncate: self.truncate, extend: self.extend, append: self.appended > 0, ..Edit::default() };
+        let mut edits = Vec::new();
+        for (mut range, is_hole) in
+            self.holes.iter().map(|it| (it, true)).chain(self.written.iter().map(|it| (it, false)))
+        {
+            while !range.is_empty() {
+                let free = PATCH_BYTES - self.body_size(&edit);
+                if free == 0 || edit.holes.len() + edit.writes.len() == MAX_PATCH_RANGES {
+                    edits.push(std::mem::take(&mut edit));
+                } else if is_hole {
+                    edit.holes.push(std::mem::take(&mut range));
+                } else {
+                    edit.writes.push(range.start..range.end.min(range.start + free));
+                    range.start += free;
+                }
+            }
+        }
+        edits.push(edit);
+        (edits.remove(0), edits)
+    }
+
+    fn sources(&self, edit: &Edit) -> impl Iterator<Item = Range<u64>> {
+        edit.writes.iter().cloned().chain(edit.append.then_some(0..self.appended))
+    }
+
+    pub(crate) fn body_size(&self, edit: &Edit) -> u64 {
+        self.sources(edit).map(|range| range.end - range.start).sum()
+    }
+
+    pub(crate) fn body(&self, edit: &Edit) -> io::Result<Bytes> {
+        let (mut body, mut filled) = (vec![0; self.body_size(edit) as usize], 0);
+        for range in self.sources(edit) {
+            let length = (range.end - range.start) as usize;
+            self.load(range.start, &mut body[filled..filled + length])?;
+            filled += length;
+        }
+        Ok(body.into())
+    }
+
+    /// Saves the data, if there is any, for manual recovery.
+    pub(crate) fn keep(mut self, file_id: u64, version: u64, unique: u64) -> io::Result<Option<PathBuf>> {
+        let description = serde_json::json!({
+            "file_id": file_id,
+            "version": version,
+            "truncate": self.truncate,
+            "holes": self.holes.iter().collect::<Vec<_>>(),
+            "writes": self.written.iter().collect::<Vec<_>>(),
+            "extend": self.extend,
+            "append": self.appended,
+        });
+        let name = format!("{file_id}-{unique:016x}");
+        self.spool.take().map(|spool| self.cache.keep(spool, &name, &description.to_string())).transpose()
+    }
+}
+
+impl Drop for Dirty {
+    fn drop(&mut self) {
+        self.cache.remove_dirty(self.charged);
+    }
+}
+
+/// Small transfers end in the page cache sooner than the runtime can move its other tasks to another thread.
+fn disk_io<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
+    if bytes <= 256 << 10 { work() } else { tokio::task::block_in_place(work) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_and_edits_reflect_changes_in_order() -> io::Result<()> {
+        let folder = tempfile::tempdir()?;
+        let cache = Arc::new(Cache::open(folder.path(), 1 << 30)?);
+        let mut dirty = Dirty::new(cache.clone());
+        for change in [Change::Write(1, b"abcde"), Change::Truncate(4), Change::Allocate { zero: &(2..3), extend: 6 }] {
+            dirty.apply(change)?;
+        }
+        assert_eq!((dirty.size(10), dirty.needed(0..6)), (6, 0..4));
+        assert_eq!(dirty.overlay(10, &(0..6), b"0123")?, b"0a\0c\0\0"[..]);
+        assert_eq!(dirty.body(&dirty.edits().0)?, b"ac"[..]);
+        assert!(!dirty.admits(Change::Append(b"x")));
+
+        dirty.apply(Change::Write(8, &vec![1; PATCH_BYTES as usize]))?;
+        let (first, rest) = dirty.edits();
+        assert_eq!((first.truncate, dirty.body_size(&first)), (Some(4), PATCH_BYTES));
+        assert_eq!((rest.len(), rest[0].truncate, dirty.body_size(&rest[0])), (1, None, 2));
+        drop(dirty);
+        assert_eq!(cache.dirty_bytes(), 0);
+        Ok(())
+    }
+}

@@ -1,0 +1,222 @@
+//! The inodes that the kernel knows, and a bounded cache of attributes.
+//!
+//! An inode stands for one origin of one entry. A file that is replaced gets a new inode, so that the page cache never mixes
+//! the two. The inode number is the file id unless the kernel still uses that number for something else.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::time::Duration;
+
+use fuser::Errno;
+use quick_cache::unsync::Cache;
+use tokio::time::Instant;
+
+use crate::Result;
+use crate::attributes::{Attributes, TTL};
+
+pub(crate) const ROOT: u64 = 1;
+/// About 10 MiB, and as many as can be fetched before they expire.
+const CACHED_ATTRIBUTES: usize = 50_000;
+
+/// A name in a directory. Only its hash is kept, because the kernel may know millions of inodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub parent: u64,
+    pub hash: u64,
+}
+
+impl Place {
+    pub(crate) fn new(parent: u64, name: &str) -> Self {
+        Self { parent, hash: BuildHasherDefault::<DefaultHasher>::new().hash_one((parent, name)) }
+    }
+}
+
+pub(crate) struct Node {
+    /// 0 once the entry was removed or replaced.
+    file_id: u64,
+    origin: u64,
+    lookups: u64,
+    pub place: Place,
+    /// The version that the kernel's cached pages belong to, as of the last close.
+    pub paged_version: u64,
+}
+
+pub(crate) struct Inodes {
+    /// A hash table would need three times its size while it grows.
+    nodes: BTreeMap<u64, Node>,
+    /// Inode numbers by file id, where they differ.
+    aliases: HashMap<u64, u64>,
+    last_alias: u64,
+    /// By inode number: entries that this mount removed, which `fstat` must still describe.
+    removed: HashMap<u64, Attributes>,
+    /// By file id, with whether they are still valid. Invalid ones remain to outrank older responses.
+    attributes: Cache<u64, (Attributes, bool)>,
+    valid_since: Instant,
+    /// See `Content::epoch`.
+    pub epoch: u64,
+}
+
+impl Inodes {
+    pub(crate) fn new(root: &Attributes) -> Self {
+        let node = Node {
+            file_id: root.file_id,
+            origin: root.origin,
+            lookups: 1,
+            place: Place::new(ROOT, ""),
+            paged_version: 0,
+        };
+        Self {
+            nodes: [(ROOT, node)].into(),
+            aliases: [(root.file_id, ROOT)].into(),
+            last_alias: ringmaster_types::MAX_ID,
+            removed: HashMap::new(),
+            attributes: Cache::new(CACHED_ATTRIBUTES),
+            valid_since: root.as_of,
+            epoch: 0,
+        }
+    }
+
+    pub(crate) fn node(&mut self, ino: u64) -> Result<&mut Node> {
+        self.nodes.get_mut(&ino).ok_or(Errno::ESTALE)
+    }
+
+    /// The file id and the origin.
+    pub(crate) fn identity(&self, ino: u64) -> Result<(u64, u64)> {
+        let node = self.nodes.get(&ino).filter(|node| node.file_id != 0).ok_or(Errno::ESTALE)?;
+        Ok((node.file_id, node.origin))
+    }
+
+    pub(crate) fn find(&self, file_id: u64) -> Option<u64> {
+        let ino = self.aliases.get(&file_id).copied().unwrap_or(file_id);
+        (self.nodes.get(&ino)?.file_id == file_id).then_some(ino)
+    }
+
+    /// Counts a reference by the kernel, and returns the inode number.
+    pub(crate) fn reference(&mut self, place: Place, attributes: Attributes) -> u64 {
+        let Attributes { file_id, origin, .. } = self.learn(attributes);
+        if let Some(ino) = self.find(file_id)
+            && let Ok(node) = self.node(ino)
+            && node.origin == origin
+        {
+            (node.lookups, node.place) = (node.lookups + 1, place);
+            return ino;
+        }
+        self.detach(file_id);
+        let mut ino = file_id;
+        if self.nodes.contains_key(&ino) {
+            self.last_alias += 1;
+            ino = self.last_alias;
+            self.aliases.insert(file_id, ino);
+        }
+        self.nodes.insert(ino, Node { file_id, origin, lookups: 1, place, paged_version: 0 });
+        ino
+    }
+
+    pub(crate) fn forget(&mut self, ino: u64, lookups: u64) {
+        let Some(node) = self.nodes.get_mut(&ino) else { return };
+        node.lookups = node.lookups.saturating_sub(lookups);
+        if node.lookups == 0 && ino != ROOT {
+            self.aliases.remove(&node.file_id);
+            self.removed.remove(&ino);
+            self.nodes.remove(&ino);
+        }
+    }
+
+    fn detach(&mut self, file_id: u64) -> Option<u64> {
+        let ino = self.find(file_id)?;
+        self.aliases.remove(&file_id);
+        self.nodes.get_mut(&ino)?.file_id = 0;
+        Some(ino)
+    }
+
+    pub(crate) fn remove(&mut self, last: Attributes) {
+        if let Some(ino) = self.detach(last.file_id) {
+            self.removed.insert(ino, Attributes { linked: false, ..last });
+        }
+    }
+
+    pub(crate) fn removed(&self, ino: u64) -> Option<Attributes> {
+        self.removed.get(&ino).copied()
+    }
+
+    /// The kernel keeps an inode through a rename, even where a versioned bucket gives the entry another id.
+    pub(crate) fn rename(&mut self, source: u64, place: Place, moved: &Attributes) {
+        let Some(ino) = self.detach(source) else { return };
+        self.detach(moved.file_id);
+        if ino != moved.file_id {
+            self.aliases.insert(moved.file_id, ino);
+        }
+        if let Ok(node) = self.node(ino) {
+            let paged_version = if source == moved.file_id { node.paged_version } else { 0 };
+            *node = Node { file_id: moved.file_id, origin: moved.origin, place, paged_version, ..*node };
+        }
+    }
+
+    /// Caches attributes unless newer ones are known, and returns the newest.
+    pub(crate) fn learn(&mut self, attributes: Attributes) -> Attributes {
+        match self.last_known(attributes.file_id) {
+            Some(known) if !attributes.is_newer_than(&known) => known,
+            _ => {
+                self.attributes.insert(attributes.file_id, (attributes, true));
+                attributes
+            }
+        }
+    }
+
+    pub(crate) fn last_known(&self, file_id: u64) -> Option<Attributes> {
+        self.attributes.peek(&file_id).map(|(attributes, _)| *attributes)
+    }
+
+    pub(crate) fn fresh(&self, ino: u64) -> Option<Attributes> {
+        let (file_id, origin) = self.identity(ino).ok()?;
+        let (attributes, is_valid) = *self.attributes.get(&file_id)?;
+        (is_valid && attributes.origin == origin && !self.ttl(attributes.as_of).is_zero()).then_some(attributes)
+    }
+
+    /// How much longer a response from that time may be used.
+    pub(crate) fn ttl(&self, as_of: Instant) -> Duration {
+        if as_of < self.valid_since { Duration::ZERO } else { TTL.saturating_sub(as_of.elapsed()) }
+    }
+
+    pub(crate) fn expire(&mut self, file_id: u64) {
+        if let Some(known) = self.last_known(file_id) {
+            self.attributes.insert(file_id, (known, false));
+        }
+    }
+
+    /// Forgets everything that relies on version numbers only growing.
+    pub(crate) fn begin_epoch(&mut self) {
+        self.epoch += 1;
+        self.attributes.clear();
+        self.nodes.values_mut().for_each(|node| node.paged_version = 0);
+        self.expire_all();
+    }
+
+    pub(crate) fn expire_all(&mut self) {
+        self.valid_since = Instant::now();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringmaster_protocol::fs::Inode;
+
+    use super::*;
+
+    fn file(file_id: u64, origin: u64) -> Attributes {
+        Attributes::new(&Inode { file_id, origin, version: origin, ..Inode::default() }, Instant::now())
+    }
+
+    #[test]
+    fn inodes_survive_renames_but_not_replacement() {
+        let (mut inodes, place) = (Inodes::new(&file(5, 0)), Place::new(ROOT, "a"));
+        let (old, new) = (inodes.reference(place, file(7, 1)), inodes.reference(place, file(7, 2)));
+        assert_eq!((inodes.identity(old), inodes.identity(new)), (Err(Errno::ESTALE), Ok((7, 2))));
+        assert_eq!(inodes.reference(place, file(7, 1)), new, "a late response changes nothing");
+        inodes.rename(7, place, &file(8, 1));
+        assert_eq!((inodes.find(7), inodes.find(8)), (None, Some(new)));
+        inodes.forget(old, 1);
+        inodes.forget(new, 2);
+        assert_eq!((inodes.nodes.len(), inodes.aliases.len()), (1, 1));
+    }
+}

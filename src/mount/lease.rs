@@ -1,0 +1,65 @@
+//! The lease under which a mount holds its locks. The first lock opens it.
+
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use fuser::Errno;
+use ringmaster_protocol::fs::LEASE_SECS;
+use tokio::sync::Mutex;
+
+use crate::Result;
+use crate::remote::Remote;
+
+/// Leaves most of the lease's lifetime for an outage.
+const RENEWAL: Duration = Duration::from_secs(LEASE_SECS / 6);
+
+#[derive(Default)]
+pub(crate) struct Lease {
+    /// 0 if there is none.
+    id: AtomicU64,
+    opening: Mutex<()>,
+}
+
+impl Lease {
+    pub(crate) fn current(&self) -> Option<u64> {
+        Some(self.id.load(SeqCst)).filter(|id| *id != 0)
+    }
+
+    pub(crate) async fn open(&self, remote: &Remote) -> Result<u64> {
+        let _opening = self.opening.lock().await;
+        if let Some(id) = self.current() {
+            return Ok(id);
+        }
+        let lease = remote.call(|it| async move { it.renew_lease(None).await }).await?;
+        self.id.store(lease.id, SeqCst);
+        Ok(lease.id)
+    }
+
+    /// Stops renewing a lease, so that the cluster releases whichever locks it still has.
+    pub(crate) fn abandon(&self, id: u64) {
+        if self.id.compare_exchange(id, 0, SeqCst, SeqCst).is_ok() {
+            tracing::warn!("the lease was lost with its locks: files that were locked must be opened again");
+        }
+    }
+
+    pub(crate) async fn renew(&self, remote: &Remote) {
+        if let Some(id) = self.current()
+            && remote.call(|it| async move { it.renew_lease(Some(id)).await }).await == Err(Errno::ESTALE)
+        {
+            self.abandon(id);
+        }
+    }
+
+    pub(crate) async fn keep_alive(&self, remote: &Remote) {
+        loop {
+            tokio::time::sleep(RENEWAL).await;
+            self.renew(remote).await;
+        }
+    }
+
+    pub(crate) async fn end(&self, remote: &Remote) {
+        if let id @ 1.. = self.id.swap(0, SeqCst) {
+            remote.call(|it| async move { it.end_lease(id).await }).await.ok();
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! A FUSE file system for Linux. It is a client of the HTTP API and knows nothing about the servers' internals.
+//!
+//! Start with `volume`, which implements the file operations. `kernel` translates FUSE requests into them, `calls` runs each
+//! request as a task, and `session` mounts and unmounts.
+//!
+//! Locks are taken in this order: the gate of a name, the state of an open file, then any synchronous mutex. A notification
+//! that drops pages or names waits for requests in flight, so none of these locks may be held while waiting for one.
+#![cfg(target_os = "linux")]
+
+mod attributes;
+mod blocks;
+mod cache;
+mod calls;
+mod dirty;
+mod inodes;
+mod kernel;
+mod lease;
+mod mount_point;
+mod notices;
+mod open_file;
+mod ranges;
+mod remote;
+mod replies;
+mod session;
+mod volume;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use session::{Mounted, Options, mount};
+
+type Result<T, E = fuser::Errno> = std::result::Result<T, E>;
+
+/// Ignores poisoning: a panic fails one request, and other files must still be committed.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,113 @@
+//! The state that all descriptors of one inode share, and the descriptors.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+
+use fuser::Errno;
+use tokio::sync::RwLock;
+
+use crate::attributes::Attributes;
+use crate::blocks::Streak;
+use crate::cache::Content;
+use crate::dirty::Dirty;
+use crate::ranges::Ranges;
+use crate::{Result, locked};
+
+pub(crate) struct OpenFile {
+    /// Reads share it. Changes and commits hold it exclusively.
+    pub state: RwLock<State>,
+    local: Arc<Mutex<Option<Attributes>>>,
+}
+
+impl OpenFile {
+    pub(crate) fn new(ino: u64, base: Attributes, paged_version: u64) -> Self {
+        let local = Arc::<Mutex<_>>::default();
+        let state = State {
+            ino,
+            base,
+            paged_version,
+            dirty: None,
+            draft: None,
+            holders: HashMap::new(),
+            failures: 0,
+            last_failure: Errno::EIO,
+            local: local.clone(),
+        };
+        Self { state: RwLock::new(state), local }
+    }
+
+    /// The attributes, if they differ from the cluster's. Does not wait for a commit.
+    pub(crate) fn local(&self) -> Option<Attributes> {
+        *locked(&self.local)
+    }
+}
+
+/// The locks of one owner, mirrored from the cluster.
+#[derive(Default)]
+pub(crate) struct Held {
+    pub lease: u64,
+    pub file_id: u64,
+    pub handle: u64,
+    pub pid: u32,
+    pub all: Ranges,
+    pub exclusive: Ranges,
+}
+
+pub(crate) struct State {
+    pub ino: u64,
+    /// The newest committed version that this file has seen.
+    pub base: Attributes,
+    /// Differs from the version of `base` while the kernel may have outdated pages.
+    pub paged_version: u64,
+    pub dirty: Option<Dirty>,
+    /// The draft that holds the bytes of an unlinked file.
+    pub draft: Option<u64>,
+    /// By the kernel's lock owner, and whether the lock is one of `flock`.
+    pub holders: HashMap<(u64, bool), Held>,
+    /// Counts failed commits and lost leases.
+    pub failures: u64,
+    pub last_failure: Errno,
+    local: Arc<Mutex<Option<Attributes>>>,
+}
+
+impl State {
+    pub(crate) fn attributes(&self) -> Attributes {
+        let mut attributes = self.base;
+        if let Some(dirty) = &self.dirty {
+            attributes.size = dirty.size(self.base.size);
+            attributes.apply(&dirty.set);
+        }
+        attributes
+    }
+
+    /// Must follow every change of the attributes.
+    pub(crate) fn publish(&self) {
+        *locked(&self.local) = (self.dirty.is_some() || self.draft.is_some()).then(|| self.attributes());
+    }
+
+    pub(crate) fn content(&self, epoch: u64) -> Content {
+        let id = self.draft.unwrap_or(self.base.file_id);
+        Content { id, is_draft: self.draft.is_some(), version: self.base.version, epoch }
+    }
+
+    /// The lease that commits depend on. No other client can reach an unlinked file.
+    pub(crate) fn lease(&self) -> Option<u64> {
+        self.holders.values().map(|held| held.lease).min().filter(|_| self.draft.is_none())
+    }
+}
+
+pub(crate) struct Descriptor {
+    pub file: Arc<OpenFile>,
+    /// See `Patch::writer`. `None` if it is open only for reading.
+    pub writer: Option<u64>,
+    /// [`State::failures`] when it was opened.
+    pub failures: u64,
+    pub streak: Mutex<Streak>,
+}
+
+impl Descriptor {
+    /// A failure is permanent for the descriptors that were open: a second `fsync` must not report lost writes as durable.
+    pub(crate) const fn check(&self, state: &State) -> Result<()> {
+        if self.failures == state.failures { Ok(()) } else { Err(state.last_failure) }
+    }
+}

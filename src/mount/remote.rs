@@ -1,0 +1,112 @@
+//! Calls to the cluster: retries through an outage, and the errno of each failure.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use fuser::Errno;
+use ringmaster_client::{ClientError, Directory, ErrorKind};
+use ringmaster_platform::clock::SharedClock;
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::problem::Code;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::{Result, locked};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// Status 429 stands for both rate limits, which pass, and limits on counts, which do not.
+const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The cluster keeps idempotency records for 24 hours. A later retry could take effect twice.
+const MAX_TIMEOUT: Duration = Duration::from_secs(23 * 3600);
+const WARNING_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(crate) struct Remote {
+    pub directory: Directory,
+    pub clock: SharedClock,
+    /// Ends all calls with `EIO`.
+    pub closed: CancellationToken,
+    timeout: Duration,
+    warned: Mutex<Option<(Errno, Instant)>>,
+}
+
+impl Remote {
+    pub(crate) fn new(directory: Directory, timeout: Duration) -> Self {
+        Self {
+            directory,
+            clock: SharedClock::system(),
+            closed: CancellationToken::new(),
+            timeout: timeout.min(MAX_TIMEOUT),
+            warned: Mutex::default(),
+        }
+    }
+
+    /// Repeats one request under one idempotency key until the outage timeout. After `EIO` its outcome is unknown.
+    pub(crate) async fn call<T, F>(&self, request: impl Fn(Directory) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T, ClientError>>,
+    {
+        let (key, started) = (format!("{:032x}", self.clock.random_u128()), Instant::now());
+        loop {
+            let attempt = Box::pin(request(self.directory.clone().with_key(&key)));
+            let error = match self.closed.run_until_cancelled(attempt).await.ok_or(Errno::EIO)? {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            let errno = errno_of(&error);
+            self.log(errno, &error);
+            let timeout = match error.kind() {
+                _ if errno == Errno::EBUSY => THROTTLE_TIMEOUT,
+                ErrorKind::Unavailable | ErrorKind::OutcomeUnknown { .. } if errno == Errno::EIO => self.timeout,
+                ErrorKind::Refused(problem) if matches!(problem.status, 502..=504) => self.timeout,
+                _ => return Err(errno),
+            };
+            // The client gives up shortly before its deadline, which must not earn another full round.
+            if started.elapsed() + (timeout / 4).min(Duration::from_secs(2)) >= timeout {
+                return Err(errno);
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Logs the reason where the errno does not convey it.
+    fn log(&self, errno: Errno, error: &ClientError) {
+        let mut warned = locked(&self.warned);
+        if [Errno::ENOENT, Errno::EEXIST, Errno::ENOTEMPTY, Errno::EAGAIN, Errno::ESTALE].contains(&errno)
+            || warned.is_some_and(|(last, at)| last == errno && at.elapsed() < WARNING_INTERVAL)
+        {
+            tracing::debug!(%error, "a request failed");
+        } else {
+            *warned = Some((errno, Instant::now()));
+            tracing::warn!(%error, "a request failed");
+        }
+    }
+}
+
+fn errno_of(error: &ClientError) -> Errno {
+    match error.code() {
+        Some(Code::InvalidRequest) => Errno::EINVAL,
+        // Characters are checked before a name is sent.
+        Some(Code::InvalidPath) => Errno::ENAMETOOLONG,
+        Some(Code::Unauthenticated | Code::Forbidden) => Errno::EACCES,
+        Some(Code::NotFound) => Errno::ENOENT,
+        Some(Code::AlreadyExists) => Errno::EEXIST,
+        Some(Code::NotEmpty) => Errno::ENOTEMPTY,
+        Some(Code::VersionConflict) => Errno::ESTALE,
+        Some(Code::TooLarge) => Errno::EFBIG,
+        Some(Code::Locked) => Errno::EAGAIN,
+        Some(Code::TooManyRequests | Code::ChangeUnderWay) => Errno::EBUSY,
+        Some(Code::NotImplemented) => Errno::EOPNOTSUPP,
+        Some(Code::StorageFull | Code::DirectoryFull) => Errno::ENOSPC,
+        Some(Code::QuotaExceeded) => Errno::EDQUOT,
+        _ => Errno::EIO,
+    }
+}
+
+/// For requests that name an entry by its id. On `ESTALE` the kernel resolves the path again, if the system call has one.
+pub(crate) fn stale_if_missing(errno: Errno) -> Errno {
+    if errno == Errno::ENOENT { Errno::ESTALE } else { errno }
+}
+
+pub(crate) fn by_id(file_id: u64) -> FileName {
+    FileName { file_id: Some(file_id), ..FileName::default() }
+}

@@ -1,0 +1,180 @@
+//! Commits the changes of an open file: as one patch if they fit, otherwise through a draft.
+//!
+//! A commit that has failed is never sent again, because it may have taken effect. Its data is kept for the user instead.
+
+use std::io;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use fuser::Errno;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use ringmaster_platform::task;
+use ringmaster_protocol::fs::{Edit, Inode, Patch};
+use tokio::sync::SemaphorePermit;
+
+use super::Volume;
+use crate::Result;
+use crate::dirty::Dirty;
+use crate::notices::Cached;
+use crate::open_file::State;
+use crate::remote::{by_id, stale_if_missing};
+
+/// After this many drafts have lost to other writers, a commit gives up atomicity in order to finish.
+const DRAFT_ATTEMPTS: usize = 3;
+/// Per commit. Large patches are limited further by their memory.
+const PARALLEL_PATCHES: usize = 8;
+
+impl Volume {
+    /// Makes the changes durable. Those of an unlinked file do not outlive the mount anyway.
+    pub(super) async fn commit(&self, state: &mut State) -> Result<()> {
+        if state.draft.is_some() { Ok(()) } else { self.write_back(state).await }
+    }
+
+    /// Leaves the file without uncommitted changes, even if it fails.
+    pub(super) async fn write_back(&self, state: &mut State) -> Result<()> {
+        if state.dirty.is_none() {
+            return Ok(());
+        }
+        self.fence(state)?;
+        let result = Box::pin(self.upload(state)).await;
+        if result == Err(Errno::ESTALE) && state.lease().is_some() {
+            self.lease.renew(&self.remote).await;
+        }
+        result.inspect_err(|errno| self.fail(state, *errno))
+    }
+
+    async fn upload(&self, state: &mut State) -> Result<()> {
+        let Some(dirty) = &state.dirty else { return Ok(()) };
+        if let Some(draft) = state.draft {
+            let staged = self.stage(draft, dirty).await;
+            state.base.version += 1;
+            staged?;
+            (state.base, state.dirty) = (state.attributes(), None);
+            state.publish();
+        } else {
+            let inode = self.send_all(state, dirty).await?;
+            state.dirty = None;
+            self.patched(state, &inode);
+        }
+        Ok(())
+    }
+
+    fn patched(&self, state: &mut State, inode: &Inode) {
+        // The kernel's pages stay valid unless another client has committed in between.
+        if inode.version == state.paged_version + 1 {
+            state.paged_version = inode.version;
+        }
+        self.adopt(state, self.changed(inode));
+    }
+
+    async fn send_all(&self, state: &State, dirty: &Dirty) -> Result<Inode> {
+        let (file_id, (first, rest)) = (state.base.file_id, dirty.edits());
+        let patch = |edit| Patch { set: dirty.set, ..guarded(state, edit, dirty.writer) };
+        let empty = dirty.truncate == Some(0);
+        for _ in 0..if rest.is_empty() { 0 } else { DRAFT_ATTEMPTS } {
+            let draft = self
+                .remote
+                .call(|it| async move { it.open_draft(file_id, empty).await })
+                .await
+                .map_err(stale_if_missing)?
+                .id;
+            let attempt = async {
+                self.stage(draft, dirty).await?;
+                self.send(file_id, &Patch { draft: Some(draft), ..patch(Edit::default()) }, None).await
+            };
+            match attempt.await.inspect_err(|_| self.discard_draft(draft)) {
+                Err(errno) if errno == Errno::ESTALE => {}
+                result => return result,
+            }
+            // Only a concurrent patch or a lost draft is worth another attempt.
+            self.fetch(state.ino).await?;
+            if let lease @ Some(_) = state.lease() {
+                self.remote.call(|it| async move { it.renew_lease(lease).await }).await?;
+            }
+        }
+        let mut inode = self.send(file_id, &patch(first), Some(dirty)).await?;
+        for edit in rest {
+            inode = self.send(file_id, &patch(edit), Some(dirty)).await?;
+        }
+        Ok(inode)
+    }
+
+    async fn stage(&self, draft: u64, dirty: &Dirty) -> Result<()> {
+        let (first, rest) = dirty.edits();
+        let send = |edit| async move { self.send_to_draft(draft, &edit, Some(dirty)).await.map(drop) };
+        send(first).await?;
+        stream::iter(rest).map(send).buffer_unordered(PARALLEL_PATCHES).try_collect().await
+    }
+
+    pub(super) async fn send(&self, file_id: u64, patch: &Patch, dirty: Option<&Dirty>) -> Result<Inode> {
+        let (body, _memory) = &self.body(&patch.edit, dirty).await?;
+        let sent = self.remote.call(|it| async move { it.patch(&by_id(file_id), patch, body.clone()).await }).await;
+        sent.inspect(|_| self.progress.note()).map_err(stale_if_missing)
+    }
+
+    /// Returns the size of the draft.
+    pub(super) async fn send_to_draft(&self, draft: u64, edit: &Edit, dirty: Option<&Dirty>) -> Result<u64> {
+        let (body, _memory) = &self.body(edit, dirty).await?;
+        let sent = self.remote.call(|it| async move { it.patch_draft(draft, edit, body.clone()).await }).await;
+        Ok(sent.inspect(|_| self.progress.note()).map_err(stale_if_missing)?.size)
+    }
+
+    async fn body(&self, edit: &Edit, dirty: Option<&Dirty>) -> Result<(Bytes, Option<SemaphorePermit<'_>>)> {
+        let Some(dirty) = dirty else { return Ok((Bytes::new(), None)) };
+        let memory = self.uploads.acquire_many(dirty.body_size(edit) as u32).await.ok();
+        Ok((dirty.body(edit)?, memory))
+    }
+
+    /// Commits a change of size separately, so that a refusal loses nothing.
+    pub(super) async fn resize_now(&self, state: &mut State, edit: Edit, writer: u64) -> Result<()> {
+        self.write_back(state).await?;
+        if let Some(draft) = state.draft {
+            state.base.size = self.send_to_draft(draft, &edit, None).await?;
+            state.base.version += 1;
+            state.publish();
+        } else {
+            let inode = self.send(state.base.file_id, &guarded(state, edit, writer), None).await?;
+            self.patched(state, &inode);
+        }
+        Ok(())
+    }
+
+    /// Does not wait: a draft that cannot be closed expires.
+    pub(super) fn discard_draft(&self, draft: u64) {
+        let directory = self.remote.directory.clone();
+        task::spawn(async move { directory.close_draft(draft).await.ok() });
+    }
+
+    /// Fails the open descriptors of a file whose locks were lost.
+    pub(super) fn fence(&self, state: &mut State) -> Result<()> {
+        if state.lease().is_none_or(|lease| Some(lease) == self.lease.current()) {
+            return Ok(());
+        }
+        state.holders.clear();
+        self.fail(state, Errno::ESTALE);
+        Err(Errno::ESTALE)
+    }
+
+    pub(super) fn fail(&self, state: &mut State, errno: Errno) {
+        (state.failures, state.last_failure, state.paged_version) = (state.failures + 1, errno, 0);
+        let Some(dirty) = state.dirty.take() else { return };
+        let (file_id, error) = (state.base.file_id, io::Error::from_raw_os_error(errno.code()));
+        self.failed_commits.fetch_add(1, Relaxed);
+        self.inodes().expire(file_id);
+        state.publish();
+        self.notices.invalidate_attributes(state.ino);
+        self.notices.invalidate([Cached::Pages(state.ino)]);
+        match tokio::task::block_in_place(|| dirty.keep(file_id, state.base.version, self.random_id())) {
+            Ok(Some(path)) => {
+                tracing::error!(file_id, %error, "a commit failed: its data is kept in {}", path.display())
+            }
+            Ok(None) => tracing::error!(file_id, %error, "a commit without data failed"),
+            Err(cause) => tracing::error!(file_id, %error, %cause, "a commit failed, and so did saving its data"),
+        }
+    }
+}
+
+/// A patch that the cluster refuses if the file was replaced or its locks were lost.
+fn guarded(state: &State, edit: Edit, writer: u64) -> Patch {
+    Patch { edit, writer, origin: Some(state.base.origin), lease: state.lease(), ..Patch::default() }
+}

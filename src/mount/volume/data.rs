@@ -1,0 +1,181 @@
+//! Reads and changes the bytes of open files.
+
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::Ordering::SeqCst;
+
+use bytes::Bytes;
+use fuser::{Errno, WriteFlags};
+use nix::libc;
+use ringmaster_protocol::fs::{Edit, PosixChange};
+
+use super::Volume;
+use crate::blocks::Fetched;
+use crate::cache::Content;
+use crate::calls::Call;
+use crate::dirty::{Change, Dirty};
+use crate::open_file::{Descriptor, State};
+use crate::ranges::overlap;
+use crate::{Result, locked};
+
+/// A change that grows a file by more asks the cluster first, so that it is this call that reports `EFBIG` or `EDQUOT`.
+const MAX_UNCHECKED_GROWTH: u64 = 1 << 30;
+
+impl Volume {
+    pub(crate) async fn read(&self, handle: u64, range: Range<u64>) -> Result<Bytes> {
+        let descriptor = self.descriptor(handle)?;
+        let streak = locked(&descriptor.streak).advance(&range);
+        let mut state = descriptor.file.state.read().await;
+        if state.draft.is_none() {
+            let current = self.committed(state.ino).await?;
+            if current.version > state.base.version {
+                drop(state);
+                let mut exclusive = descriptor.file.state.write().await;
+                self.adopt(&mut exclusive, current);
+                state = exclusive.downgrade();
+            }
+        }
+        let range = overlap(&range, &(0..state.attributes().size));
+        let stored = overlap(&range, &(0..state.base.size));
+        let content = state.content(self.inodes().epoch);
+        match &state.dirty {
+            Some(dirty) if !range.is_empty() => {
+                let committed =
+                    self.read_committed(state.ino, content, state.base.size, dirty.needed(stored), streak).await?;
+                Ok(dirty.overlay(state.base.size, &range, &committed)?)
+            }
+            _ => self.read_committed(state.ino, content, state.base.size, stored, streak).await,
+        }
+    }
+
+    async fn read_committed(
+        &self,
+        ino: u64,
+        content: Content,
+        size: u64,
+        range: Range<u64>,
+        streak: u64,
+    ) -> Result<Bytes> {
+        if range.is_empty() {
+            return Ok(Bytes::new());
+        }
+        let length = range.end - range.start;
+        let Fetched { bytes, is_exact } = self.blocks.read(content, size, range, streak).await?;
+        if !is_exact {
+            // A reader sees another client's patches, as on a local disk, but never the bytes of a replacement.
+            self.fetch(ino).await?;
+        } else if bytes.len() as u64 != length {
+            return Err(Errno::EIO);
+        }
+        Ok(bytes)
+    }
+
+    pub(crate) async fn read_link(&self, ino: u64) -> Result<Bytes> {
+        let link = self.committed(ino).await?;
+        let content = Content { id: link.file_id, is_draft: false, version: link.version, epoch: self.inodes().epoch };
+        self.read_committed(ino, content, link.size, 0..link.size, 0).await
+    }
+
+    pub(crate) async fn write(
+        &self,
+        call: &Call,
+        handle: u64,
+        offset: u64,
+        data: &[u8],
+        how: WriteFlags,
+        flags: i32,
+    ) -> Result<()> {
+        let descriptor = self.descriptor(handle)?;
+        let state = &mut *descriptor.file.state.write().await;
+        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+            self.drop_privileges(state).await?;
+        }
+        if flags & libc::O_APPEND == 0 || how.contains(WriteFlags::FUSE_WRITE_CACHE) {
+            return self.change(call, &descriptor, state, Change::Write(offset, data)).await;
+        }
+        if offset != state.attributes().size {
+            state.paged_version = 0;
+        }
+        self.change(call, &descriptor, state, Change::Append(data)).await?;
+        // Appends bypass the page cache, so the kernel does not follow them with `fsync`.
+        if flags & libc::O_DSYNC == 0 { Ok(()) } else { self.commit(state).await }
+    }
+
+    /// Clears the set-ID bits, in the cases that the kernel leaves to the file system.
+    pub(super) async fn drop_privileges(&self, state: &mut State) -> Result<()> {
+        if let mode @ Some(_) = state.base.unprivileged_mode() {
+            self.set_on_open_file(state, &PosixChange { mode, ..PosixChange::default() }).await?;
+            self.notices.invalidate_attributes(state.ino);
+        }
+        Ok(())
+    }
+
+    /// Reserves no space: every write is stored in a new place.
+    pub(crate) async fn allocate(&self, call: &Call, handle: u64, range: Range<u64>, mode: i32) -> Result<()> {
+        let descriptor = self.descriptor(handle)?;
+        let state = &mut *descriptor.file.state.write().await;
+        let extend = if mode & libc::FALLOC_FL_KEEP_SIZE == 0 { range.end } else { 0 };
+        let zero = match mode & !libc::FALLOC_FL_KEEP_SIZE {
+            0 if extend <= state.attributes().size => return Ok(()),
+            0 => 0..0,
+            libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_ZERO_RANGE => range,
+            _ => return Err(Errno::EOPNOTSUPP),
+        };
+        self.change(call, &descriptor, state, Change::Allocate { zero: &zero, extend }).await
+    }
+
+    /// Adds a change to the next commit, committing earlier changes first if it does not fit.
+    pub(super) async fn change(
+        &self,
+        call: &Call,
+        descriptor: &Descriptor,
+        state: &mut State,
+        change: Change<'_>,
+    ) -> Result<()> {
+        descriptor.check(state)?;
+        if self.is_stopping.load(SeqCst) {
+            return Err(Errno::ENOTCONN);
+        }
+        let writer = descriptor.writer.ok_or(Errno::EBADF)?;
+        if let Change::Write(extend, _) | Change::Truncate(extend) | Change::Allocate { extend, .. } = change
+            && extend > state.attributes().size.saturating_add(MAX_UNCHECKED_GROWTH)
+        {
+            self.resize_now(state, Edit { extend, ..Edit::default() }, writer).await?;
+        }
+        if state.dirty.as_ref().is_some_and(|dirty| !dirty.admits(change)) {
+            self.write_back(state).await?;
+        }
+        call.check()?;
+        if self.record(state, writer, change).is_ok() {
+            return Ok(());
+        }
+        // The cache disk is probably full. Blocks go first, because an early commit exposes an unfinished file.
+        self.cache.evict_to(0);
+        if self.record(state, writer, change).is_ok() {
+            return Ok(());
+        }
+        self.write_back(state).await?;
+        call.check()?;
+        self.record(state, writer, change).map_err(|error| {
+            tracing::warn!(%error, "cannot write to the cache folder");
+            match error.kind() {
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Errno::ENOSPC,
+                io::ErrorKind::FileTooLarge => Errno::EFBIG,
+                _ => Errno::EIO,
+            }
+        })
+    }
+
+    fn record(&self, state: &mut State, writer: u64, change: Change<'_>) -> io::Result<()> {
+        let was_clean = state.dirty.is_none();
+        let dirty = state.dirty.get_or_insert_with(|| Dirty::new(self.cache.clone()));
+        if let Err(error) = dirty.apply(change) {
+            state.dirty.take_if(|_| was_clean);
+            return Err(error);
+        }
+        let now = Some(self.now_ns());
+        (dirty.writer, dirty.set.mtime_ns, dirty.set.ctime_ns) = (writer, now, now);
+        state.publish();
+        Ok(())
+    }
+}

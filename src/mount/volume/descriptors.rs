@@ -1,0 +1,147 @@
+//! Opens, syncs and closes files.
+
+use std::sync::{Arc, Mutex};
+
+use fuser::{Errno, FopenFlags};
+use nix::libc;
+
+use super::names::NewEntry;
+use super::{Entry, Opened, Volume, gate_of};
+use crate::attributes::Attributes;
+use crate::calls::Call;
+use crate::dirty::Change;
+use crate::inodes::Place;
+use crate::open_file::{Descriptor, OpenFile};
+use crate::{Result, locked};
+
+const fn writes(flags: i32) -> bool {
+    flags & (libc::O_WRONLY | libc::O_RDWR | libc::O_TRUNC) != 0
+}
+
+impl Volume {
+    pub(crate) async fn open(&self, call: &Call, ino: u64, flags: i32, is_root: bool) -> Result<Opened> {
+        let _gate = self.gates[gate_of(self.place(ino)?)].read().await;
+        let attributes = match self.open_file(ino).and_then(|file| file.local()) {
+            Some(local) if !local.linked => local,
+            _ => self.revalidate(ino).await?,
+        };
+        if writes(flags) && !attributes.writable {
+            return Err(Errno::EACCES);
+        }
+        let opened = self.attach(ino, attributes, flags, self.random_id()).await?;
+        if !opened.flags.contains(FopenFlags::FOPEN_KEEP_CACHE) {
+            self.notices.invalidate_attributes(ino);
+        }
+        let truncated =
+            if flags & libc::O_TRUNC == 0 { Ok(()) } else { self.truncate(call, opened.handle, is_root).await };
+        self.deliver(opened, truncated.and(call.check())).await
+    }
+
+    async fn revalidate(&self, ino: u64) -> Result<Attributes> {
+        let (attributes, name) = self.fetch(ino).await?;
+        let mut inodes = self.inodes();
+        let node = inodes.node(ino)?;
+        let place = Place::new(node.place.parent, &name);
+        // After another client's rename, the path that the kernel has cached may lead to another file.
+        if std::mem::replace(&mut node.place, place) == place { Ok(attributes) } else { Err(Errno::ESTALE) }
+    }
+
+    async fn truncate(&self, call: &Call, handle: u64, is_root: bool) -> Result<()> {
+        let descriptor = self.descriptor(handle)?;
+        let state = &mut *descriptor.file.state.write().await;
+        if !is_root {
+            self.drop_privileges(state).await?;
+        }
+        self.change(call, &descriptor, state, Change::Truncate(0)).await
+    }
+
+    pub(crate) async fn create(&self, call: &Call, new: &NewEntry, flags: i32) -> Result<(Entry, Opened)> {
+        let writer = self.random_id();
+        let entry = match self.make(new, writer).await {
+            // Another client was faster. The kernel looks the name up again, and checks that file's permissions.
+            Err(errno) if errno == Errno::EEXIST && flags & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
+            entry => entry?,
+        };
+        let opened = self.attach(entry.ino, entry.attributes, flags, writer).await?;
+        Ok((entry, self.deliver(opened, call.check()).await?))
+    }
+
+    /// The kernel does not release a descriptor that it never received.
+    async fn deliver(&self, opened: Opened, outcome: Result<()>) -> Result<Opened> {
+        if outcome.is_err() {
+            self.release(opened.handle).await.ok();
+        }
+        outcome.map(|()| opened)
+    }
+
+    async fn attach(&self, ino: u64, attributes: Attributes, open_flags: i32, writer: u64) -> Result<Opened> {
+        let file = {
+            let mut files = locked(&self.files);
+            if !attributes.linked && !files.contains_key(&ino) {
+                return Err(Errno::ESTALE);
+            }
+            let paged_version = self.inodes().node(ino)?.paged_version;
+            let (file, descriptors) =
+                files.entry(ino).or_insert_with(|| (Arc::new(OpenFile::new(ino, attributes, paged_version)), 0));
+            *descriptors += 1;
+            file.clone()
+        };
+        let state = &mut *file.state.write().await;
+        self.fence(state).ok();
+        self.adopt(state, attributes);
+        let mut flags = FopenFlags::empty();
+        flags.set(FopenFlags::FOPEN_KEEP_CACHE, state.paged_version == state.base.version);
+        // The page cache would split an append at a page boundary, and store it at an offset that is only a guess.
+        flags.set(FopenFlags::FOPEN_DIRECT_IO, open_flags & libc::O_APPEND != 0);
+        state.paged_version = state.base.version;
+        let (handle, writer) = (self.new_handle(), writes(open_flags).then_some(writer));
+        let descriptor = Descriptor { file: file.clone(), writer, failures: state.failures, streak: Mutex::default() };
+        locked(&self.descriptors).insert(handle, Arc::new(descriptor));
+        Ok(Opened { handle, flags })
+    }
+
+    pub(crate) async fn sync(&self, handle: u64) -> Result<()> {
+        let descriptor = self.descriptor(handle)?;
+        let state = &mut *descriptor.file.state.write().await;
+        descriptor.check(state)?;
+        self.commit(state).await
+    }
+
+    /// Every `close` commits, and releases the `fcntl` locks of its process.
+    pub(crate) async fn flush(&self, handle: u64, owner: u64) -> Result<()> {
+        let descriptor = self.descriptor(handle)?;
+        let synced = if descriptor.writer.is_some() { self.sync(handle).await } else { Ok(()) };
+        if !descriptor.file.state.read().await.holders.contains_key(&(owner, false)) {
+            return synced;
+        }
+        synced.and(self.unlock_all(&mut *descriptor.file.state.write().await, (owner, false)).await)
+    }
+
+    /// Follows the last `close` or `munmap` of a descriptor. The kernel does not wait for it.
+    pub(crate) async fn release(&self, handle: u64) -> Result<()> {
+        let descriptor = locked(&self.descriptors).remove(&handle).ok_or(Errno::EBADF)?;
+        let state = &mut *descriptor.file.state.write().await;
+        // A later descriptor may already have begun its own changes, which are not ready to be seen.
+        let wrote_last = state.dirty.as_ref().is_some_and(|dirty| Some(dirty.writer) == descriptor.writer);
+        let mut result = if wrote_last { self.commit(state).await } else { Ok(()) };
+        let owners: Vec<_> =
+            state.holders.iter().filter(|(_, held)| held.handle == handle).map(|(owner, _)| *owner).collect();
+        for owner in owners {
+            result = result.and(self.unlock_all(state, owner).await);
+        }
+        let mut files = locked(&self.files);
+        if let Some((_, descriptors @ 2..)) = files.get_mut(&state.ino) {
+            *descriptors -= 1;
+            return result;
+        }
+        files.remove(&state.ino);
+        if let Ok(node) = self.inodes().node(state.ino) {
+            node.paged_version = state.paged_version;
+        }
+        if let Some(draft) = state.draft {
+            state.dirty = None;
+            self.discard_draft(draft);
+        }
+        result
+    }
+}

@@ -1,0 +1,122 @@
+//! Follows the change feed, to drop cached names, attributes and pages early. Opening and locking do not depend on it.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use fuser::Errno;
+use ringmaster_protocol::api::Kind;
+use ringmaster_protocol::changes::{Change, ChangeType};
+use tokio::time::sleep;
+
+use super::Volume;
+use crate::attributes::TTL;
+use crate::inodes::{Place, ROOT};
+use crate::notices::Cached;
+use crate::remote::by_id;
+
+const WAIT: Duration = Duration::from_secs(30);
+/// Batches events, and lets the responses to this mount's own changes arrive before their events are judged.
+const PAUSE: Duration = Duration::from_millis(50);
+
+impl Volume {
+    pub(super) async fn follow_feed(&self) {
+        let Ok(root) = self.file_id(ROOT).map(by_id) else { return };
+        let mut cursor = None;
+        loop {
+            let page = self.remote.directory.changes(&root, cursor.as_deref(), WAIT).await;
+            if cursor.is_none() {
+                self.revalidate_open_files().await;
+            }
+            match page {
+                Ok(Some(page)) => {
+                    if !page.more {
+                        sleep(PAUSE).await;
+                    }
+                    let outdated: HashSet<_> =
+                        page.changes.iter().flat_map(|change| self.outdated_by(change)).collect();
+                    self.notices.invalidate(outdated).await.ok();
+                    cursor = Some(page.cursor);
+                }
+                Ok(None) => {
+                    cursor = None;
+                    self.start_over().await;
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "the change feed was interrupted");
+                    if error.problem().is_some_and(|problem| problem.status < 429) && cursor.take().is_some() {
+                        self.start_over().await;
+                    }
+                    sleep(TTL).await;
+                }
+            }
+        }
+    }
+
+    /// The cursor is no longer valid, so the cluster may have been rolled back.
+    async fn start_over(&self) {
+        self.inodes().begin_epoch();
+        for ino in self.open_inodes() {
+            let Some(file) = self.open_file(ino) else { continue };
+            let state = &mut *file.state.write().await;
+            state.paged_version = 0;
+            if let Ok((current, _)) = self.fetch(ino).await {
+                if current.version < state.base.version {
+                    self.fail(state, Errno::ESTALE);
+                }
+                state.base = current;
+                state.publish();
+            }
+        }
+        self.notices.invalidate(self.open_inodes().into_iter().map(Cached::Pages)).await.ok();
+    }
+
+    /// Covers a gap in the feed. Only the pages of open files do not expire by themselves.
+    async fn revalidate_open_files(&self) {
+        for ino in self.open_inodes() {
+            self.stat(ino).await.ok();
+        }
+    }
+
+    /// Expires this process's attributes, and returns what the kernel must drop. Known changes, such as its own, drop nothing.
+    fn outdated_by(&self, change: &Change) -> Vec<Cached> {
+        let ino = self.inodes().find(change.file_id);
+        let open_version = ino
+            .and_then(|ino| self.open_file(ino))
+            .map(|file| file.state.try_read().map_or(0, |state| state.base.version));
+        let mut inodes = self.inodes();
+        let name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_owned();
+        let is_known = match change.change {
+            ChangeType::Created | ChangeType::Updated => {
+                open_version.or_else(|| Some(inodes.last_known(change.file_id)?.version)) >= change.version.or(Some(0))
+            }
+            ChangeType::Moved => {
+                let place = change
+                    .parent_id
+                    .and_then(|id| inodes.find(id))
+                    .map(|parent| Place::new(parent, &name(&change.path)));
+                ino.is_some_and(|ino| inodes.node(ino).is_ok_and(|node| Some(node.place) == place))
+            }
+            ChangeType::Deleted | ChangeType::Attributes | ChangeType::Grants => ino.is_none(),
+        };
+        if is_known {
+            return Vec::new();
+        }
+        inodes.expire(change.file_id);
+        let has_pages = open_version.is_some() && change.change == ChangeType::Updated;
+        let mut outdated = Vec::from_iter(ino.map(if has_pages { Cached::Pages } else { Cached::Attributes }));
+        if matches!(change.change, ChangeType::Created | ChangeType::Moved | ChangeType::Deleted) {
+            for (id, path) in change
+                .parent_id
+                .zip(Some(&change.path))
+                .into_iter()
+                .chain(change.from_parent_id.zip(change.from.as_ref()))
+            {
+                let Some(parent) = inodes.find(id) else { continue };
+                inodes.expire(id);
+                outdated.push(Cached::Attributes(parent));
+                outdated.push(Cached::Name { parent, name: name(path), is_directory: change.kind == Kind::Directory });
+            }
+        }
+        outdated
+    }
+}

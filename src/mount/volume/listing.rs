@@ -1,0 +1,95 @@
+//! Lists directories, with one page in memory per descriptor.
+
+use std::time::Duration;
+
+use fuser::{Errno, FopenFlags};
+use ringmaster_protocol::fs::InodePage;
+use tokio::time::Instant;
+
+use super::{Entry, Opened, Volume};
+use crate::attributes::Attributes;
+use crate::{Result, locked};
+
+/// The size of `fuse_direntplus` without the name.
+const ENTRY_BYTES: usize = 152;
+/// The offsets 0 and 1 are `.` and `..`.
+const FIRST_CHILD: u64 = 2;
+
+pub(crate) struct Listed {
+    /// The offset of the following entry.
+    pub next: u64,
+    pub name: String,
+    pub entry: Entry,
+}
+
+pub(super) type Listing = Option<Page>;
+
+pub(super) struct Page {
+    start: u64,
+    content: InodePage,
+    asked: Instant,
+}
+
+impl Page {
+    const fn end(&self) -> u64 {
+        self.start + self.content.inodes.len() as u64
+    }
+}
+
+impl Volume {
+    pub(crate) fn open_listing(&self) -> Opened {
+        let handle = self.new_handle();
+        locked(&self.listings).entry(handle).or_default();
+        Opened { handle, flags: FopenFlags::empty() }
+    }
+
+    pub(crate) fn close_listing(&self, handle: u64) {
+        locked(&self.listings).remove(&handle);
+    }
+
+    /// The entries from `offset` on that fit into `capacity` bytes. They come from one page, because the kernel asks again
+    /// for those that did not fit into the caller's buffer.
+    pub(crate) async fn list(&self, ino: u64, handle: u64, offset: u64, mut capacity: usize) -> Result<Vec<Listed>> {
+        let listing = locked(&self.listings).get(&handle).cloned().ok_or(Errno::EBADF)?;
+        let (mut listing, file_id, first) = (listing.lock().await, self.file_id(ino)?, offset.max(FIRST_CHILD));
+        let mut fits = |name: &str| {
+            capacity
+                .checked_sub((ENTRY_BYTES + name.len()).next_multiple_of(8))
+                .inspect(|rest| capacity = *rest)
+                .is_some()
+        };
+        let mut entries = Vec::new();
+        for (next, name, target) in [(1, ".", ino), (2, "..", self.place(ino)?.parent)] {
+            if offset < next && fits(name) {
+                // The kernel uses only the number and the type of these two.
+                let entry = Entry { ino: target, attributes: self.committed(ino).await?, ttl: Duration::ZERO };
+                entries.push(Listed { next, name: name.to_owned(), entry });
+            }
+        }
+        let page = match &mut *listing {
+            Some(page) if page.start <= offset => page,
+            rewound => rewound.insert(self.page(file_id, FIRST_CHILD, None).await?),
+        };
+        while first >= page.end() && page.content.next.is_some() {
+            *page = self.page(file_id, page.end(), page.content.next.as_deref()).await?;
+        }
+        // Names that this mount has removed since the page was read must not return to the kernel's cache.
+        let is_outdated = self.inodes().last_known(file_id).is_some_and(|directory| directory.as_of > page.asked);
+        for (inode, next) in page.content.inodes.iter().skip((first - page.start) as usize).zip(first + 1..) {
+            if !fits(&inode.name) {
+                break;
+            }
+            let mut entry = self.enter(ino, &inode.name, Attributes::new(inode, page.asked));
+            if is_outdated {
+                entry.ttl = Duration::ZERO;
+            }
+            entries.push(Listed { next, name: inode.name.clone(), entry });
+        }
+        Ok(entries)
+    }
+
+    async fn page(&self, file_id: u64, start: u64, after: Option<&str>) -> Result<Page> {
+        let asked = Instant::now();
+        Ok(Page { start, asked, content: self.remote.call(|it| async move { it.inodes(file_id, after).await }).await? })
+    }
+}

@@ -1,0 +1,201 @@
+//! `flock` and `fcntl` locks. The cluster decides; the local mirror saves requests, and serves unlinked files.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use fuser::Errno;
+use nix::libc;
+use ringmaster_protocol::fs::{Inode, LockType, RangeLock};
+use tokio::time::{Instant, sleep};
+
+use super::Volume;
+use crate::Result;
+use crate::calls::Call;
+use crate::notices::Cached;
+use crate::open_file::{Descriptor, State};
+use crate::remote::stale_if_missing;
+
+const MIN_POLL: Duration = Duration::from_millis(4);
+const MAX_POLL: Duration = Duration::from_millis(200);
+/// `close` returns before its `flock` lock is released, so even a non-blocking attempt waits this long.
+const RELEASE_DELAY: Duration = Duration::from_millis(100);
+
+/// A lock in the kernel's terms, still without file and lease. No range means the whole file.
+pub(crate) fn range_lock(
+    (holder, flock): (u64, bool),
+    range: Option<RangeInclusive<u64>>,
+    kind: i32,
+    pid: u32,
+) -> RangeLock {
+    let (start, last) = range.map_or((0, i64::MAX.cast_unsigned()), RangeInclusive::into_inner);
+    let kind = match kind {
+        libc::F_RDLCK => LockType::Shared,
+        libc::F_WRLCK => LockType::Exclusive,
+        _ => LockType::Unlock,
+    };
+    RangeLock { file_id: 0, lease: 0, holder, flock, start, end: last.saturating_add(1), kind, pid }
+}
+
+fn local_conflict(state: &State, lock: &RangeLock) -> Option<RangeLock> {
+    let mut others = state.holders.iter().filter(|((holder, flock), _)| *flock == lock.flock && *holder != lock.holder);
+    others.find_map(|(_, held)| {
+        let wanted = lock.start..lock.end;
+        let (range, kind) = match held.exclusive.overlapping(&wanted).next() {
+            Some(range) => (range, LockType::Exclusive),
+            None if lock.kind == LockType::Exclusive => (held.all.overlapping(&wanted).next()?, LockType::Shared),
+            None => return None,
+        };
+        Some(RangeLock { start: range.start, end: range.end, kind, pid: held.pid, ..*lock })
+    })
+}
+
+impl Volume {
+    pub(crate) async fn test_lock(&self, handle: u64, lock: RangeLock) -> Result<Option<RangeLock>> {
+        let descriptor = self.descriptor(handle)?;
+        let state = descriptor.file.state.read().await;
+        let local = local_conflict(&state, &lock);
+        if local.is_some() || state.draft.is_some() {
+            return Ok(local);
+        }
+        let lock = &RangeLock { file_id: state.base.file_id, lease: self.lease.current().unwrap_or(0), ..lock };
+        self.remote.call(|it| async move { it.test_range_lock(lock).await }).await.map_err(stale_if_missing)
+    }
+
+    pub(crate) async fn set_lock(&self, call: &Call, handle: u64, lock: RangeLock, wait: bool) -> Result<()> {
+        let descriptor = self.descriptor(handle)?;
+        if lock.kind == LockType::Unlock {
+            return self.unlock(&mut *descriptor.file.state.write().await, lock).await;
+        }
+        let (started, mut pause) = (Instant::now(), MIN_POLL);
+        while !self.try_lock(call, &descriptor, handle, lock).await? {
+            if lock.flock {
+                // As on Linux, a conversion gives up the old lock, so that two of them cannot deadlock.
+                self.unlock_all(&mut *descriptor.file.state.write().await, (lock.holder, true)).await?;
+            }
+            // Polls with queries, which cost the cluster no log entries.
+            loop {
+                if wait {
+                    call.interrupted.run_until_cancelled(sleep(pause)).await.ok_or(Errno::EINTR)?;
+                } else if lock.flock && started.elapsed() < RELEASE_DELAY {
+                    sleep(pause).await;
+                } else {
+                    return Err(Errno::EAGAIN);
+                }
+                pause = MAX_POLL.min(pause * 2);
+                self.fence(&mut *descriptor.file.state.write().await)?;
+                if self.test_lock(handle, lock).await?.is_none() {
+                    break;
+                }
+            }
+        }
+        self.notices.revoke_all().await;
+        self.drop_outdated_pages(&descriptor).await;
+        Ok(())
+    }
+
+    async fn drop_outdated_pages(&self, descriptor: &Descriptor) {
+        let state = descriptor.file.state.read().await;
+        let State { ino, base, paged_version, failures, .. } = *state;
+        drop(state);
+        if paged_version != base.version {
+            self.notices.invalidate([Cached::Pages(ino)]).await.ok();
+            let mut state = descriptor.file.state.write().await;
+            if state.failures == failures {
+                state.paged_version = base.version;
+            }
+        }
+    }
+
+    async fn try_lock(&self, call: &Call, descriptor: &Descriptor, handle: u64, mut lock: RangeLock) -> Result<bool> {
+        let state = &mut *descriptor.file.state.write().await;
+        let (owner, range) = ((lock.holder, lock.flock), lock.start..lock.end);
+        call.check()?;
+        self.fence(state)?;
+        if local_conflict(state, &lock).is_some() {
+            return Ok(false);
+        }
+        if lock.kind == LockType::Shared && state.holders.contains_key(&owner) {
+            // A downgrade admits readers.
+            self.commit(state).await?;
+        }
+        let mut is_replaced = false;
+        if state.draft.is_none() {
+            lock.file_id = state.holders.get(&owner).map_or(state.base.file_id, |held| held.file_id);
+            let inode = match self.acquire(state, &mut lock).await {
+                Ok(Some(inode)) => inode,
+                // To `fcntl`, `EACCES` would mean that somebody else holds the lock.
+                Err(errno) if [Errno::EBUSY, Errno::EACCES].contains(&errno) => return Err(Errno::ENOLCK),
+                Err(errno) if errno != Errno::EAGAIN => return Err(stale_if_missing(errno)),
+                _ => return Ok(false),
+            };
+            self.inodes().expire_all();
+            self.adopt(state, self.changed(&inode));
+            is_replaced = inode.origin != state.base.origin;
+        }
+        let held = state.holders.entry(owner).or_default();
+        if state.draft.is_none() {
+            (held.lease, held.file_id) = (lock.lease, lock.file_id);
+        }
+        (held.handle, held.pid) = (handle, lock.pid);
+        if lock.kind == LockType::Exclusive {
+            held.exclusive.insert(range.clone());
+        } else {
+            held.exclusive.remove(&range);
+        }
+        held.all.insert(range);
+        if is_replaced {
+            self.unlock_all(state, owner).await?;
+            return Err(Errno::ESTALE);
+        }
+        Ok(true)
+    }
+
+    /// Replaces a lease that has ended unnoticed, unless this file was locked under it.
+    async fn acquire(&self, state: &mut State, lock: &mut RangeLock) -> Result<Option<Inode>> {
+        for _ in 0..2 {
+            lock.lease = self.lease.open(&self.remote).await?;
+            self.fence(state)?;
+            match self.send_lock(lock).await {
+                Err(errno) if errno == Errno::ESTALE => {}
+                result => return result,
+            }
+        }
+        Err(Errno::ENOLCK)
+    }
+
+    async fn send_lock(&self, lock: &RangeLock) -> Result<Option<Inode>> {
+        let sent = self.remote.call(|it| async move { it.set_range_lock(lock).await }).await;
+        // A lock that the mirror does not have would be renewed forever.
+        if let Err(errno) = sent
+            && (lock.kind == LockType::Unlock || [Errno::ESTALE, Errno::EIO].contains(&errno))
+        {
+            self.lease.abandon(lock.lease);
+        }
+        sent
+    }
+
+    pub(super) async fn unlock_all(&self, state: &mut State, owner: (u64, bool)) -> Result<()> {
+        self.unlock(state, range_lock(owner, None, libc::F_UNLCK, 0)).await
+    }
+
+    /// Commits first, and releases the lock even if that fails.
+    async fn unlock(&self, state: &mut State, lock: RangeLock) -> Result<()> {
+        let (owner, range) = ((lock.holder, lock.flock), lock.start..lock.end);
+        if state.holders.get(&owner).is_none_or(|held| held.all.overlapping(&range).next().is_none()) {
+            return Ok(());
+        }
+        let committed = self.commit(state).await;
+        if let Some(held) = state.holders.get(&owner)
+            && Some(held.lease) == self.lease.current()
+        {
+            self.send_lock(&RangeLock { file_id: held.file_id, lease: held.lease, ..lock }).await.ok();
+        }
+        self.fence(state).ok();
+        if let Some(held) = state.holders.get_mut(&owner) {
+            held.all.remove(&range);
+            held.exclusive.remove(&range);
+        }
+        state.holders.retain(|_, held| held.all.count() > 0);
+        committed
+    }
+}

@@ -1,0 +1,148 @@
+//! The operations of the file system, by topic. They share the [`Volume`] that this module defines.
+
+mod background;
+mod commit;
+mod data;
+mod descriptors;
+mod feed;
+mod listing;
+mod locks;
+mod metadata;
+mod names;
+mod xattrs;
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use fuser::{Errno, FileAttr, FopenFlags};
+use tokio::sync::{RwLock, Semaphore};
+
+pub(crate) use self::listing::Listed;
+pub(crate) use self::locks::range_lock;
+pub(crate) use self::metadata::Space;
+pub(crate) use self::names::NewEntry;
+pub(crate) use self::xattrs::property_name;
+use crate::attributes::Attributes;
+use crate::blocks::Blocks;
+use crate::cache::Cache;
+use crate::calls::Progress;
+use crate::dirty::PATCH_BYTES;
+use crate::inodes::{Inodes, Place};
+use crate::lease::Lease;
+use crate::notices::Notices;
+use crate::open_file::{Descriptor, OpenFile};
+use crate::remote::Remote;
+use crate::{Result, locked};
+
+/// Enough that unrelated names rarely share one.
+const GATES: usize = 1024;
+
+/// An inode for the kernel, which may cache it for `ttl`.
+pub(crate) struct Entry {
+    ino: u64,
+    attributes: Attributes,
+    pub ttl: Duration,
+}
+
+impl Entry {
+    pub(crate) fn attr(&self) -> FileAttr {
+        self.attributes.for_kernel(self.ino)
+    }
+}
+
+pub(crate) struct Opened {
+    pub handle: u64,
+    pub flags: FopenFlags,
+}
+
+pub(crate) struct Volume {
+    pub notices: Notices,
+    pub progress: Arc<Progress>,
+    remote: Arc<Remote>,
+    cache: Arc<Cache>,
+    blocks: Arc<Blocks>,
+    lease: Lease,
+    inodes: Mutex<Inodes>,
+    /// By inode number, with the number of descriptors.
+    files: Mutex<HashMap<u64, (Arc<OpenFile>, usize)>>,
+    descriptors: Mutex<HashMap<u64, Arc<Descriptor>>>,
+    listings: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<listing::Listing>>>>,
+    /// By the hash of a name. A file is not opened while it loses its name, so an open one always gets its draft.
+    gates: Vec<RwLock<()>>,
+    /// One permit per byte of the patches in memory.
+    uploads: Semaphore,
+    last_handle: AtomicU64,
+    failed_commits: AtomicU64,
+    is_stopping: AtomicBool,
+}
+
+impl Volume {
+    pub(crate) fn new(remote: Remote, cache: Cache, root: &Attributes) -> Self {
+        let (remote, cache) = (Arc::new(remote), Arc::new(cache));
+        Self {
+            notices: Notices::default(),
+            progress: Arc::default(),
+            blocks: Blocks::new(remote.clone(), cache.clone()),
+            remote,
+            cache,
+            lease: Lease::default(),
+            inodes: Mutex::new(Inodes::new(root)),
+            files: Mutex::default(),
+            descriptors: Mutex::default(),
+            listings: Mutex::default(),
+            gates: (0..GATES).map(|_| RwLock::default()).collect(),
+            uploads: Semaphore::new(4 * PATCH_BYTES as usize),
+            last_handle: AtomicU64::new(0),
+            failed_commits: AtomicU64::new(0),
+            is_stopping: AtomicBool::new(false),
+        }
+    }
+
+    /// Times come from this machine, because programs such as `make` compare them with its clock.
+    pub(crate) fn now_ns(&self) -> i64 {
+        self.remote.clock.wall_ms().cast_signed().saturating_mul(1_000_000)
+    }
+
+    pub(crate) fn forget(&self, ino: u64, lookups: u64) {
+        self.inodes().forget(ino, lookups);
+    }
+
+    fn inodes(&self) -> MutexGuard<'_, Inodes> {
+        locked(&self.inodes)
+    }
+
+    fn file_id(&self, ino: u64) -> Result<u64> {
+        Ok(self.inodes().identity(ino)?.0)
+    }
+
+    fn place(&self, ino: u64) -> Result<Place> {
+        Ok(self.inodes().node(ino)?.place)
+    }
+
+    fn open_file(&self, ino: u64) -> Option<Arc<OpenFile>> {
+        locked(&self.files).get(&ino).map(|(file, _)| file.clone())
+    }
+
+    fn open_inodes(&self) -> Vec<u64> {
+        locked(&self.files).keys().copied().collect()
+    }
+
+    fn descriptor(&self, handle: u64) -> Result<Arc<Descriptor>> {
+        locked(&self.descriptors).get(&handle).cloned().ok_or(Errno::EBADF)
+    }
+
+    fn new_handle(&self) -> u64 {
+        self.last_handle.fetch_add(1, Relaxed) + 1
+    }
+
+    /// Never 0.
+    fn random_id(&self) -> u64 {
+        u64::from_le_bytes(self.remote.clock.random()) | 1
+    }
+}
+
+const fn gate_of(place: Place) -> usize {
+    place.hash as usize % GATES
+}
