@@ -116,6 +116,7 @@ impl From<Rejection> for ApiError {
             RejectionKind::StorageFull => Code::StorageFull,
             RejectionKind::QuotaExceeded => Code::QuotaExceeded,
             RejectionKind::Restoring => Code::Restoring,
+            RejectionKind::TooLarge => Code::TooLarge,
             RejectionKind::ChangeUnderWay => Code::ChangeUnderWay,
             RejectionKind::Astray => Code::DataCorrupt,
             RejectionKind::OutcomeUnknown => return Self::unknown().because(rejection.detail),

@@ -6,6 +6,12 @@ use serde::{Deserialize, Serialize};
 pub const MAX_PATCH_RANGES: usize = 16;
 /// The largest body of a patch.
 pub const MAX_PATCH_BYTES: u64 = 64 << 20;
+/// The largest `length` of `/fs/read`.
+pub const MAX_READ_BYTES: u64 = 64 << 20;
+/// The response header of `/fs/read` with the version that was read; 0 for a draft.
+pub const VERSION_HEADER: &str = "ringmaster-file-version";
+/// The response header of `/fs/read` with the size of that whole version.
+pub const SIZE_HEADER: &str = "ringmaster-file-size";
 /// A lease ends after this many seconds without renewal.
 pub const LEASE_SECS: u64 = 30;
 /// A draft ends after this many seconds without a patch.
@@ -122,6 +128,66 @@ pub struct Rename {
     pub no_replace: bool,
     /// The parents' new modification time.
     pub time_ns: Option<i64>,
+}
+
+/// The body of `/fs/attributes`. It names the entry by `file_id`, or by `path` and `owner`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SetInode {
+    pub file_id: Option<u64>,
+    pub path: Option<String>,
+    pub owner: Option<String>,
+    pub set: PosixChange,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OpenDraft {
+    pub file_id: u64,
+    /// The draft starts empty, not with the file's content.
+    #[serde(default)]
+    pub empty: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CloseDraft {
+    pub draft: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RenewLease {
+    /// Without one, a new lease is opened.
+    pub lease: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EndLease {
+    pub lease: u64,
+}
+
+/// The response of `POST /fs/lock`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Locked {
+    /// The file at the moment when the lock was taken; null after an unlock.
+    pub inode: Option<Inode>,
+}
+
+/// The response of `GET /fs/lock`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockTest {
+    pub conflict: Option<RangeLock>,
+}
+
+/// An entry of `/stat` or of a listing, with its attributes if a client has set any.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WithPosix<T> {
+    #[serde(flatten)]
+    pub entry: T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub posix: Option<Posix>,
 }
 
 /// A change of some bytes, sent as query parameters. The fields take effect in their order.

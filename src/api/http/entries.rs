@@ -2,9 +2,10 @@
 
 use axum::Json as Body;
 use axum::http::{HeaderMap, StatusCode};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::conditional::expected;
+use super::fs::wire::posix;
 use super::request::{Json, Keyed, LockHeader, Query, check_new, creation_conditions, file_ref, paging};
 use super::view;
 use crate::error::HttpResult;
@@ -14,8 +15,16 @@ use ringmaster_directory::service::files::{self, Deletion, Move, Over, Paging, p
 use ringmaster_domain::query;
 use ringmaster_domain::terms::{FileRef, Replace};
 use ringmaster_protocol::api::{self, FileName, Mkdir, Stat};
-use ringmaster_protocol::buckets::{MarkedListing, MarkedStat};
+use ringmaster_protocol::buckets::MarkedStat;
+use ringmaster_protocol::fs::WithPosix;
 use ringmaster_protocol::versions::Copy;
+
+/// A page of entries with all their optional fields.
+#[derive(Serialize)]
+pub(crate) struct Listing {
+    files: Vec<WithPosix<MarkedStat>>,
+    next_cursor: Option<String>,
+}
 
 #[derive(Deserialize)]
 pub(crate) struct ListQuery {
@@ -50,13 +59,14 @@ pub(crate) struct AllQuery {
     limit: Option<usize>,
 }
 
-pub(crate) async fn stat(caller: Caller, Query(name): Query<FileName>) -> HttpResult<Body<MarkedStat>> {
+pub(crate) async fn stat(caller: Caller, Query(name): Query<FileName>) -> HttpResult<Body<WithPosix<MarkedStat>>> {
     let stat = caller.stat(file_ref(&name)?).await?;
     let public_acl = !caller.public_files(std::slice::from_ref(&stat)).await?.is_empty();
-    Ok(Body(MarkedStat { stat: view::stat(&stat), public_acl }))
+    let entry = MarkedStat { stat: view::stat(&stat), public_acl };
+    Ok(Body(WithPosix { entry, posix: stat.posix.as_deref().map(posix) }))
 }
 
-pub(crate) async fn list(caller: Caller, Query(asked): Query<ListQuery>) -> HttpResult<Body<MarkedListing>> {
+pub(crate) async fn list(caller: Caller, Query(asked): Query<ListQuery>) -> HttpResult<Body<Listing>> {
     let (directory, page) = asked.parse()?;
     listing(&caller, caller.list(directory, page).await?).await
 }
@@ -65,21 +75,23 @@ pub(crate) async fn search(
     caller: Caller,
     Query(asked): Query<ListQuery>,
     Query(text): Query<SearchQuery>,
-) -> HttpResult<Body<MarkedListing>> {
+) -> HttpResult<Body<Listing>> {
     let (directory, page) = asked.parse()?;
     listing(&caller, caller.search(directory, &text.q, page).await?).await
 }
 
-pub(crate) async fn all(caller: Caller, Query(asked): Query<AllQuery>) -> HttpResult<Body<MarkedListing>> {
+pub(crate) async fn all(caller: Caller, Query(asked): Query<AllQuery>) -> HttpResult<Body<Listing>> {
     let page = paging(asked.cursor, asked.limit)?;
     listing(&caller, caller.all(asked.prefix, page).await?).await
 }
 
-pub(super) async fn listing(caller: &Caller, page: query::Page) -> HttpResult<Body<MarkedListing>> {
+pub(super) async fn listing(caller: &Caller, page: query::Page) -> HttpResult<Body<Listing>> {
     let public = caller.public_files(&page.stats).await?;
-    let files = page.stats.iter();
-    let files = files.map(|stat| MarkedStat { stat: view::listed(stat), public_acl: public.contains(&stat.file_id) });
-    Ok(Body(MarkedListing { files: files.collect(), next_cursor: page.next }))
+    let files = page.stats.iter().map(|stat| WithPosix {
+        entry: MarkedStat { stat: view::listed(stat), public_acl: public.contains(&stat.file_id) },
+        posix: stat.posix.as_deref().map(posix),
+    });
+    Ok(Body(Listing { files: files.collect(), next_cursor: page.next }))
 }
 
 pub(crate) async fn mkdir(

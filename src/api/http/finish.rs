@@ -133,6 +133,9 @@ fn moves_bytes(request: &Request) -> bool {
     }
     path.starts_with("/uploads")
         || path.starts_with(LINK)
+        || matches!(path, "/patch" | "/fs/draft/patch" | "/fs/read")
+        // A long poll has its own deadline.
+        || path == "/changes"
         || matches!(
             path,
             "/write" | "/update" | "/read" | "/zip" | "/admin/backup/index" | "/admin/backup/blob" | "/restore/content"

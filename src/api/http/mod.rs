@@ -8,11 +8,13 @@ pub(crate) mod auth;
 pub(crate) mod backup;
 pub(crate) mod body;
 mod buckets;
+mod changes;
 pub(crate) mod cluster;
 pub(crate) mod conditional;
 pub(crate) mod digests;
 pub(crate) mod entries;
 pub(crate) mod finish;
+mod fs;
 pub(crate) mod groups;
 pub(crate) mod invites;
 pub(crate) mod keys;
@@ -88,6 +90,7 @@ fn routes() -> Vec<Route> {
         Route::post("/admin/invites/revoke", invites::revoke).of(Class::Cluster),
         Route::put_or_post("/write", write::write),
         Route::put_or_post("/update", write::update),
+        Route::post("/patch", fs::patches::patch).of(Class::Uploads),
         Route::get("/read", read::read),
         Route::with("/thumbnail", "GET, HEAD", thumbnails::handler()).of(Class::Reads),
         Route::get("/zip", zip::zip),
@@ -102,6 +105,8 @@ fn routes() -> Vec<Route> {
         Route::get("/all", entries::all).of(Class::Listings),
         Route::get("/list", entries::list).of(Class::Listings),
         Route::get("/search", entries::search).of(Class::Listings),
+        // It takes a slot for each read, and none while it waits.
+        Route::get("/changes", changes::list).of(Class::Cluster),
         Route::get("/stat", entries::stat),
         Route::get_and_post("/properties", properties::list, properties::set),
         Route::post("/mkdir", entries::mkdir),
@@ -152,6 +157,21 @@ fn routes() -> Vec<Route> {
         Route::post("/unlock", locks::unlock),
         Route::post("/locks/break", locks::break_lock),
         Route::get("/locks", locks::locks).of(Class::Listings),
+        Route::get("/fs/inode", fs::inodes::show),
+        Route::get("/fs/lookup", fs::inodes::lookup),
+        Route::get("/fs/list", fs::inodes::list).of(Class::Listings),
+        Route::get("/fs/read", fs::read::read),
+        Route::post("/fs/create", fs::inodes::create),
+        Route::post("/fs/attributes", fs::inodes::set),
+        Route::post("/fs/unlink", fs::inodes::unlink),
+        Route::post("/fs/rename", fs::inodes::rename),
+        Route::post("/fs/draft/open", fs::patches::open_draft),
+        Route::post("/fs/draft/patch", fs::patches::patch_draft).of(Class::Uploads),
+        Route::post("/fs/draft/close", fs::patches::close_draft),
+        // Never shed: a mount would lose its locks because the node is busy.
+        Route::post("/fs/lease", fs::leases::renew).of(Class::Cluster),
+        Route::post("/fs/lease/end", fs::leases::end),
+        Route::get_and_post("/fs/lock", fs::leases::test_lock, fs::leases::set_lock),
         Route::get("/cluster", cluster::cluster).of(Class::Cluster),
         Route::get("/endpoints", cluster::endpoints).of(Class::Cluster),
         Route::get("/ring", cluster::ring).of(Class::Cluster),

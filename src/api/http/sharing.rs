@@ -4,7 +4,7 @@ use axum::Json as Body;
 use axum::http::StatusCode;
 use serde::Deserialize;
 
-use super::entries::listing;
+use super::entries::{Listing, listing};
 use super::request::{Json, Keyed, Query, file_ref, paging};
 use super::view;
 use crate::error::HttpResult;
@@ -13,7 +13,6 @@ use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::{FileId, Permission, query};
 use ringmaster_protocol::accounts::LeaveShare;
 use ringmaster_protocol::api::{FileName, Kind};
-use ringmaster_protocol::buckets::MarkedListing;
 use ringmaster_protocol::links::{GivenShare, GivenShares};
 use ringmaster_protocol::sharing::{
     AnswerShare, Granted, Share, ShareInfo, SharePermission, Shares, Unshare, WaitingShare, WaitingShares,
@@ -56,7 +55,7 @@ pub(crate) async fn given(caller: Caller, Query(asked): Query<GivenQuery>) -> Ht
 }
 
 /// What others have shared with the caller.
-pub(crate) async fn shared(caller: Caller, Query(asked): Query<SharedQuery>) -> HttpResult<Body<MarkedListing>> {
+pub(crate) async fn shared(caller: Caller, Query(asked): Query<SharedQuery>) -> HttpResult<Body<Listing>> {
     listing(&caller, caller.shared(paging(asked.cursor, asked.limit)?).await?).await
 }
 

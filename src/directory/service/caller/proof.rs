@@ -94,7 +94,7 @@ impl Known {
     }
 
     /// Within what bounds its requests are.
-    pub(super) const fn scope(&self) -> Option<Scope> {
+    pub(crate) const fn scope(&self) -> Option<Scope> {
         match (&self.permitted, &self.by) {
             (Some((_, scope)), _) => Some(*scope),
             (None, By::Login(_)) => None,

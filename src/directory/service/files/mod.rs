@@ -21,16 +21,20 @@
 mod buckets;
 mod described;
 mod folders;
+mod inodes;
 #[cfg(feature = "next-schema")]
 mod labels;
+mod leases;
 mod lifecycle;
 mod locks;
 mod look;
 mod mounts;
 mod names;
 mod objects;
+mod one_blob;
 mod open;
 mod parts;
+mod patches;
 mod policies;
 mod properties;
 mod retention;
@@ -46,11 +50,14 @@ mod versions;
 
 pub use crate::transfer::store_file::ExtentAhead;
 pub use described::Described;
+pub use inodes::{ChangedInode, NewInode};
 pub use locks::{Held, LockToken, Locking};
 pub use look::Paging;
 pub use names::{known_length, path_ref};
 pub use objects::{ChangedVersion, ObjectDeletion};
+pub use one_blob::Announced;
 pub use parts::NewPart;
+pub use patches::{Destination, NewEdit, NewPatch};
 pub use retention::Retention;
 pub use store::{Length, Storing};
 pub use target::Target;

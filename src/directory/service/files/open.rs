@@ -100,6 +100,31 @@ impl Caller {
         self.open_source(source, choose).await
     }
 
+    /// As [`Self::open`], for a draft.
+    ///
+    /// # Errors
+    /// When the caller has no such draft, or no copy can be read.
+    pub async fn read_draft<T>(
+        &self,
+        draft: u64,
+        choose: impl Fn(&ContentStat) -> (T, Range<u64>),
+    ) -> ApiResult<(T, Option<Download>)> {
+        let find = move |store: &dyn ReadStore, who: &Known| match query::draft(store, who.user, draft)? {
+            Ok(content) => Ok(Ok((Places::first(store, &content)?, content, who.user, query::cluster_time(store)?))),
+            Err(rejection) => Ok(Err(rejection)),
+        };
+        let (places, content, user, seen_at) = self.read(find).await??;
+        let (head, range) = choose(&content);
+        if range.is_empty() {
+            return Ok((head, None));
+        }
+        let node = self.node();
+        let guards = (node.shedding.begin_for(Class::Downloads, user)?, node.reads.begin(seen_at));
+        let reading = ReadFile { user, content_id: content.content_id, extents: content.extents };
+        let bytes = reading.open(node, &places, range).await.map_err(unavailable)?;
+        Ok((head, Some(carried(bytes.inspect(move |_| _ = &guards)).boxed())))
+    }
+
     async fn open_source<T>(
         &self,
         source: Source,

@@ -38,6 +38,11 @@ const LOOKS: u32 = 4;
 /// out. That of a larger one is remembered as a client's is.
 const QUICKLY_COPIED: u64 = 64 * 1024 * 1024;
 
+/// A receipt that no state admits. A command that is not refused for another reason is refused for this one, which is not
+/// final and is not recorded.
+pub(super) const NOWHERE: Receipt =
+    Receipt { server_id: ServerId(0), epoch: Epoch(0), copy_id: CopyId(0), received_at: ClusterTime(0) };
+
 const NO_BYTES: Summary = Summary { size: 0, sha256: Sha256([0; 32]) };
 
 /// What is known of a file before its bytes come.
@@ -168,16 +173,12 @@ impl Caller {
         name: &OperationName,
     ) -> ApiResult<Option<Rejection>> {
         let (node, user) = (self.node(), actor.user);
-        // A receipt that no state admits: what is not refused for another reason is refused for this one, which is no
-        // final refusal and is not remembered.
-        let nowhere =
-            Receipt { server_id: ServerId(0), epoch: Epoch(0), copy_id: CopyId(0), received_at: ClusterTime(0) };
         let content = NewContent {
             blob_id: BlobId(node.clock.random_u128()),
             size: 0,
             sha256: Sha256([0; 32]),
             content_type: String::new(),
-            receipts: vec![nowhere],
+            receipts: vec![NOWHERE],
             attributes: None,
         };
         let operation = Some(name.operation(node, user, &target.refusal(user)));
@@ -190,7 +191,7 @@ impl Caller {
     }
 }
 
-fn kept_changing() -> ApiError {
+pub(super) fn kept_changing() -> ApiError {
     ApiError::new(Code::NoFileServer, "the file kept changing during the request, and nothing was stored: try again")
 }
 

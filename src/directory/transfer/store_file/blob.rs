@@ -24,7 +24,7 @@ use ringmaster_domain::{
     BlobId, ClusterTime, CommandResult, ContentId, CopyId, Outcome, Proposal, Rejection, RejectionKind, ServerId,
     Sha256,
 };
-use ringmaster_domain::{CopyAt, command, query};
+use ringmaster_domain::{CopyAt, ReadStore, command, query};
 use ringmaster_platform::hashing::Md5Hasher;
 use ringmaster_platform::task;
 
@@ -291,11 +291,33 @@ impl BlobWriter<'_> {
                 stat.content.as_ref().is_some_and(|stored| stored.content_id != ours)
             }
             Outcome::Progress { rows, .. } => *rows == 0,
+            Outcome::Inode { .. } | Outcome::Handle { .. } => return self.discard_if_unrecorded(blob, copies),
             _ => false,
         };
         if repeated {
             self.discard_if_unused(blob, copies);
         }
+    }
+
+    /// The same for an outcome that names no blob. The lack of a reference is not enough here: a later patch may already have
+    /// released the blob, whose copies then linger as garbage for running reads and backups.
+    fn discard_if_unrecorded(&self, blob: &Blob, copies: &[StoredCopy]) {
+        let (node, blob, copies) = (self.node.clone(), *blob, copies.to_vec());
+        let at = |copy: &StoredCopy| CopyAt { server_id: copy.server_id, blob_id: blob.blob_id, copy_id: copy.copy_id };
+        let places: Vec<CopyAt> = copies.iter().map(at).collect();
+        let is_recorded = move |store: &dyn ReadStore| {
+            places.iter().try_fold(query::is_named(store, blob.blob_id)?, |found, copy| {
+                Ok(found || !matches!(query::copy_state(store, *copy)?, query::CopyState::Unknown))
+            })
+        };
+        task::spawn(async move {
+            // The local state usually has the record, which saves a round among the nodes.
+            if matches!(node.handle().read_hint(is_recorded.clone()).await, Ok(false))
+                && matches!(node.handle().read(is_recorded).await, Ok(false))
+            {
+                BlobWriter { node: &node }.discard_if_unused(&blob, &copies);
+            }
+        });
     }
 }
 

@@ -1,0 +1,156 @@
+//! Changes of some bytes of a file, directly or through a draft.
+
+use std::fmt::Display;
+
+use bytes::Bytes;
+use futures_util::Stream;
+
+use super::inodes::changed;
+use super::one_blob::{Announced, body_too_large};
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use ringmaster_domain::posix::{ByteRange, Edit, Inode, MAX_PATCH_BYTES, MAX_PATCH_RANGES, PosixChange};
+use ringmaster_domain::terms::{FileRef, LockProof, NewExtent, Precondition};
+use ringmaster_domain::{Outcome, ReadStore, Version, command, query};
+use ringmaster_protocol::fs::Handle;
+
+/// An [`Edit`] whose body has not arrived yet.
+#[derive(Clone, Debug)]
+pub struct NewEdit {
+    pub truncate: Option<u64>,
+    pub holes: Vec<ByteRange>,
+    pub writes: Vec<ByteRange>,
+    pub extend: u64,
+    /// Where the rest of the body goes, after the parts that `writes` take.
+    pub rest: Option<Destination>,
+    pub body: Announced,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Destination {
+    Offset(u64),
+    /// The end of the file at the time of the commit.
+    End,
+}
+
+/// See [`command::Patch`].
+#[derive(Clone, Debug)]
+pub struct NewPatch {
+    pub file: FileRef,
+    pub draft: Option<u64>,
+    pub set: PosixChange,
+    pub writer: u64,
+    pub origin: Option<Version>,
+    pub lease: Option<u64>,
+    pub precondition: Option<Precondition>,
+    pub lock: Option<LockProof>,
+}
+
+impl NewEdit {
+    fn written(&self) -> u64 {
+        self.writes.iter().fold(0, |sum, write| sum.saturating_add(write.length))
+    }
+
+    /// The edit for the declared length, or else for the shortest valid body.
+    fn expected(&self, max_size: u64) -> ApiResult<Edit> {
+        self.sized(self.body.length.unwrap_or_else(|| self.written()), max_size)
+    }
+
+    fn with_data(&self, data: Option<NewExtent>, max_size: u64) -> ApiResult<Edit> {
+        let edit = self.sized(data.as_ref().map_or(0, |data| data.size), max_size)?;
+        Ok(Edit { data, ..edit })
+    }
+
+    fn sized(&self, size: u64, max_size: u64) -> ApiResult<Edit> {
+        if size > MAX_PATCH_BYTES {
+            return Err(body_too_large());
+        }
+        let (written, Self { truncate, holes, writes, extend, rest, .. }) = (self.written(), self.clone());
+        let mut edit = Edit { truncate, holes, writes, extend, max_size, ..Edit::default() };
+        match (size.checked_sub(written), rest) {
+            (Some(0), _) => {}
+            (Some(length), Some(Destination::Offset(offset))) => edit.writes.push(ByteRange { offset, length }),
+            (Some(length), Some(Destination::End)) => edit.append = length,
+            (None, _) | (_, None) => {
+                return Err(ApiError::invalid(format!(
+                    "the body has {size} bytes, but the written ranges have {written}: send offset=…, append=true, or \
+                     writes=… that match the body"
+                )));
+            }
+        }
+        if edit.holes.len() + edit.writes.len() > MAX_PATCH_RANGES {
+            return Err(ApiError::invalid("a patch can have at most 16 ranges: send several patches to a draft"));
+        }
+        Ok(edit)
+    }
+}
+
+pub(super) fn handle(outcome: &Outcome) -> ApiResult<Handle> {
+    match *outcome {
+        Outcome::Handle { id, size } => Ok(Handle { id, size }),
+        _ => Err(ApiError::unexpected(outcome)),
+    }
+}
+
+impl Caller {
+    /// Makes the next version of a file, once all copies of `body` are durable.
+    ///
+    /// # Errors
+    /// As for [`Self::store`]; when the body does not match the ranges; when the origin, lease or draft is no longer valid.
+    pub async fn patch<S, E>(&self, patch: NewPatch, edit: &NewEdit, body: &mut S) -> ApiResult<Inode>
+    where
+        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
+        E: Display + Send,
+    {
+        let max_size = self.node().settings.max_file_bytes;
+        let expected = edit.expected(max_size)?;
+        self.require_inodes().await?;
+        // The size of a draft is not that of the file, so only the commit checks it.
+        let expected = if patch.draft.is_some() { Edit::default() } else { expected };
+        let (file, lock) = (patch.file.clone(), patch.lock);
+        let precheck =
+            move |store: &dyn ReadStore, user| query::precheck_patch(store, user, &file, lock.as_ref(), &expected);
+        let make = |user, data| {
+            let NewPatch { file, draft, set, writer, origin, lease, precondition, lock } = patch.clone();
+            let edit = edit.with_data(data, max_size)?;
+            Ok(command::Patch { user, file, edit, draft, set, writer, origin, lease, precondition, lock }.into())
+        };
+        Ok(changed(self.change_with_blob(edit.body, body, precheck, make).await?)?.inode)
+    }
+
+    /// Opens a private copy of a file, or an empty replacement for it.
+    ///
+    /// # Errors
+    /// When the caller may not write the file, or has too many drafts.
+    pub async fn open_draft(
+        &self,
+        file: FileRef,
+        empty: bool,
+        precondition: Option<Precondition>,
+    ) -> ApiResult<Handle> {
+        handle(&self.change(|user| command::OpenDraft { user, file, empty, precondition }.into()).await?)
+    }
+
+    /// Changes and renews a draft.
+    ///
+    /// # Errors
+    /// As for [`Self::patch`].
+    pub async fn patch_draft<S, E>(&self, draft: u64, edit: &NewEdit, body: &mut S) -> ApiResult<Handle>
+    where
+        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
+        E: Display + Send,
+    {
+        let max_size = self.node().settings.max_file_bytes;
+        edit.expected(max_size)?;
+        self.require_inodes().await?;
+        let precheck = move |store: &dyn ReadStore, user| Ok(query::draft(store, user, draft)?.map(drop));
+        let make = |user, data| Ok(command::PatchDraft { user, draft, edit: edit.with_data(data, max_size)? }.into());
+        handle(&self.change_with_blob(edit.body, body, precheck, make).await?)
+    }
+
+    /// # Errors
+    /// When the caller has no such draft.
+    pub async fn close_draft(&self, draft: u64) -> ApiResult<()> {
+        self.change(|user| command::CloseDraft { user, draft }.into()).await.map(drop)
+    }
+}
