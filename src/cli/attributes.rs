@@ -1,4 +1,4 @@
-//! File attributes that the cluster does not store, reported once per command.
+//! File attributes that an upload does not store, reported once per command.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -9,21 +9,26 @@ use super::output::Output;
 /// Counts the uploaded files that a download would not restore as they were.
 #[derive(Debug, Default)]
 pub(super) struct Dropped {
+    keeps_modes: bool,
     modes: AtomicU64,
     times: AtomicU64,
 }
 
 impl Dropped {
+    pub(super) fn new(keeps_modes: bool) -> Self {
+        Self { keeps_modes, ..Self::default() }
+    }
+
     pub(super) fn count(&self, uploaded: &Path) {
         let Ok(found) = uploaded.metadata() else { return };
         let (is_executable, is_private) = (found.mode() & 0o111 != 0, found.mode() & 0o044 == 0);
-        self.modes.fetch_add(u64::from(is_executable || is_private), Ordering::Relaxed);
+        self.modes.fetch_add(u64::from(!self.keeps_modes && (is_executable || is_private)), Ordering::Relaxed);
         self.times.fetch_add(u64::from(found.mtime() < 0), Ordering::Relaxed);
     }
 
     pub(super) fn report(&self, out: &Output) {
         for (count, what) in [
-            (&self.modes, "file modes are not stored, so downloads get the default mode; executable or private files"),
+            (&self.modes, "file modes are not stored without --preserve; executable or private files"),
             (&self.times, "times before 1970 are not stored, so downloads get the time of the upload; files affected"),
         ] {
             let count = count.load(Ordering::Relaxed);

@@ -22,13 +22,17 @@ pub(super) enum Named {
     ByUser,
     /// It comes from the cluster, as in a tree that is fetched: it may not lead out of it, and not into a device.
     ByCluster,
+    /// As `ByCluster`, for `--preserve`: a link is replaced like a file, and the new file gets `mode` if there is one.
+    Preserved {
+        mode: Option<u32>,
+    },
 }
 
 /// What a name leads to, of what can be written.
 #[derive(Debug)]
 pub(super) enum Standing {
     Nothing,
-    /// The name without links.
+    /// A name that is not a link.
     File(PathBuf, Metadata),
     /// A device or a pipe.
     Stream(Kind),
@@ -53,18 +57,21 @@ impl Destination {
     }
 
     fn open_now(target: PathBuf, replace: bool, named: Named) -> Result<(Self, File), CliError> {
-        let standing = look(&target, named)?;
-        if !replace && !matches!(standing, Standing::Nothing) {
+        let access =
+            if let Named::Preserved { mode: Some(mode) } = named { Access::Mode(mode) } else { Access::AsBefore };
+        let is_link = matches!(named, Named::Preserved { .. }) && target.is_symlink();
+        let standing = if is_link { Standing::Nothing } else { look(&target, named)? };
+        if !replace && (is_link || !matches!(standing, Standing::Nothing)) {
             return Err(exists(&target));
         }
         let (replacement, file, kind) = match standing {
             Standing::Stream(kind) => (None, open_stream(&target, kind)?, kind),
             Standing::Nothing => {
-                let (replacement, file) = Replacement::new(target.clone(), None, Access::AsBefore)?;
-                (Some(replacement), file, Kind::File)
+                let (replacement, file) = Replacement::new(target.clone(), None, access)?;
+                (Some(if is_link { replacement.over_link() } else { replacement }), file, Kind::File)
             }
             Standing::File(real, old) => {
-                let (replacement, file) = Replacement::new(real, Some(&old), Access::AsBefore)?;
+                let (replacement, file) = Replacement::new(real, Some(&old), access)?;
                 (Some(replacement), file, Kind::File)
             }
         };
@@ -133,8 +140,13 @@ pub(super) fn look(target: &Path, named: Named) -> Result<Standing, CliError> {
         Err(error) => return Err(cannot(error)),
     };
     let kind = Kind::of(own.file_type());
-    if named == Named::ByCluster && !matches!(kind, Kind::File | Kind::Directory) {
-        return Err(in_the_way(target, kind));
+    if named != Named::ByUser && kind != Kind::Directory {
+        // The name is not resolved again, because it may be a link by then.
+        return if kind == Kind::File {
+            Ok(Standing::File(target.to_owned(), own))
+        } else {
+            Err(in_the_way(target, kind))
+        };
     }
     let found = target.metadata().map_err(|error| match kind {
         Kind::Link => CliError::refused(format!("{shown} is a broken symbolic link ({error})"))

@@ -38,7 +38,7 @@ pub(super) struct CliError {
     pub(super) exit: Exit,
     message: String,
     hints: Vec<String>,
-    code: Option<Code>,
+    code: Option<&'static str>,
 }
 
 impl CliError {
@@ -93,8 +93,15 @@ impl CliError {
         self
     }
 
+    /// Sets a problem code that [`Code`] lacks.
+    #[must_use]
+    pub(super) const fn with_code(mut self, code: &'static str) -> Self {
+        self.code = Some(code);
+        self
+    }
+
     pub(super) fn is(&self, code: Code) -> bool {
-        self.code == Some(code)
+        self.code == Some(code.as_str())
     }
 }
 
@@ -111,7 +118,7 @@ impl Serialize for CliError {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut shown = serializer.serialize_struct("error", 4)?;
         shown.serialize_field("error", &self.message)?;
-        shown.serialize_field("code", &self.code.map(Code::as_str))?;
+        shown.serialize_field("code", &self.code)?;
         shown.serialize_field("hints", &self.hints)?;
         shown.serialize_field("exit", &self.exit.code())?;
         shown.end()
@@ -132,7 +139,7 @@ impl From<ClientError> for CliError {
             ErrorKind::Usage => Exit::Usage,
         };
         let hints = hint_for(&error).into_iter().collect();
-        Self { exit, message: error.to_string(), hints, code: error.code() }
+        Self { exit, message: error.to_string(), hints, code: error.code().map(Code::as_str) }
     }
 }
 

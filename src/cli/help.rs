@@ -10,7 +10,10 @@ use clap::builder::StyledStr;
 /// Every command, under its heading.
 pub(super) const GROUPS: &[(&str, &str)] = &[
     ("Get started", "serve login status doctor"),
-    ("Files", "ls put get cat sync edit mkdir mv cp rm trash history find tree stat du prop retention uploads"),
+    (
+        "Files",
+        "ls put get cat sync mount edit mkdir mv cp rm trash history changes find tree stat du prop retention uploads",
+    ),
     ("Sharing and locks", "share unshare shares leave link lock renew unlock locks"),
     ("S3", "bucket"),
     ("Your account", "signup logout whoami passwd key sessions profiles"),

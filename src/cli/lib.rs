@@ -20,12 +20,15 @@ mod lost;
 mod output;
 mod password;
 mod paths;
+mod preserve;
 mod progress;
 mod range;
 mod remote;
 mod replacement;
 mod session;
 mod spelling;
+#[cfg(target_os = "linux")]
+mod systemd;
 mod table;
 mod walk;
 
@@ -72,13 +75,16 @@ struct Cli {
 /// Runs the command of this process's arguments.
 pub fn main() -> ExitCode {
     // Wrong usage and --help end the process here, with 2 and 0.
-    let matches = help::grouped(paths::expanding(Cli::command())).get_matches();
+    let matches = help::grouped(paths::expanding(Cli::command())).get_matches_from(commands::arguments());
     let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     cli.global.urls_named = matches.value_source("urls") == Some(ValueSource::CommandLine);
     cli.global.urls_are_default = matches.value_source("urls") == Some(ValueSource::DefaultValue);
     cli.global.timeout_named = matches.value_source("timeout") == Some(ValueSource::CommandLine);
     if cli.command.is_diagnostic() && !cli.global.timeout_named {
         cli.global.timeout = DIAGNOSTIC_TIMEOUT;
+    }
+    if let Command::Mount(args) = &mut cli.command {
+        args.apply_options(&mut cli.global);
     }
     let json = cli.global.json;
     let runtime =
@@ -106,7 +112,7 @@ pub fn main() -> ExitCode {
 async fn run(cli: Cli) -> Result<u8, CliError> {
     let session = Session::new(cli.global)?;
     if cli.command.is_server() {
-        return cli.command.run(&session).await.map(|()| 0);
+        return cli.command.run(&session).await.map(|()| session.exit_code());
     }
     // Heard from here on, before anything is begun that would be left behind.
     let mut signals = Signals::hear();

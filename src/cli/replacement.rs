@@ -21,8 +21,8 @@ use ringmaster_platform::hashing::sha256;
 use ringmaster_platform::local::{self, Kind, folder_of};
 
 /// How the name of a file on its way begins and ends.
-const PREFIX: &str = ".ringmaster-";
-const SUFFIX: &str = ".part";
+pub(super) const PREFIX: &str = ".ringmaster-";
+pub(super) const SUFFIX: &str = ".part";
 /// What may be done with a file by its owner, its group and others.
 const RIGHTS: u32 = 0o777;
 
@@ -33,6 +33,8 @@ pub(super) enum Access {
     AsBefore,
     /// Its owner alone, whatever there was.
     Private,
+    /// This mode, whatever there was. The file is private until it is complete.
+    Mode(u32),
 }
 
 /// A temporary file that will replace its target. Dropping it removes the file, unless it is resumable.
@@ -41,6 +43,8 @@ pub(super) struct Replacement {
     temporary: TempPath,
     target: PathBuf,
     replace: bool,
+    /// The target is a symbolic link, which is itself replaced and passes nothing on.
+    over_link: bool,
     access: Access,
 }
 
@@ -48,7 +52,7 @@ impl Replacement {
     /// Makes the temporary file. `old` is the file that has the name now, where it may be replaced; the name leads to it
     /// through no link.
     pub(super) fn new(target: PathBuf, old: Option<&Metadata>, access: Access) -> Result<(Self, File), CliError> {
-        let alone = old.is_some() || access == Access::Private;
+        let alone = old.is_some() || access != Access::AsBefore;
         let mode = Permissions::from_mode(if alone { 0o600 } else { 0o666 });
         let made = tempfile::Builder::new()
             .prefix(PREFIX)
@@ -64,7 +68,12 @@ impl Replacement {
             // Before it is fetched for an hour.
             keep_owner(&file, old, &target)?;
         }
-        Ok((Self { temporary, target, replace: old.is_some(), access }, file))
+        Ok((Self { temporary, target, replace: old.is_some(), over_link: false, access }, file))
+    }
+
+    /// Lets a new file take the place of a symbolic link.
+    pub(super) fn over_link(self) -> Self {
+        Self { over_link: true, ..self }
     }
 
     /// Switches to a temporary file that outlives this process. Its name derives from the target's name and from `content`,
@@ -75,7 +84,7 @@ impl Replacement {
         let short = |bytes: &[u8]| sha256(bytes).to_string()[..16].to_owned();
         let prefix = format!("{PREFIX}{}-", short(self.target.file_name()?.as_encoded_bytes()));
         // The mode is part of the name, so that a file that others may have open never becomes a private one.
-        let mode = if self.replace || self.access == Access::Private { 0o600 } else { 0o666 };
+        let mode = if self.replace || self.access != Access::AsBefore { 0o600 } else { 0o666 };
         let name = format!("{prefix}{}{SUFFIX}", short(format!("{mode} {content}").as_bytes()));
         let folder = folder_of(&self.target);
         for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -108,8 +117,9 @@ impl Replacement {
         let cannot = |error: io::Error| {
             CliError::local(format_args!("cannot preserve the permissions of {}", self.target.display()), &error)
         };
-        let old = match self.target.symlink_metadata() {
-            Ok(old) if self.replace => old,
+        let old = match (self.target.symlink_metadata(), self.access) {
+            (Ok(old), _) if self.replace => old,
+            (_, Access::Mode(mode)) => return file.set_permissions(Permissions::from_mode(mode)).map_err(cannot),
             _ => return Ok(()),
         };
         let kind = Kind::of(old.file_type());
@@ -120,6 +130,7 @@ impl Replacement {
         keep_owner(file, &old, &self.target)?;
         let mode = match self.access {
             Access::Private => 0o600,
+            Access::Mode(mode) => mode,
             Access::AsBefore => old.mode() & RIGHTS,
         };
         #[cfg(target_os = "linux")]
@@ -132,9 +143,9 @@ impl Replacement {
 
     /// Gives the finished file its name; how many other names what it replaced has.
     pub(super) fn land(self) -> Result<u64, CliError> {
-        let Self { temporary, target, replace, .. } = self;
+        let Self { temporary, target, replace, over_link, .. } = self;
         let others = target.symlink_metadata().map_or(0, |old| old.nlink().saturating_sub(1));
-        let landed = if replace {
+        let landed = if replace || over_link {
             temporary.persist(&target)
         } else {
             match temporary.persist_noclobber(&target) {

@@ -399,7 +399,7 @@ pub(super) fn operator_credentials(ring: &KeyRing) -> anyhow::Result<Credentials
 }
 
 /// An empty one is none: a variable that is set to nothing.
-fn parse_profile(text: &str) -> Result<String, String> {
+pub(super) fn parse_profile(text: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if text.len() <= LONGEST_PROFILE && text.chars().all(plain) {
         Ok(text.to_owned())
@@ -408,7 +408,7 @@ fn parse_profile(text: &str) -> Result<String, String> {
     }
 }
 
-fn parse_url(text: &str) -> Result<Url, String> {
+pub(super) fn parse_url(text: &str) -> Result<Url, String> {
     let url: Url = text.trim().parse().map_err(|error| format!("{error}; {WRITE_IT}"))?;
     let plain =
         matches!(url.scheme(), "http" | "https") && url.has_host() && url.path() == "/" && url.query().is_none();

@@ -13,12 +13,16 @@ pub(super) enum Found {
         path: PathBuf,
         names: Vec<String>,
     },
-    EmptyDirectory {
+    /// It follows its entries. It is empty if none of them is a file or a directory.
+    Directory {
+        path: PathBuf,
+        empty: bool,
         names: Vec<String>,
     },
     /// Neither a file nor a directory. Links are not followed: what they point at may lie anywhere.
     Other {
         path: PathBuf,
+        names: Vec<String>,
         kind: Kind,
     },
 }
@@ -49,11 +53,11 @@ impl Walk {
             Some(Ok(entry)) => entry,
             Some(Err(error)) => return Some(Err(cannot_read(&level.path, &error))),
             None => {
-                let empty = level.empty;
+                let (path, empty) = (level.path.clone(), level.empty);
                 let names = self.names.clone();
                 self.open.pop();
                 self.names.pop();
-                return Some(Ok(empty.then_some(Found::EmptyDirectory { names })));
+                return Some(Ok(Some(Found::Directory { path, empty, names })));
             }
         };
         let path = entry.path();
@@ -75,7 +79,8 @@ impl Walk {
             let names = self.names.iter().cloned().chain([name]).collect();
             Some(Ok(Some(Found::File { path, names })))
         } else {
-            Some(Ok(Some(Found::Other { path, kind: Kind::of(kind) })))
+            let names = self.names.iter().cloned().chain([name]).collect();
+            Some(Ok(Some(Found::Other { path, names, kind: Kind::of(kind) })))
         }
     }
 }
@@ -153,10 +158,15 @@ mod tests {
         std::os::unix::fs::symlink(at("top"), at("a/link")).expect("linked");
         let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let found: Vec<Found> = Walk::new(root.path()).expect("read").collect::<Result<_, _>>().expect("walked");
-        assert_eq!(found.len(), 4, "{found:?}");
+        assert_eq!(found.len(), 8, "{found:?}");
+        assert_eq!(found.iter().filter(|it| matches!(it, Found::Directory { empty: false, .. })).count(), 4);
         assert!(found.contains(&Found::File { path: at("a/b/file"), names: names(&["a", "b", "file"]) }));
         assert!(found.contains(&Found::File { path: at("top"), names: names(&["top"]) }));
-        assert!(found.contains(&Found::Other { path: at("a/link"), kind: Kind::Link }));
-        assert!(found.contains(&Found::EmptyDirectory { names: names(&["empty", "inner"]) }));
+        assert!(found.contains(&Found::Other { path: at("a/link"), names: names(&["a", "link"]), kind: Kind::Link }));
+        assert!(found.contains(&Found::Directory {
+            path: at("empty/inner"),
+            empty: true,
+            names: names(&["empty", "inner"])
+        }));
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::stream::{self, Stream, TryStreamExt};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::directory::Directory;
 use super::error::ClientError;
@@ -11,6 +11,8 @@ use super::request::Request;
 use super::retry::Failure;
 use ringmaster_protocol::accounts::{LogIn, Signup};
 use ringmaster_protocol::api;
+use ringmaster_protocol::buckets::MarkedStat;
+use ringmaster_protocol::fs::{Posix, WithPosix};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::sharing;
 
@@ -21,6 +23,12 @@ pub struct Page {
     pub cursor: Option<String>,
     /// The most entries; the server's default where it is not given.
     pub limit: Option<u32>,
+}
+
+#[derive(Deserialize)]
+struct PosixListing {
+    files: Vec<WithPosix<api::Stat>>,
+    next_cursor: Option<String>,
 }
 
 impl Directory {
@@ -168,6 +176,31 @@ impl Directory {
             let (directory, name) = (directory.clone(), name.clone());
             async move { directory.list(&name, &page).await }
         })
+    }
+
+    /// Like [`Self::list_entries`], with the POSIX attributes of the entries that have some.
+    pub fn list_with_posix(
+        &self,
+        name: &api::FileName,
+    ) -> impl Stream<Item = Result<(api::Stat, Option<Posix>), ClientError>> + use<> {
+        let first = (self.clone(), Request::get("/list").file(name), Some(Page::default()));
+        stream::try_unfold(first, |(directory, request, page)| async move {
+            let Some(page) = page else { return Ok::<_, ClientError>(None) };
+            let listing: PosixListing = directory.call_json(&request.clone().page(&page)).await?;
+            let next = listing.next_cursor.map(|cursor| Page { cursor: Some(cursor), limit: None });
+            let files = listing.files.into_iter().map(|file| Ok((file.entry, file.posix)));
+            Ok(Some((stream::iter(files), (directory, request, next))))
+        })
+        .try_flatten()
+    }
+
+    /// Like [`Self::marked_stat`], with the POSIX attributes if the entry has some.
+    ///
+    /// # Errors
+    /// As for [`Self::stat`].
+    pub async fn stat_with_posix(&self, file: &api::FileName) -> Result<(MarkedStat, Option<Posix>), ClientError> {
+        let found: WithPosix<MarkedStat> = self.call_json(&Request::get("/stat").file(file)).await?;
+        Ok((found.entry, found.posix))
     }
 
     /// # Errors

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::HeaderValue;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -106,6 +107,16 @@ impl Directory {
             }
         };
         Ok(self)
+    }
+
+    /// The same cluster for the holder of an access key.
+    #[must_use]
+    pub fn with_access_key(mut self, access_key: &str, secret_key: &str) -> Self {
+        let encoded = BASE64_STANDARD.encode(format!("{access_key}:{secret_key}"));
+        let mut value = HeaderValue::from_str(&format!("Basic {encoded}")).expect("base64 is valid in a header");
+        value.set_sensitive(true);
+        self.wire.token = Some(value);
+        self
     }
 
     /// Sends the next changes under this key instead of fresh ones: to repeat a change whose outcome is unknown.

@@ -8,7 +8,8 @@ use ringmaster_harness::files_below;
 const CLIENT_CRATES: [&str; 9] =
     ["backup", "cli", "client", "config", "domain", "platform", "protocol", "trust", "types"];
 /// Behind the `server` feature or `cfg(target_os = "linux")`.
-const EXEMPT: [&str; 3] = ["cli/commands/serve", "cli/replacement/acl.rs", "platform/host/fs/linux.rs"];
+const EXEMPT: [&str; 4] =
+    ["cli/systemd.rs", "cli/commands/serve", "cli/replacement/acl.rs", "platform/host/fs/linux.rs"];
 const LINUX_ONLY: [&str; 9] =
     ["os::linux", "xattr", "statx", "fallocate", "renameat_with", "syncfs", "memfd", "fadvise", "OFlags::TMPFILE"];
 

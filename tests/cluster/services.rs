@@ -17,10 +17,14 @@ fn systemd_takes_the_units_as_they_stand() {
     }
     let folder = tempfile::tempdir().expect("a folder");
     let units = Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/systemd");
-    for kind in ["directory", "fileserver", "serve"] {
-        let name = format!("ringmaster-{kind}.service");
+    for kind in ["directory", "fileserver", "serve", "mount"] {
+        let name = format!("ringmaster-{kind}{}.service", if kind == "mount" { "@" } else { "" });
         let unit = fs::read_to_string(units.join(&name)).expect("the unit is there");
-        let argument = if kind == "serve" { "/var/lib/ringmaster/drive" } else { "--config" };
+        let argument = match kind {
+            "serve" => "/var/lib/ringmaster/drive",
+            "mount" => "${REMOTE}",
+            _ => "--config",
+        };
         let command = format!("ExecStart=/usr/bin/ringmaster {kind} {argument} ");
         assert!(unit.contains(&command), "{name} starts something else");
         assert!(kind == "directory" || !unit.contains("RestrictSUIDSGID="), "{name} blocks openat2");
@@ -34,7 +38,7 @@ fn systemd_takes_the_units_as_they_stand() {
 }
 
 /// What systemd would hear next.
-fn heard(socket: &UnixDatagram) -> String {
+pub(crate) fn heard(socket: &UnixDatagram) -> String {
     let mut text = [0; 64];
     let length = socket.recv(&mut text).expect("it is told within the deadline");
     String::from_utf8_lossy(&text[..length]).into_owned()

@@ -15,7 +15,10 @@ use super::Tally;
 use crate::bars::Bars;
 use crate::destination::{Named, in_the_way};
 use crate::error::{CliError, Exit};
-use crate::remote::{Place, Remote};
+use crate::output::Output;
+use crate::preserve::local::DirectoryModes;
+use crate::preserve::{self, kind_of, mode_of};
+use crate::remote::{Place, Remote, changed_at};
 use crate::session::Session;
 use crate::spelling::{collision, exists};
 use download::{Content, Download};
@@ -23,7 +26,8 @@ use folder::{Folder, Slot};
 use ringmaster_backup::file_sha256;
 use ringmaster_client::{ClientError, Directory};
 use ringmaster_platform::local::{self, Kind as LocalKind};
-use ringmaster_protocol::api::{FileName, Kind, Stat};
+use ringmaster_protocol::api::{Kind, Stat};
+use ringmaster_protocol::fs::Posix;
 
 /// Download a file or a directory
 ///
@@ -32,8 +36,8 @@ use ringmaster_protocol::api::{FileName, Kind, Stat};
 /// than 64 MiB is fetched in up to four streams.
 ///
 /// An interrupted download of 8 MiB or more keeps its .part file, and the same command resumes it if the remote file
-/// is unchanged. A file from a multipart upload has no checksum: it resumes only on Linux, if the last 64 KiB match
-/// and this machine has not restarted. The .part files can be deleted, and are never uploaded.
+/// is unchanged. A multipart upload or a recently patched file has no checksum: it resumes only on Linux, if the last
+/// 64 KiB match and this machine has not restarted. The .part files can be deleted, and are never uploaded.
 ///
 /// With --force, a replaced file keeps its owner, group, mode and (on Linux) ACL, or the download is refused.
 /// Set-user-ID bits and other extended attributes are not kept. A symbolic link is followed, and a device or a pipe is
@@ -54,6 +58,12 @@ pub(crate) struct Args {
     /// Overwrite existing files
     #[arg(short, long)]
     force: bool,
+    /// Restore modes (without set-ID bits), symbolic links and the files' modification times
+    ///
+    /// No link is followed, not even LOCAL unless it ends with a slash; --force replaces the link itself. Without this
+    /// option, a stored link becomes a file that contains its target.
+    #[arg(long, conflicts_with = "version")]
+    preserve: bool,
     /// Download this version of the file, as listed by `history`
     #[arg(long, value_name = "N", conflicts_with = "recursive")]
     version: Option<u64>,
@@ -80,13 +90,14 @@ impl Fetched {
 
 /// A file of a tree, and where it goes.
 struct Item {
-    file: FileName,
+    stat: Stat,
+    /// Only with `--preserve`.
+    posix: Option<Posix>,
     shown: Place,
     slot: Slot,
-    content: Content,
 }
 
-type Children = Pin<Box<dyn Stream<Item = Result<Stat, ClientError>> + Send>>;
+type Children = Pin<Box<dyn Stream<Item = Result<(Stat, Option<Posix>), ClientError>> + Send>>;
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
@@ -95,23 +106,36 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         return Err(CliError::usage("get cannot write to standard output")
             .hint("use `ringmaster cat REMOTE`, or write ./- for a file with that name"));
     }
-    if !args.recursive && !args.local.is_dir() {
+    let into = args.local.is_dir() && !(args.preserve && args.local.is_symlink());
+    if !args.recursive && !args.preserve && !into {
         // The one question that need not be asked: what the name of the file is.
         return one(&args, session, &directory, &args.local).await;
     }
-    let stat = directory.stat(&args.remote.name()).await.map_err(about)?;
+    let (marked, posix) = directory.stat_with_posix(&args.remote.name()).await.map_err(about)?;
+    let (stat, posix) = (marked.stat, posix.filter(|_| args.preserve));
     let place = Place::of(&stat)?;
     let local = match place.last() {
-        Some(name) if args.local.is_dir() => args.local.join(name),
+        Some(name) if into => args.local.join(name),
         _ => args.local.clone(),
     };
+    if stat.kind == Kind::File && args.preserve {
+        let item = Item { stat, posix, shown: place, slot: Slot { path: local, is_new: false } };
+        let fetched = fetch(&args, &directory, &Bars::new(&session.out), item).await?;
+        session.out.answer(&fetched, |_| String::new());
+        return Ok(());
+    }
     if stat.kind == Kind::File {
         return one(&args, session, &directory, &local).await;
     }
     if !args.recursive {
         return Err(CliError::usage(format!("{} is a directory", args.remote)).hint("use -r to download a directory"));
     }
-    tree(&args, session, &directory, &place, local).await
+    if args.preserve && local.is_symlink() {
+        return Err(in_the_way(&local, LocalKind::Link));
+    }
+    // An existing LOCAL keeps its mode.
+    let mode = mode_of(posix).filter(|_| !into || place.last().is_some());
+    tree(&args, session, &directory, &place, local, mode).await
 }
 
 async fn one(args: &Args, session: &Session, directory: &Directory, local: &Path) -> Result<(), CliError> {
@@ -135,30 +159,16 @@ async fn tree(
     directory: &Directory,
     root: &Place,
     local: PathBuf,
+    mode: Option<u32>,
 ) -> Result<(), CliError> {
     let root_folder = local.clone();
     blocking(move || local::make_folders(&root_folder, 0o777).map_err(|error| cannot_make(&root_folder, &error)))
         .await?;
     let (mut tally, bars) = (Tally::default(), &Bars::new(&session.out));
-    let mut fetching = files(directory, root, Folder::open(local).await)
-        .map(|item| async move {
-            let item = item?;
-            if args.force
-                && let Some(there) = already(&item).await?
-            {
-                return Ok(there);
-            }
-            let Item { file, shown, slot, content } = item;
-            let (bar, listed) = (bars.begin(&shown, content.size), Some(content));
-            let download = Download { directory, file: &file, version: None, listed, only_as_listed: false, bar: &bar };
-            let saved = download.save(&slot.path, Named::ByCluster, args.force && !slot.is_new, None).await;
-            bar.finish_and_clear();
-            match saved {
-                Ok(content) => Ok(Fetched::new(&slot.path, content)),
-                Err(error) if slot.is_new => Err(blame_collision(error, &slot.path).await.about(&shown)),
-                Err(error) => Err(error.about(&shown)),
-            }
-        })
+    let modes = args.preserve.then(DirectoryModes::default);
+    modes.iter().try_for_each(|modes| modes.open(&local, mode))?;
+    let mut fetching = files(directory, root, Folder::open(local).await, modes.as_ref())
+        .map(|item| async move { fetch(args, directory, bars, item?).await })
         .buffer_unordered(usize::from(args.parallel.get()))
         .boxed();
     while let Some(result) = fetching.next().await {
@@ -170,12 +180,47 @@ async fn tree(
             Err(_) => break,
         }
     }
+    modes.iter().try_for_each(DirectoryModes::finish)?;
     tally.result()
 }
 
+async fn fetch(args: &Args, directory: &Directory, bars: &Bars, item: Item) -> Result<Fetched, CliError> {
+    let Item { stat, posix, shown, slot } = item;
+    let (content, mode, replace) = (Content::of(&stat), mode_of(posix), args.force && !slot.is_new);
+    let saved = match kind_of(&stat, posix) {
+        LocalKind::File => {
+            let modified = changed_at(&stat).filter(|_| args.preserve);
+            if args.force
+                && let Some(there) = already(&slot.path, &content).await?
+            {
+                modified.into_iter().for_each(|at| preserve::local::try_set_modified(&slot.path, at.0));
+                mode.map_or(Ok(()), |mode| preserve::local::set_mode(&slot.path, mode))?;
+                return Ok(there);
+            }
+            let (file, bar) = (&Remote::Id(stat.file_id).name(), &bars.begin(&shown, content.size));
+            let named = if args.preserve { Named::Preserved { mode } } else { Named::ByCluster };
+            let download =
+                Download { directory, file, version: None, listed: Some(content), only_as_listed: false, bar };
+            let saved = download.save(&slot.path, named, replace, modified).await;
+            bar.finish_and_clear();
+            saved
+        }
+        LocalKind::Link => {
+            let target = preserve::stored::link_target(directory, &stat).await.map_err(|error| error.about(&shown))?;
+            let path = slot.path.clone();
+            blocking(move || preserve::local::make_link(&path, &target, replace)).await.map(|()| content)
+        }
+        kind => Err(CliError::refused(format!("it is {kind}, which a download does not create"))),
+    };
+    match saved {
+        Ok(content) => Ok(Fetched::new(&slot.path, content)),
+        Err(error) if slot.is_new => Err(blame_collision(error, &slot.path).await.about(&shown)),
+        Err(error) => Err(error.about(&shown)),
+    }
+}
+
 /// A file that is here with just these bytes is not fetched again.
-async fn already(item: &Item) -> Result<Option<Fetched>, CliError> {
-    let (local, content) = (&item.slot.path, &item.content);
+async fn already(local: &Path, content: &Content) -> Result<Option<Fetched>, CliError> {
     let Some(sha256) = &content.sha256 else { return Ok(None) };
     let is_alike = local.symlink_metadata().is_ok_and(|found| found.is_file() && found.len() == content.size);
     Ok((is_alike && has_digest(local, sha256.clone()).await?).then(|| Fetched::new(local, content.clone())))
@@ -196,17 +241,19 @@ pub(super) async fn has_digest(path: &Path, sha256: String) -> Result<bool, CliE
 }
 
 /// All files below `root`; directories are created on the way. Each level holds one remote page and the local names.
+/// `modes` is given with `--preserve`.
 fn files<'a>(
     directory: &'a Directory,
     root: &Place,
     folder: Folder,
+    modes: Option<&'a DirectoryModes>,
 ) -> impl Stream<Item = Result<Item, CliError>> + Send + use<'a> {
     let open: Vec<(Children, Place, Folder)> = vec![(children(directory, root), root.clone(), folder)];
     stream::unfold(open, move |mut open| async move {
         loop {
             let (listing, parent, folder) = open.last_mut()?;
-            let stat = match listing.try_next().await {
-                Ok(Some(stat)) => stat,
+            let (stat, posix) = match listing.try_next().await {
+                Ok(Some((stat, posix))) => (stat, posix.filter(|_| modes.is_some())),
                 Ok(None) => {
                     open.pop();
                     continue;
@@ -226,12 +273,17 @@ fn files<'a>(
                 Ok(slot) => slot,
                 Err(error) => return Some((Err(error.about(&place)), open)),
             };
-            if stat.kind == Kind::File {
-                let file = FileName { file_id: Some(stat.file_id), ..FileName::default() };
-                return Some((Ok(Item { file, shown: place, slot, content: Content::of(&stat) }), open));
+            match kind_of(&stat, posix) {
+                LocalKind::File | LocalKind::Link => return Some((Ok(Item { stat, posix, shown: place, slot }), open)),
+                LocalKind::Directory => {}
+                kind => {
+                    Output::note(format_args!("skipped {place}: it is {kind}"));
+                    continue;
+                }
             }
             let making = slot.path.clone();
-            if let Err(error) = blocking(move || make_directory(&making)).await {
+            let made = blocking(move || make_directory(&making)).await;
+            if let Err(error) = made.and_then(|()| modes.map_or(Ok(()), |it| it.open(&slot.path, mode_of(posix)))) {
                 return Some((Err(error.about(&place)), open));
             }
             let below = children(directory, &place);
@@ -241,7 +293,7 @@ fn files<'a>(
 }
 
 fn children(directory: &Directory, place: &Place) -> Children {
-    directory.list_entries(place.name()).boxed()
+    directory.list_with_posix(&place.name()).boxed()
 }
 
 /// Makes a directory of a tree, unless there is one. A link to a directory is none: it leads out of the tree.

@@ -7,6 +7,7 @@ mod bench;
 mod bucket;
 mod cat;
 mod certificate;
+mod changes;
 mod cluster;
 mod completions;
 mod cp;
@@ -31,6 +32,7 @@ mod logout;
 mod ls;
 mod manual;
 mod mkdir;
+mod mount;
 mod mv;
 mod passwd;
 mod policy;
@@ -77,6 +79,7 @@ use clap::Subcommand;
 use super::error::{CliError, Exit};
 use super::output::Output;
 use super::session::Session;
+pub(super) use mount::fstab::arguments;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -96,6 +99,8 @@ pub(super) enum Command {
     Get(get::Args),
     Cat(cat::Args),
     Sync(sync::Args),
+    Mount(mount::Args),
+    Changes(changes::Args),
     Edit(edit::Args),
     #[command(visible_alias = "list")]
     Ls(ls::Args),
@@ -191,9 +196,9 @@ pub(super) enum Command {
 }
 
 impl Command {
-    /// Servers have their own way to end on a signal.
+    /// Servers and mounts have their own way to end on a signal.
     pub(super) const fn is_server(&self) -> bool {
-        matches!(self, Self::Serve(_) | Self::Directory(_) | Self::Fileserver(_))
+        matches!(self, Self::Serve(_) | Self::Directory(_) | Self::Fileserver(_) | Self::Mount(_))
     }
 
     pub(super) const fn is_diagnostic(&self) -> bool {
@@ -215,6 +220,11 @@ impl Command {
             Self::Get(args) => get::run(args, session).await,
             Self::Cat(args) => cat::run(args, session).await,
             Self::Sync(args) => sync::run(args, session).await,
+            #[cfg(target_os = "linux")]
+            Self::Mount(args) => mount::process::run(args, session).await,
+            #[cfg(not(target_os = "linux"))]
+            Self::Mount(_) => Err(CliError::usage("mount works only on Linux").hint("use WebDAV or `ringmaster sync`")),
+            Self::Changes(args) => changes::run(args, session).await,
             Self::Edit(args) => edit::run(args, session).await,
             Self::Tree(args) => tree::run(args, session).await,
             Self::Find(args) => find::run(args, session).await,

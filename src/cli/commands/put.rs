@@ -11,13 +11,16 @@ use crate::attributes::Dropped;
 use crate::bars::{Bars, follows};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use crate::preserve::{self, kind_of};
 use crate::remote::{Place, Remote};
 use crate::replacement::is_on_its_way;
 use crate::session::Session;
 use crate::walk::{Found, Walk};
 use ringmaster_client::{Directory, Source, UpdateOptions, WriteOptions, etag};
+use ringmaster_platform::local::Kind as LocalKind;
 use ringmaster_platform::shell::quote;
 use ringmaster_protocol::api::{FileName, Kind, Mkdir, Stat};
+use ringmaster_protocol::fs::InodeKind;
 use ringmaster_protocol::problem::Code;
 
 /// Upload files or directories
@@ -32,7 +35,7 @@ use ringmaster_protocol::problem::Code;
 ///
 /// Standard input, pipes, character devices and files without a real size are first read to their end, buffered in
 /// TMPDIR beyond 1 MiB. A file that changes during the upload is refused; use `put - REMOTE < FILE` for it.
-/// Modification times are stored; modes and owners are not.
+/// Modification times are stored. Modes and symbolic links are stored with --preserve; owners are not.
 #[derive(Debug, clap::Args)]
 #[command(allow_missing_positional = true, override_usage = "ringmaster put [OPTIONS] <FILE>... <REMOTE>")]
 pub(crate) struct Args {
@@ -46,6 +49,9 @@ pub(crate) struct Args {
     /// Upload directories and their contents, skipping links and special files; with --update, only files that differ
     #[arg(short, long)]
     recursive: bool,
+    /// Store modes, without set-ID bits, and store symbolic links as links
+    #[arg(long)]
+    preserve: bool,
     /// Store a new version of files that already exist
     #[arg(short, long)]
     update: bool,
@@ -63,10 +69,16 @@ pub(crate) struct Args {
     parallel: NonZeroU8,
 }
 
-/// One file or empty directory to be stored.
+/// One file, link or directory to be stored.
 enum Item {
     File { local: PathBuf, to: Place },
-    Directory { to: Place },
+    Directory { to: Place, mode: Option<u32> },
+}
+
+impl Args {
+    fn is_link(&self, local: &Path) -> bool {
+        self.preserve && !is_stdin(local) && local.is_symlink()
+    }
 }
 
 fn destination(args: &Args) -> Result<Remote, CliError> {
@@ -113,7 +125,7 @@ async fn one(
     at: &Place,
     into: bool,
 ) -> Result<(), CliError> {
-    if local.is_dir() {
+    if local.is_dir() && !args.is_link(local) {
         return Err(is_directory(local));
     }
     let stdin = is_stdin(local);
@@ -131,7 +143,7 @@ async fn many(args: &Args, session: &Session, directory: &Directory, at: &Place,
         return Err(CliError::usage("--if-version and --lock-token apply only to a single file"));
     }
     let (mut tally, bars) = (Tally::default(), &Bars::new(&session.out));
-    let dropped = &Dropped::default();
+    let dropped = &Dropped::new(args.preserve);
     let items = args.files.iter().flat_map(|local| items(args, local, at, into));
     let mut storing = stream::iter(items)
         .map(|item| async move {
@@ -140,7 +152,14 @@ async fn many(args: &Args, session: &Session, directory: &Directory, at: &Place,
                     let stored = store(args, directory, bars, &local, &to).await;
                     stored.inspect(|_| dropped.count(&local)).map(|stat| (to, Some(stat)))
                 }
-                Item::Directory { to } => make_directory(directory, &to).await.map(|stat| (to, stat)),
+                Item::Directory { to, mode } => {
+                    let made = make_directory(directory, &to).await?;
+                    if let Some(mode) = mode {
+                        let set = preserve::stored::set_mode(directory, &to.name(), InodeKind::Directory, mode).await;
+                        set.map_err(|error| error.about(&to))?;
+                    }
+                    Ok((to, made))
+                }
             }
         })
         .buffer_unordered(usize::from(args.parallel.get()));
@@ -163,25 +182,32 @@ fn items(args: &Args, local: &Path, at: &Place, into: bool) -> Box<dyn Iterator<
             return Err(CliError::usage("standard input cannot be combined with other files or with -r"));
         }
         let to = if into { at.join([name_of(local)?])? } else { at.clone() };
-        if !local.is_dir() {
+        if !local.is_dir() || args.is_link(local) {
             let item = Item::File { local: local.to_owned(), to };
             return Ok(Box::new(std::iter::once(Ok(item))) as Box<dyn Iterator<Item = _> + Send>);
         }
         if !args.recursive {
             return Err(is_directory(local));
         }
-        let walk = Walk::new(local)?;
-        Ok(Box::new(walk.filter_map(move |found| item(found, &to).transpose())))
+        let (walk, preserves) = (Walk::new(local)?, args.preserve);
+        Ok(Box::new(walk.filter_map(move |found| item(found, &to, preserves).transpose())))
     })();
     found.unwrap_or_else(|error| Box::new(std::iter::once(Err(error))))
 }
 
-fn item(found: Result<Found, CliError>, to: &Place) -> Result<Option<Item>, CliError> {
+fn item(found: Result<Found, CliError>, to: &Place, preserves: bool) -> Result<Option<Item>, CliError> {
     match found? {
         Found::File { names, .. } if names.last().is_some_and(|name| is_on_its_way(name)) => Ok(None),
         Found::File { path, names } => Ok(Some(Item::File { local: path, to: to.join(&names)? })),
-        Found::EmptyDirectory { names } => Ok(Some(Item::Directory { to: to.join(&names)? })),
-        Found::Other { path, kind } => {
+        Found::Directory { empty: false, .. } if !preserves => Ok(None),
+        Found::Directory { path, names, .. } => {
+            let mode = preserves.then(|| preserve::local::mode(&path)).transpose()?;
+            Ok(Some(Item::Directory { to: to.join(&names)?, mode }))
+        }
+        Found::Other { path, names, kind: LocalKind::Link } if preserves => {
+            Ok(Some(Item::File { local: path, to: to.join(&names)? }))
+        }
+        Found::Other { path, kind, .. } => {
             Output::note(format_args!("skipped {}: it is {kind}", path.display()));
             Ok(None)
         }
@@ -198,6 +224,11 @@ pub(super) async fn make_directory(directory: &Directory, to: &Place) -> Result<
 
 /// Stores one file as the options say.
 async fn store(args: &Args, directory: &Directory, bars: &Bars, local: &Path, to: &Place) -> Result<Stat, CliError> {
+    if args.is_link(local) {
+        return store_link(args, directory, local, to).await.map_err(|error| error.about(to));
+    }
+    let has_mode = args.preserve && !is_stdin(local) && local.is_file();
+    let mode = has_mode.then(|| preserve::local::mode(local)).transpose()?;
     let source = if is_stdin(local) {
         Source::stream("standard input", std::io::stdin()).await?
     } else {
@@ -211,11 +242,36 @@ async fn store(args: &Args, directory: &Directory, bars: &Bars, local: &Path, to
         write(args, directory, &source, &name, &bar).await
     };
     bar.finish_and_clear();
+    if let (Ok(stat), Some(mode)) = (&result, mode) {
+        let set = preserve::stored::set_mode(directory, &Remote::Id(stat.file_id).name(), InodeKind::File, mode).await;
+        set.map_err(|error| error.about(to))?;
+    }
     result.map_err(|error| {
         let exists = error.is(Code::AlreadyExists);
         let error = error.about(to);
         if exists && !updates { error.hint("use --update to store a new version of it") } else { error }
     })
+}
+
+async fn store_link(args: &Args, directory: &Directory, local: &Path, to: &Place) -> Result<Stat, CliError> {
+    if args.if_version.is_some() || args.lock_token.is_some() {
+        return Err(CliError::usage("--if-version and --lock-token do not apply to a symbolic link"));
+    }
+    let target = preserve::local::link_target(local)?;
+    match preserve::stored::make_link(directory, to, target.clone(), false).await {
+        Err(error) if error.is(Code::AlreadyExists) && !args.update => {
+            return Err(error.hint("use --update to replace it"));
+        }
+        Err(error) if error.is(Code::AlreadyExists) => {
+            let (there, posix) = directory.stat_with_posix(&to.name()).await?;
+            let is_link = kind_of(&there.stat, posix) == LocalKind::Link;
+            if !is_link || preserve::stored::link_target(directory, &there.stat).await? != target {
+                preserve::stored::make_link(directory, to, target, true).await?;
+            }
+        }
+        made => made?,
+    }
+    Ok(directory.stat(&to.name()).await?)
 }
 
 async fn write(
@@ -238,12 +294,12 @@ async fn update_or_write(
     name: &FileName,
     bar: &ProgressBar,
 ) -> Result<Stat, CliError> {
-    let there = match directory.stat(name).await.map_err(CliError::from) {
-        Ok(stat) => Some(stat),
+    let there = match directory.stat_with_posix(name).await.map_err(CliError::from) {
+        Ok((marked, posix)) => Some((marked.stat, posix)),
         Err(error) if error.is(Code::NotFound) && args.if_version.is_none() && args.lock_token.is_none() => None,
         Err(error) => return Err(error),
     };
-    let Some(there) = there else {
+    let Some((there, posix)) = there else {
         return match write(args, directory, source, name, bar).await {
             Err(error) if error.is(Code::AlreadyExists) => update(args, directory, source, name, None, bar).await,
             result => result,
@@ -254,6 +310,7 @@ async fn update_or_write(
     }
     // Of a tree only what differs gets a new version: so one that broke off goes on where it was.
     if args.recursive
+        && (!args.preserve || kind_of(&there, posix) == LocalKind::File)
         && args.content_type.is_none()
         && there.size == Some(source.length())
         && let Some(sha256) = &there.sha256

@@ -3,6 +3,7 @@
 
 mod carry;
 mod delete;
+mod digest;
 mod exclude;
 mod pattern;
 mod report;
@@ -21,6 +22,8 @@ use super::{Tally, put};
 use crate::attributes::Dropped;
 use crate::error::CliError;
 use crate::output::Output;
+use crate::preserve::local::DirectoryModes;
+use crate::preserve::stored;
 use crate::progress::Progress;
 use crate::remote::{Place, Remote};
 use crate::replacement::is_on_its_way;
@@ -34,6 +37,7 @@ use ringmaster_client::Directory;
 use ringmaster_platform::local;
 use ringmaster_platform::shell::quote;
 use ringmaster_protocol::api::{Kind, PermissionName, Stat};
+use ringmaster_protocol::fs::InodeKind;
 use ringmaster_protocol::problem::Code;
 use side::{Named, Side, What};
 use trees::{At, Pair, Step, Trees};
@@ -43,9 +47,9 @@ use trees::{At, Pair, Step, Trees};
 /// A path in the cluster has a colon before its first slash, as with scp: :/PATH for your own files, OWNER:/PATH for
 /// another user's, or id:N. Any other path is local; prefix it with ./ if it contains a colon.
 ///
-/// Files with the same size and modification time are skipped. If only the time differs, checksums decide. Symbolic
-/// links and special files are skipped in FROM and never replaced or deleted in TO. Modes, owners and times before
-/// 1970 are not stored. If a run is interrupted, the same command resumes it.
+/// Files with the same size and modification time are skipped. If only the time differs, checksums decide. Special
+/// files, and symbolic links without --preserve, are skipped in FROM and never replaced or deleted in TO. Owners and
+/// times before 1970 are not stored. If a run is interrupted, the same command resumes it.
 ///
 /// On a file system that ignores case, a local file whose name differs only in case is overwritten only with --delete.
 /// Two remote names that it cannot tell apart are an error, and nothing is deleted.
@@ -85,9 +89,14 @@ pub(crate) struct Args {
     /// rsync's `- PATTERN` is accepted; include rules (`!PATTERN`, `+ PATTERN`) are refused.
     #[arg(long, value_name = "FILE")]
     exclude_from: Vec<PathBuf>,
-    /// Compare checksums even if size and modification time match
+    /// Compare checksums even if size and modification time match; a remote file that has none is read in full
     #[arg(short, long)]
     checksum: bool,
+    /// Also synchronize modes (without set-ID bits) and symbolic links
+    ///
+    /// Links are replaced and deleted like files, and never followed. TO itself keeps its mode if it exists.
+    #[arg(long)]
+    preserve: bool,
     /// Number of files to transfer in parallel
     #[arg(long, value_name = "N", default_value = "4")]
     parallel: NonZeroU8,
@@ -103,10 +112,17 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let excludes = Excludes::new(patterns, &at, &directory).await?;
     let progress = Progress::new(&session.out);
     let seen = progress.begin("comparing", 0);
-    let sync = Run { args: &args, out: &session.out, directory: &directory, seen: &seen, excludes };
+    let modes = DirectoryModes::default();
+    let sync = Run { args: &args, out: &session.out, directory: &directory, seen: &seen, excludes, modes };
     let mut summary = Summary::new(Action::between(&at), args.dry_run);
     if !is_there {
         sync.make(&at.to, "").await?;
+    }
+    if args.preserve {
+        let mode = if is_there { None } else { at.from.root_mode(&directory).await? };
+        // The user may name TO through a link.
+        let root = if let Side::Here(folder) = &at.to { Side::Here(folder.join(".")) } else { at.to.clone() };
+        sync.set_directory_mode(&root, mode).await?;
     }
     progress.beside(sync.carry(&at, is_there, &mut summary)).await.map_err(|error| match args.delete {
         true => error.hint("nothing was deleted: --delete runs only after all transfers have succeeded"),
@@ -117,6 +133,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         let plan = sync.check_deletions(&at).await.map_err(|error| error.hint("nothing was deleted"))?;
         summary.deleted = progress.beside(sync.delete(&at, plan)).await?;
     }
+    sync.modes.finish()?;
     sync.say(&summary);
     Ok(())
 }
@@ -199,6 +216,7 @@ struct Run<'a> {
     directory: &'a Directory,
     seen: &'a Seen,
     excludes: Excludes,
+    modes: DirectoryModes,
 }
 
 impl Run<'_> {
@@ -229,19 +247,22 @@ impl Run<'_> {
 
     /// Brings over what differs.
     async fn carry(&self, at: &At, is_there: bool, summary: &mut Summary) -> Result<(), CliError> {
-        let Args { checksum: by_checksum, dry_run, .. } = *self.args;
-        let carrier = &Carrier { directory: self.directory, by_checksum, dry_run, dropped: Dropped::default() };
+        let Args { checksum: by_checksum, dry_run, preserve, .. } = *self.args;
+        let dropped = Dropped::new(preserve);
+        let carrier = &Carrier { directory: self.directory, by_checksum, dry_run, preserve, dropped };
         let mut tally = Tally::default();
-        let trees = Trees::new(self.directory, at.clone(), is_there);
+        let trees = Trees::new(self.directory, at.clone(), is_there, preserve);
         let mut carrying = self
             .files(trees)
             .map(|pair| async move {
                 let pair = pair?;
-                let objection = self.objection(&pair);
-                let Pair { names, at, from, to, .. } = pair;
-                let Some(from) = from else { return Ok((names, None)) };
-                let carried = carrier.carry(&at, &from, to.as_ref(), objection).await;
-                carried.map(|bytes| (names, bytes)).map_err(|error| error.about(shown(&at.from)))
+                let carried = carrier.carry(&pair, self.objection(&pair)).await;
+                let bytes = carried.map_err(|error| error.about(shown(&pair.at.from)))?;
+                if bytes.is_none() && pair.mode_differs && !matches!(pair.from, Some(What::Link | What::StoredLink(_)))
+                {
+                    self.tell(Action::Chmod, &pair.names.join("/"), None);
+                }
+                Ok::<_, CliError>((pair.names, bytes))
             })
             .buffer_unordered(usize::from(self.args.parallel.get()))
             .boxed();
@@ -285,13 +306,12 @@ impl Run<'_> {
                         Output::note(format_args!("skipped {}: it is {kind}", shown(&pair.at.from)));
                     }
                     (Some(What::File { .. }), _) if pair.names.last().is_some_and(|name| is_on_its_way(name)) => {}
-                    (Some(What::Directory), None) => {
-                        if let Err(error) = self.make(&pair.at.to, &pair.names.join("/")).await {
+                    (Some(What::Directory), None | Some(What::Directory)) => {
+                        if let Err(error) = self.prepare(&pair).await {
                             return Some((Err(error), trees));
                         }
-                        trees.enter(pair.names, pair.at, true, false);
+                        trees.enter(pair.names, pair.at, true, pair.to.is_some());
                     }
-                    (Some(What::Directory), Some(What::Directory)) => trees.enter(pair.names, pair.at, true, true),
                     (Some(What::Directory), Some(_)) | (Some(_), Some(What::Directory | What::Other(_))) => {
                         return Some((Err(in_the_way(&pair)), trees));
                     }
@@ -299,6 +319,34 @@ impl Run<'_> {
                 }
             }
         })
+    }
+
+    /// Creates the directory of a pair if it is missing, and gives it its mode.
+    async fn prepare(&self, pair: &Pair) -> Result<(), CliError> {
+        let path = pair.names.join("/");
+        if pair.to.is_none() {
+            self.make(&pair.at.to, &path).await?;
+        }
+        if self.args.preserve {
+            self.set_directory_mode(&pair.at.to, pair.mode.filter(|_| pair.mode_differs)).await?;
+        }
+        if pair.to.is_some() && pair.mode_differs {
+            self.tell(Action::Chmod, &format!("{path}/"), None);
+        }
+        Ok(())
+    }
+
+    /// A local directory is writable until the run ends, even if its mode does not change.
+    async fn set_directory_mode(&self, at: &Side, mode: Option<u32>) -> Result<(), CliError> {
+        match (at, mode) {
+            _ if self.args.dry_run => Ok(()),
+            (Side::Here(folder), _) => self.modes.open(folder, mode),
+            (Side::Cluster(place), Some(mode)) => {
+                let set = stored::set_mode(self.directory, &place.name(), InodeKind::Directory, mode).await;
+                set.map_err(|error| error.about(place))
+            }
+            (Side::Cluster(_), None) => Ok(()),
+        }
     }
 
     /// `path` is below both directories; empty for the second itself.
@@ -329,6 +377,7 @@ fn in_the_way(pair: &Pair) -> CliError {
     let what = match &pair.to {
         Some(What::Directory) => "a directory".to_owned(),
         Some(What::Other(kind)) => kind.to_string(),
+        Some(What::Link | What::StoredLink(_)) => "a symbolic link".to_owned(),
         _ => "a file".to_owned(),
     };
     CliError::refused(format!("cannot copy {from} to {to}, which is {what}")).hint("move it aside, then sync again")

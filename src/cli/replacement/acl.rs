@@ -19,7 +19,7 @@ pub(super) fn preserve(file: &File, old: &Path, access: Access) -> io::Result<()
     let mut list = vec![0; MAX_ATTRIBUTE];
     let length = match access {
         Access::Private => None,
-        Access::AsBefore => match getxattr(old, ACCESS_LIST, &mut list[..]) {
+        Access::AsBefore | Access::Mode(_) => match getxattr(old, ACCESS_LIST, &mut list[..]) {
             Ok(length) => Some(length),
             Err(Errno::NODATA | Errno::NOTSUP) => None,
             Err(error) => return Err(error.into()),

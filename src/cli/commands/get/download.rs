@@ -30,7 +30,7 @@ const OVERLAP_BYTES: u64 = 64 << 10;
 pub(in crate::commands) struct Content {
     pub(in crate::commands) etag: Option<String>,
     pub(in crate::commands) size: u64,
-    /// Files that were uploaded in parts have none.
+    /// Files that were uploaded in parts, or patched a short time ago, have none.
     pub(in crate::commands) sha256: Option<String>,
 }
 

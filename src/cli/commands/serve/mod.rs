@@ -11,7 +11,6 @@ mod joining;
 mod mounts;
 mod restoring;
 pub(super) mod standalone;
-mod systemd;
 mod welcome;
 
 use std::net::SocketAddr;
@@ -26,6 +25,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use self::first_use::FirstUse;
 use super::server_args::ConfigArgs;
 use crate::error::CliError;
+use crate::systemd;
 use crate::{listening, one};
 use ringmaster_config::{ConfigError, DirectoryConfig, FileServerConfig, Log, LogFormat, Test};
 use ringmaster_directory::node::App;

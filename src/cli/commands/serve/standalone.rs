@@ -11,11 +11,12 @@ use super::certificate::OwnCertificate;
 use super::first_start::FirstStart;
 use super::folder::{Folder, Place, Purpose};
 use super::mounts::{self, DataFolder};
-use super::{disk_option, disks, failed, hear, joining, prepare, restoring, serve, start_directory, systemd, welcome};
+use super::{disk_option, disks, failed, hear, joining, prepare, restoring, serve, start_directory, welcome};
 use crate::commands::server_args::{DEFAULT_PORT, ServeArgs};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::session::Session;
+use crate::systemd;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::key_ring::KeyRing;
 

@@ -4,18 +4,20 @@ use std::path::Path;
 
 use indicatif::ProgressBar;
 
+use super::digest;
 use super::side::{Side, What};
-use super::trees::At;
+use super::trees::Pair;
 use crate::attributes::Dropped;
 use crate::commands::get::download::{Content, Download};
 use crate::commands::get::{blame_collision, blocking, has_digest};
 use crate::destination::Named;
-use crate::error::CliError;
-use crate::remote::{Place, changed_at};
+use crate::error::{CliError, Exit};
+use crate::preserve::{local, stored};
+use crate::remote::{Place, Remote, changed_at};
 use ringmaster_client::{Directory, Source, UpdateOptions, WriteOptions, etag};
 use ringmaster_domain::WallTime;
-use ringmaster_platform::local;
 use ringmaster_protocol::api::{FileName, Stat};
+use ringmaster_protocol::fs::InodeKind;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::versions::Copy;
 
@@ -28,6 +30,7 @@ pub(super) struct Carrier<'a> {
     /// Whatever sizes and times say.
     pub(super) by_checksum: bool,
     pub(super) dry_run: bool,
+    pub(super) preserve: bool,
     pub(super) dropped: Dropped,
 }
 
@@ -43,44 +46,53 @@ impl Carrier<'_> {
     /// Returns the file's size if it was transferred, or would be, and `None` if both sides are equal.
     ///
     /// With an `objection`, a local file that differs is not replaced, and the objection is returned.
-    pub(super) async fn carry(
-        &self,
-        at: &At,
-        from: &What,
-        to: Option<&What>,
-        objection: Option<CliError>,
-    ) -> Result<Option<u64>, CliError> {
-        match (&at.from, from, &at.to) {
-            (Side::Here(path), What::File { size, modified }, Side::Cluster(place)) => {
-                let there = match to {
-                    Some(What::Stored(stat)) => Some(Stat::clone(stat)),
-                    _ => None,
-                };
-                let sent = self.send(Local { path, size: *size, modified: *modified }, place, there).await?;
-                Ok(sent.inspect(|_| self.dropped.count(path)))
-            }
-            (Side::Cluster(_), What::Stored(stat), Side::Here(path)) => {
-                let here = match to {
-                    Some(What::File { size, modified }) => Some(Local { path, size: *size, modified: *modified }),
-                    _ => None,
-                };
-                self.fetch(stat, path, here, objection).await
-            }
-            (Side::Cluster(_), What::Stored(stat), Side::Cluster(place)) => {
-                let there = match to {
-                    Some(What::Stored(there)) => Some(there.as_ref()),
-                    _ => None,
-                };
-                self.copy(stat, place, there).await
-            }
-            _ => Ok(None),
+    pub(super) async fn carry(&self, pair: &Pair, objection: Option<CliError>) -> Result<Option<u64>, CliError> {
+        let Pair { at, from, to, .. } = pair;
+        let objection = objection.filter(|_| to.is_some() && matches!(at.to, Side::Here(_)));
+        if let Some(target) = at.from.link_target(self.directory, from.as_ref()).await? {
+            return self.link(pair, target, objection).await;
         }
+        let carried = match (&at.from, from, &at.to) {
+            (Side::Here(path), Some(What::File { size, modified }), Side::Cluster(place)) => {
+                let sent = self.send(Local { path, size: *size, modified: *modified }, place, to.as_ref()).await?;
+                sent.inspect(|_| self.dropped.count(path))
+            }
+            (_, Some(What::Stored(stat)), Side::Here(path)) => return self.fetch(stat, path, pair, objection).await,
+            (_, Some(What::Stored(stat)), Side::Cluster(place)) => self.copy(stat, place, to.as_ref()).await?,
+            _ => return Ok(None),
+        };
+        if let (Side::Cluster(place), Some(mode)) = (&at.to, pair.mode)
+            && !self.dry_run
+            && (pair.mode_differs || carried.is_some())
+        {
+            stored::set_mode(self.directory, &place.name(), InodeKind::File, mode).await?;
+        }
+        Ok(carried)
     }
 
-    async fn send(&self, local: Local<'_>, to: &Place, mut there: Option<Stat>) -> Result<Option<u64>, CliError> {
+    async fn link(&self, pair: &Pair, target: String, objection: Option<CliError>) -> Result<Option<u64>, CliError> {
+        if pair.at.to.link_target(self.directory, pair.to.as_ref()).await?.as_ref() == Some(&target) {
+            return Ok(None);
+        }
+        objection.map_or(Ok(()), Err)?;
+        let (size, replace) = (target.len() as u64, pair.to.is_some());
+        match pair.at.to.clone() {
+            _ if self.dry_run => {}
+            Side::Here(path) => blocking(move || local::make_link(&path, &target, replace)).await?,
+            Side::Cluster(place) => stored::make_link(self.directory, &place, target, replace).await?,
+        }
+        Ok(Some(size))
+    }
+
+    async fn send(&self, local: Local<'_>, to: &Place, listed: Option<&What>) -> Result<Option<u64>, CliError> {
+        let mut there = match listed {
+            Some(What::Stored(stat) | What::StoredLink(stat)) => Some(Stat::clone(stat)),
+            _ => None,
+        };
         let name = to.name();
         for look in 1.. {
             if let Some(stat) = &there
+                && !matches!(listed, Some(What::StoredLink(_)))
                 && self.are_same(local, stat).await?
             {
                 return Ok(None);
@@ -120,24 +132,27 @@ impl Carrier<'_> {
         &self,
         stat: &Stat,
         to: &Path,
-        here: Option<Local<'_>>,
+        pair: &Pair,
         objection: Option<CliError>,
     ) -> Result<Option<u64>, CliError> {
+        let here = match pair.to {
+            Some(What::File { size, modified }) => Some(Local { path: to, size, modified }),
+            _ => None,
+        };
         let modified = changed_at(stat);
         if let Some(found) = here
             && self.are_same(found, stat).await?
         {
             if let Some(at) = modified.filter(|_| !self.dry_run && found.modified != modified) {
                 // So that the next run need not read it. Where it may not be set, that run reads it.
-                let path = to.to_owned();
-                let set = move || local::open_file(&path).and_then(|file| local::set_modified_ms(&file, at.0));
-                blocking(move || Ok(set().ok())).await?;
+                local::try_set_modified(to, at.0);
+            }
+            if let Some(mode) = pair.mode.filter(|_| !self.dry_run) {
+                local::set_mode(to, mode)?;
             }
             return Ok(None);
         }
-        if let Some(objection) = objection.filter(|_| here.is_some()) {
-            return Err(objection);
-        }
+        objection.map_or(Ok(()), Err)?;
         if self.dry_run {
             return Ok(stat.size);
         }
@@ -149,18 +164,21 @@ impl Carrier<'_> {
             only_as_listed: true,
             bar: &ProgressBar::hidden(),
         };
-        match download.save(to, Named::ByCluster, here.is_some(), modified).await {
+        let named = if self.preserve { Named::Preserved { mode: pair.mode } } else { Named::ByCluster };
+        match download.save(to, named, pair.to.is_some(), modified).await {
             Ok(content) => Ok(Some(content.size)),
             Err(error) if error.is(Code::VersionConflict) => {
                 Err(error.without_hints().hint("the file changed during the sync: run it again"))
             }
-            Err(error) if here.is_none() => Err(blame_collision(error, to).await),
+            Err(error) if pair.to.is_none() => Err(blame_collision(error, to).await),
             Err(error) => Err(error),
         }
     }
 
-    async fn copy(&self, stat: &Stat, to: &Place, there: Option<&Stat>) -> Result<Option<u64>, CliError> {
-        if there.is_some_and(|there| are_copies(stat, there)) {
+    async fn copy(&self, stat: &Stat, to: &Place, there: Option<&What>) -> Result<Option<u64>, CliError> {
+        if let Some(What::Stored(there)) = there
+            && self.are_copies(stat, there).await?
+        {
             return Ok(None);
         }
         if !self.dry_run {
@@ -177,21 +195,35 @@ impl Carrier<'_> {
         if stat.size != Some(local.size) {
             return Ok(false);
         }
-        // What came in parts has no digest of the whole.
-        let Some(digest) = stat.sha256.clone().filter(|_| self.by_checksum || !same_time) else { return Ok(same_time) };
-        has_digest(local.path, digest).await
+        if !self.by_checksum && (same_time || stat.sha256.is_none()) {
+            return Ok(same_time);
+        }
+        has_digest(local.path, digest::of(self.directory, stat).await?).await
+    }
+
+    /// Without digests, a copy is recognized by its time: it is no older than its source, and has not been patched since.
+    async fn are_copies(&self, source: &Stat, copy: &Stat) -> Result<bool, CliError> {
+        if source.size != copy.size {
+            return Ok(false);
+        }
+        if self.by_checksum {
+            return Ok(digest::of(self.directory, source).await? == digest::of(self.directory, copy).await?);
+        }
+        if source.sha256.is_some() || copy.sha256.is_some() {
+            return Ok(source.sha256 == copy.sha256);
+        }
+        if source.mtime != copy.mtime || copy.modified_at < source.modified_at {
+            return Ok(false);
+        }
+        match self.directory.inode(&Remote::Id(copy.file_id).name()).await.map_err(CliError::from) {
+            // A cluster that lacks this call has no patches.
+            Err(error) if error.exit == Exit::Refused => Ok(true),
+            inode => inode.map(|inode| inode.origin == inode.version),
+        }
     }
 }
 
 /// Whether it is refused because the file is not as it was listed.
 fn is_of_another(error: &CliError) -> bool {
     [Code::AlreadyExists, Code::VersionConflict, Code::NotFound].into_iter().any(|code| error.is(code))
-}
-
-/// Where a digest is missing, a copy is known by its time: it is no older than what it was made of.
-fn are_copies(one: &Stat, other: &Stat) -> bool {
-    match (&one.sha256, &other.sha256) {
-        (Some(one), Some(other)) => one == other,
-        _ => one.size == other.size && one.mtime == other.mtime && other.modified_at >= one.modified_at,
-    }
 }

@@ -15,6 +15,7 @@ use crate::commands::trash::confirm;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::replacement::is_on_its_way;
+use ringmaster_platform::local::folder_of;
 use ringmaster_protocol::api::{Delete, FileName};
 use ringmaster_protocol::problem::Code;
 
@@ -123,7 +124,7 @@ impl Run<'_> {
     }
 
     fn left_over(&self, at: &At, reports: bool) -> LeftOver<'_> {
-        LeftOver { run: self, trees: Trees::new(self.directory, at.clone(), true), reports }
+        LeftOver { run: self, trees: Trees::new(self.directory, at.clone(), true, self.args.preserve), reports }
     }
 
     /// Lists the deletions, unless they remove more than `limit` files and directories, at any depth.
@@ -156,7 +157,7 @@ impl Run<'_> {
 
     /// Whether the source has nothing to transfer, as a mount point without its disk, or a newly formatted disk.
     async fn is_source_empty(&self, at: &At) -> Result<bool, CliError> {
-        let mut entries = at.from.entries(self.directory);
+        let mut entries = at.from.entries(self.directory, self.args.preserve);
         while let Some(entry) = entries.try_next().await? {
             let is_ignored = matches!(entry.what, What::Other(_)) || is_on_its_way(&entry.name);
             if !is_ignored && entry.name != "lost+found" && !self.excludes.matches(&entry.name) {
@@ -172,6 +173,10 @@ impl Run<'_> {
         if !self.args.dry_run {
             match at {
                 Side::Here(path) => {
+                    if self.args.preserve && names.len() > 1 {
+                        // An earlier run may have made its directory read-only.
+                        self.modes.open(folder_of(&path), None)?;
+                    }
                     blocking(move || {
                         let deleted = if is_directory { fs::remove_dir(&path) } else { fs::remove_file(&path) };
                         let cannot = format!("cannot delete {}", path.display());
@@ -182,7 +187,9 @@ impl Run<'_> {
                 Side::Cluster(place) => {
                     let file = match &what {
                         // By id, so that a file that has taken its place since is not deleted.
-                        What::Stored(stat) => FileName { file_id: Some(stat.file_id), ..FileName::default() },
+                        What::Stored(stat) | What::StoredLink(stat) => {
+                            FileName { file_id: Some(stat.file_id), ..FileName::default() }
+                        }
                         _ => place.name(),
                     };
                     let (permanently, break_locks, lock_token) = (false, false, None);

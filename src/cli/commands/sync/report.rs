@@ -17,6 +17,7 @@ pub(super) enum Action {
     Copy,
     Make,
     Delete,
+    Chmod,
 }
 
 impl Action {
@@ -41,6 +42,8 @@ impl Action {
             (Self::Make, true) => "would create",
             (Self::Delete, false) => "deleted",
             (Self::Delete, true) => "would delete",
+            (Self::Chmod, false) => "changed the mode of",
+            (Self::Chmod, true) => "would change the mode of",
         }
     }
 }

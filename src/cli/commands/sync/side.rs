@@ -1,5 +1,6 @@
 //! The two sides of a sync: a directory of this machine or one of the cluster.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -8,6 +9,7 @@ use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 use crate::commands::get::blocking;
 use crate::error::CliError;
 use crate::paths;
+use crate::preserve::{self, MODE_BITS, kind_of, mode_of};
 use crate::remote::{Place, Remote};
 use crate::spelling::exists;
 use crate::walk::{self, Listed};
@@ -15,7 +17,8 @@ use ringmaster_client::Directory;
 use ringmaster_domain::WallTime;
 use ringmaster_platform::local::{Kind as LocalKind, modified_ms};
 use ringmaster_platform::shell::quote;
-use ringmaster_protocol::api::{Kind, Stat};
+use ringmaster_protocol::api::Stat;
+use ringmaster_protocol::fs::Posix;
 use ringmaster_protocol::problem::Code;
 
 /// A side as the user names it. What has a colon in front of its first slash is in the cluster, as with scp.
@@ -61,6 +64,8 @@ pub(super) enum Side {
 pub(super) struct Entry {
     pub(super) name: String,
     pub(super) what: What,
+    /// Only with `--preserve`.
+    pub(super) mode: Option<u32>,
 }
 
 #[derive(Debug)]
@@ -73,7 +78,11 @@ pub(super) enum What {
     },
     /// A file of the cluster.
     Stored(Box<Stat>),
-    /// A link, a device, a pipe or a socket of this machine.
+    /// With `--preserve`: a symbolic link of this machine.
+    Link,
+    /// With `--preserve`: a symbolic link of the cluster.
+    StoredLink(Box<Stat>),
+    /// A device, a pipe, a socket, or a link that is not preserved.
     Other(LocalKind),
     /// An entry that cannot be read, or whose name cannot be stored. The error counts unless the entry is excluded.
     Invalid(CliError),
@@ -84,14 +93,38 @@ pub(super) type Entries = stream::BoxStream<'static, Result<Entry, CliError>>;
 
 impl Side {
     /// What is in this directory. Of the cluster it holds a page, of this machine all names.
-    pub(super) fn entries(&self, directory: &Directory) -> Entries {
+    pub(super) fn entries(&self, directory: &Directory, preserves: bool) -> Entries {
         match self {
-            Self::Here(folder) => of_folder(folder.clone()).boxed(),
+            Self::Here(folder) => of_folder(folder.clone(), preserves).boxed(),
             Self::Cluster(place) => {
                 let shown = place.clone();
-                let listing = directory.list_entries(place.name());
-                listing.map(move |stat| stored(stat.map_err(|error| CliError::from(error).about(&shown))?)).boxed()
+                let listing = directory.list_with_posix(&place.name()).map(move |listed| {
+                    let (stat, posix) = listed.map_err(|error| CliError::from(error).about(&shown))?;
+                    stored(stat, posix.filter(|_| preserves))
+                });
+                listing.boxed()
             }
+        }
+    }
+
+    /// The target, if this is a link.
+    pub(super) async fn link_target(
+        &self,
+        directory: &Directory,
+        what: Option<&What>,
+    ) -> Result<Option<String>, CliError> {
+        match (self, what) {
+            (Self::Here(path), Some(What::Link)) => preserve::local::link_target(path).map(Some),
+            (_, Some(What::StoredLink(stat))) => preserve::stored::link_target(directory, stat).await.map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    /// The mode of a directory that the user has named, perhaps through a link.
+    pub(super) async fn root_mode(&self, directory: &Directory) -> Result<Option<u32>, CliError> {
+        match self {
+            Self::Here(folder) => preserve::local::mode(&folder.join(".")).map(Some),
+            Self::Cluster(place) => Ok(mode_of(directory.stat_posix(&place.name()).await?)),
         }
     }
 
@@ -115,29 +148,35 @@ impl Side {
     }
 }
 
-fn of_folder(folder: PathBuf) -> impl Stream<Item = Result<Entry, CliError>> {
+fn of_folder(folder: PathBuf, preserves: bool) -> impl Stream<Item = Result<Entry, CliError>> {
     let reading = blocking(move || walk::listed(&folder));
     let listed = stream::once(reading).map_ok(|listed| stream::iter(listed).map(Ok::<_, CliError>)).try_flatten();
-    listed.map_ok(|Listed { name, metadata }| {
+    listed.map_ok(move |Listed { name, metadata }| {
         let metadata = match metadata {
             Ok(metadata) => metadata,
-            Err(error) => return Entry { name, what: What::Invalid(error) },
+            Err(error) => return Entry { name, what: What::Invalid(error), mode: None },
         };
         let what = match LocalKind::of(metadata.file_type()) {
             LocalKind::Directory => What::Directory,
             LocalKind::File => What::File { size: metadata.len(), modified: modified_ms(&metadata).map(WallTime) },
+            LocalKind::Link if preserves => What::Link,
             kind => What::Other(kind),
         };
-        Entry { name, what }
+        Entry { name, what, mode: preserves.then(|| metadata.mode() & MODE_BITS) }
     })
 }
 
-fn stored(stat: Stat) -> Result<Entry, CliError> {
+fn stored(stat: Stat, posix: Option<Posix>) -> Result<Entry, CliError> {
     let place = Place::of(&stat)?;
     let name =
         place.last().ok_or_else(|| CliError::refused("the server listed the root as an entry: try another node"))?;
-    let what = if stat.kind == Kind::Directory { What::Directory } else { What::Stored(Box::new(stat)) };
-    Ok(Entry { name: name.to_owned(), what })
+    let what = match kind_of(&stat, posix) {
+        LocalKind::Directory => What::Directory,
+        LocalKind::File => What::Stored(Box::new(stat)),
+        LocalKind::Link => What::StoredLink(Box::new(stat)),
+        kind => What::Other(kind),
+    };
+    Ok(Entry { name: name.to_owned(), what, mode: mode_of(posix) })
 }
 
 #[cfg(test)]

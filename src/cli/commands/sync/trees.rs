@@ -22,6 +22,10 @@ pub(super) struct Pair {
     pub(super) to: Option<What>,
     /// The local entry's name differs in more than Unicode normalization, but its disk treats both names as one.
     pub(super) is_respelled: bool,
+    /// With `--preserve`: the mode of `from`.
+    pub(super) mode: Option<u32>,
+    /// There is such a mode, and `to` does not have it.
+    pub(super) mode_differs: bool,
 }
 
 /// A place on both sides. Where `from` has nothing of that name, its directory.
@@ -47,6 +51,7 @@ pub(super) enum Step {
 /// A walk in depth. Whoever takes a pair of directories says whether it is entered.
 pub(super) struct Trees {
     directory: Directory,
+    preserves: bool,
     open: Vec<Level>,
 }
 
@@ -65,8 +70,8 @@ struct Level {
 
 impl Trees {
     /// `to_is_there` is false where the second tree is still to be made.
-    pub(super) fn new(directory: &Directory, at: At, to_is_there: bool) -> Self {
-        let mut trees = Self { directory: directory.clone(), open: Vec::new() };
+    pub(super) fn new(directory: &Directory, at: At, to_is_there: bool, preserves: bool) -> Self {
+        let mut trees = Self { directory: directory.clone(), preserves, open: Vec::new() };
         trees.enter(Vec::new(), at, true, to_is_there);
         trees
     }
@@ -75,7 +80,7 @@ impl Trees {
     pub(super) fn enter(&mut self, names: Vec<String>, at: At, from: bool, to: bool) {
         let is_left_over = !from;
         let entries = |side: &Side, is_there: bool| -> Entries {
-            if is_there { side.entries(&self.directory) } else { stream::empty().boxed() }
+            if is_there { side.entries(&self.directory, self.preserves) } else { stream::empty().boxed() }
         };
         let (from, to) = (entries(&at.from, from), entries(&at.to, to));
         let (from, to) = (Box::pin(from.peekable()), Box::pin(to.peekable()));
@@ -163,7 +168,9 @@ impl Level {
         };
         let at = At { from: source, to: destination };
         let names = self.names.iter().cloned().chain([name]).collect();
+        let mode = from.as_ref().and_then(|entry| entry.mode);
+        let mode_differs = mode.is_some() && mode != to.as_ref().and_then(|entry| entry.mode);
         let what = |entry: Option<Entry>| entry.map(|entry| entry.what);
-        Ok(Some(Step::Pair(Pair { names, at, from: what(from), to: what(to), is_respelled })))
+        Ok(Some(Step::Pair(Pair { names, at, from: what(from), to: what(to), is_respelled, mode, mode_differs })))
     }
 }

@@ -1,0 +1,177 @@
+//! The life of a mount's process: credentials, the log, readiness and signals.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use tokio::sync::Notify;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
+
+use super::Args;
+use super::background::{self, Outcome};
+use crate::error::CliError;
+use crate::output::Output;
+use crate::session::Session;
+use crate::{Signals, systemd};
+use ringmaster_client::Directory;
+use ringmaster_mount::{Mounted, Options};
+use ringmaster_platform::local;
+use ringmaster_protocol::api::Kind;
+use ringmaster_protocol::problem::Code;
+
+pub(in crate::commands) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+    if args.fake {
+        return client(&args, session).map(drop);
+    }
+    let is_child = background::is_child();
+    if args.background && !is_child {
+        return start_in_background(&args, session);
+    }
+    if is_child {
+        // It fails only for the leader of a process group, which a child is not.
+        let _ = rustix::process::setsid();
+    }
+    let mut signals = Signals::hear();
+    let mounted = tokio::select! {
+        mounted = mount(&args, session) => mounted,
+        exit = signals.next() => Err(CliError::new(exit, "interrupted while mounting")),
+    };
+    let outcome = match &mounted {
+        Ok(_) => Outcome::Mounted { pid: std::process::id() },
+        Err(error) => Outcome::failed(error, session.out.json),
+    };
+    let stop = Notify::new();
+    if is_child && !outcome.report() {
+        // The parent was interrupted, so its caller does not expect a mount.
+        stop.notify_one();
+    }
+    let mounted = mounted?;
+    if !is_child {
+        announce(&args, session, std::process::id());
+    }
+    systemd::tell("READY=1");
+    let second_signal = async {
+        signals.next().await;
+        systemd::tell("STOPPING=1");
+        tracing::info!("committing pending writes and unmounting; another signal exits at once");
+        stop.notify_one();
+        signals.next().await
+    };
+    tokio::select! {
+        ended = mounted.run(stop.notified()) => Ok(ended?),
+        exit = second_signal => Err(CliError::new(exit, "interrupted: writes to open files may not be committed")),
+    }
+}
+
+fn start_in_background(args: &Args, session: &Session) -> Result<(), CliError> {
+    let log = match &args.log_file {
+        Some(file) => file.clone(),
+        None => make_cache_dir(args)?.join("mount.log"),
+    };
+    let outcome = background::start(open_log(&log)?).map_err(|error| {
+        CliError::local("cannot start the background process", &error).hint(format!("see {}", log.display()))
+    })?;
+    match outcome {
+        Outcome::Mounted { pid } => announce(args, session, pid),
+        Outcome::Failed { exit_code, message } => {
+            Output::note(message);
+            session.set_exit_code(exit_code);
+        }
+    }
+    Ok(())
+}
+
+fn announce(args: &Args, session: &Session, pid: u32) {
+    let (remote, at) = (args.remote.to_string(), args.mount_point.to_string_lossy());
+    let mounted = serde_json::json!({ "remote": remote, "mount_point": at, "pid": pid });
+    session.out.done(&mounted, |_| format!("mounted {remote} on {at}\n"));
+}
+
+async fn mount(args: &Args, session: &Session) -> Result<Mounted, CliError> {
+    start_logging(args, session)?;
+    let (directory, remote) = (client(args, session)?, args.remote.name());
+    let root = directory.stat(&remote).await.map_err(|error| match CliError::from(error).about(&args.remote) {
+        error if error.is(Code::Unauthenticated) && args.key_file.is_some() => {
+            error.without_hints().hint("check the key file; `ringmaster key list` shows the valid keys")
+        }
+        error => error,
+    })?;
+    if root.kind != Kind::Directory {
+        return Err(CliError::refused(format!("{} is a file", args.remote)).hint("mount its directory"));
+    }
+    session.save_members().await;
+    let Args { read_only, allow_other, suid, dev, noexec, cache_size: cache_bytes, outage_timeout: timeout, .. } =
+        *args;
+    let (mount_point, cache_dir) = (absolute(&args.mount_point)?, make_cache_dir(args)?);
+    // A working directory keeps its file system busy.
+    std::env::set_current_dir("/").map_err(|error| CliError::local("cannot change to the directory /", &error))?;
+    let options =
+        Options { remote, mount_point, cache_dir, cache_bytes, read_only, allow_other, suid, dev, noexec, timeout };
+    Ok(ringmaster_mount::mount(directory, options).await?)
+}
+
+fn client(args: &Args, session: &Session) -> Result<Directory, CliError> {
+    let Some(file) = &args.key_file else { return session.directory() };
+    // A key says nothing about its cluster, so it is not sent to a default one.
+    if !session.has_urls() {
+        return Err(CliError::usage("an access key needs the cluster's URL").hint("add --url URL, or -o url=URL"));
+    }
+    let shown = file.display();
+    let text =
+        local::read_secret(file).map_err(|error| CliError::local(format_args!("cannot read {shown}"), &error))?;
+    let (access_key, secret_key) = parse_key(&text).ok_or_else(|| {
+        CliError::refused(format!("{shown} does not contain an access key"))
+            .hint("save the output of `ringmaster key create NAME` in it, or one line ACCESS_KEY:SECRET_KEY")
+    })?;
+    Ok(session.anonymous()?.with_access_key(access_key, secret_key))
+}
+
+fn parse_key(text: &str) -> Option<(&str, &str)> {
+    match text.split_whitespace().collect::<Vec<_>>()[..] {
+        ["access", "key:", access_key, "secret", "key:", secret_key, ..] => Some((access_key, secret_key)),
+        [both] => both.split_once(':'),
+        _ => None,
+    }
+}
+
+fn make_cache_dir(args: &Args) -> Result<PathBuf, CliError> {
+    let default = || {
+        let named = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+        Some(named.or_else(|| Some(std::env::home_dir()?.join(".cache")))?.join("ringmaster"))
+    };
+    let hint = "choose a cache folder with --cache-dir";
+    let folder = args.cache_dir.clone().or_else(default);
+    let folder = absolute(&folder.ok_or_else(|| CliError::usage("the home directory is unknown").hint(hint))?)?;
+    if folder.starts_with(absolute(&args.mount_point)?) {
+        let inside = format!("the cache folder {} is inside the mount point", folder.display());
+        return Err(CliError::usage(inside).hint(hint));
+    }
+    local::make_folders(&folder, 0o700)
+        .map_err(|error| CliError::local(format_args!("cannot create {}", folder.display()), &error).hint(hint))?;
+    Ok(folder)
+}
+
+fn absolute(path: &Path) -> Result<PathBuf, CliError> {
+    std::path::absolute(path).map_err(|error| CliError::local(format_args!("cannot use {}", path.display()), &error))
+}
+
+fn open_log(path: &Path) -> Result<File, CliError> {
+    let opened = local::private().create(true).append(true).open(path);
+    opened.map_err(|error| CliError::local(format_args!("cannot write the log {}", path.display()), &error))
+}
+
+fn start_logging(args: &Args, session: &Session) -> Result<(), CliError> {
+    let default = if session.out.quiet { "warn" } else { "warn,ringmaster=info" };
+    let named = std::env::var("RINGMASTER_LOG").ok().filter(|filter| !filter.is_empty());
+    let filter = EnvFilter::try_new(named.as_deref().unwrap_or(default))
+        .map_err(|error| CliError::usage(format!("RINGMASTER_LOG is invalid: {error}")).hint("use info or debug"))?;
+    let writer = match &args.log_file {
+        Some(file) => BoxMakeWriter::new(open_log(file)?),
+        None => BoxMakeWriter::new(io::stderr),
+    };
+    // Reporting a failed write would panic if standard error is on the same full disk.
+    let format = tracing_subscriber::fmt().with_ansi(false).log_internal_errors(false);
+    format.with_env_filter(filter).with_writer(writer).init();
+    Ok(())
+}
