@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::path::MAX_COMPONENTS;
 use super::rows::{Entry, Event, EventCause, EventFile, EventKind, EventPlace, NO_PARENT};
 use super::tables::{self, keys};
-use super::{Command, Fault, FileId, FilePath, Overlay, ReadStore, Stamped, Table, UserId, rules};
+use super::{Command, Fault, FileId, FilePath, Md5, Overlay, ReadStore, Stamped, Table, UserId, rules};
 
 /// A feed keeps at most this many events, and about this many bytes of them.
 const MAX_EVENTS: u64 = 100_000;
@@ -142,11 +142,14 @@ fn difference(old: &Entry, new: &Entry, touched: &Touched, command: &Command) ->
 fn describe(entry: &Entry) -> Option<EventFile> {
     let file = entry.file()?;
     let (current, attributes) = (&file.current, file.current.attributes.as_deref());
+    let digest = current.sha256.and_then(|sha256| sha256.0.first_chunk().copied());
+    let substitute = (Md5(digest.map_or(current.content_id.0, u128::from_be_bytes)), 1);
+    let (md5, parts) = attributes.and_then(|it| Some((it.md5?, it.parts))).unwrap_or(substitute);
     Some(EventFile {
         version: current.version,
         size: current.size,
-        md5: attributes.and_then(|it| it.md5),
-        parts: attributes.map_or(0, |it| it.parts),
+        md5: (!current.marker).then_some(md5),
+        parts,
         version_id: file.id_of(entry.file_id, current.version),
         marker: current.marker,
     })
@@ -155,6 +158,7 @@ fn describe(entry: &Entry) -> Option<EventFile> {
 const fn cause(command: &Command) -> Option<EventCause> {
     match command {
         Command::CopyFile(_) | Command::RestoreVersion(_) => Some(EventCause::Copy),
+        Command::FinishUpload(finish) if finish.sha256.is_none() => Some(EventCause::Multipart),
         Command::ApplyLifecycle(_) => Some(EventCause::Lifecycle),
         Command::DeleteObject(delete) if delete.version.is_some() => Some(EventCause::DeletedVersion),
         _ => None,

@@ -11,6 +11,7 @@ mod lifecycle;
 mod locks;
 mod machines;
 mod member_keys;
+mod mounts;
 mod operations;
 mod parts;
 mod policies;
@@ -127,6 +128,7 @@ fn entry(kind: EntryKind) -> Entry {
         folder: None,
         deleted: false,
         deletions: 0,
+        posix: None,
     }
 }
 
@@ -162,6 +164,7 @@ fn stat(content: bool) -> Stat {
             shared: false,
         }),
         implicit: false,
+        posix: None,
     }
 }
 
@@ -455,6 +458,7 @@ fn records_keep_their_bytes() {
     policies::add(&mut golden);
     buckets::records(&mut golden);
     lifecycle::records(&mut golden);
+    mounts::records(&mut golden);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/records.txt");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(&file, &golden.lines).expect("the golden file can be written");

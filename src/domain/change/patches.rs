@@ -6,7 +6,7 @@ use crate::rows::{Draft, EntryKind, FileVersion, Lineage, Usage};
 use crate::rules::{self, Reached};
 use crate::stop::{Stop, astray, require, settle};
 use crate::tables::{self, MAX_DRAFTS};
-use crate::{Fault, Outcome, RejectionKind, UserId};
+use crate::{Fault, Md5, Outcome, RejectionKind, UserId};
 
 impl Change<'_> {
     /// Makes `built` the next version of a file, of whose bytes it keeps at least `shared`. The caller writes the entry's row.
@@ -28,7 +28,10 @@ impl Change<'_> {
         let lineage = Some(Lineage { origin: file.current.origin(), writer });
         let mut next =
             FileVersion { content_id, size, sha256, lineage, ..file.current.copied(file.next_version(), user) };
-        next.edit(|it| (it.mtime, it.md5, it.parts, it.checksums) = (None, None, 0, Vec::new()));
+        // S3 would derive the ETag from the content's id or digest, which compaction changes. Clients treat the MD5 of a
+        // multipart object as opaque.
+        let tag = sha256.is_none().then_some(Md5(content_id.0));
+        next.edit(|it| (it.mtime, it.md5, it.parts, it.checksums) = (None, tag, tag.is_some().into(), Vec::new()));
         let stamped = self.stamp(next.clone(), history.as_ref())?;
         self.list_patched(id, &stamped)?;
 

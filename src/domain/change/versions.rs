@@ -160,9 +160,11 @@ impl Change<'_> {
         }
         let newest = tables::versions_below(self.store, entry.file_id, file.current.version, 1)?.pop();
         let Some(newest) = newest.filter(|old| file.kept > 1 || old.file.size > 0) else { return Ok(false) };
-        tables::delete_version(self.store, entry.file_id, &newest)?;
+        // The release comes first, because it charges the newest older version for the bytes that the two share.
         self.release_version(entry.file_id, entry.owner, &file.current, false)?;
+        tables::delete_version(self.store, entry.file_id, &newest)?;
         file.current = FileVersion { version: file.current.version.next(), shared: 0, ..newest.file };
+        self.list_patched(entry.file_id, &file.current)?;
         file.kept -= 1;
         if file.kept == 0 {
             file.oldest = Version(0);

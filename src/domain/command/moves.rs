@@ -8,7 +8,7 @@ use crate::rows::NO_PARENT;
 use crate::rules::{Found, Reached, Receiver};
 use crate::stop::{Stop, require};
 use crate::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
-use crate::{Fault, FileId, Outcome, ReadStore, RejectionKind, UserId, rules};
+use crate::{Fault, FileId, Outcome, ReadStore, RejectionKind, UserId, rules, tables};
 
 record! {
     /// Another place or name for an entry, which is locked no more then; what was shared stays shared, under its new path.
@@ -109,8 +109,12 @@ impl Act for Move {
             RejectionKind::InvalidRequest,
             "the source and the destination have different owners: copy the file instead of moving it",
         )?;
+        // Replacing the only entry in an implicit source prunes the source, which is then no longer above the destination.
+        let is_inside = spot.above.contains(&entry.file_id)
+            || (spot.path.components().starts_with(reached.path.components())
+                && tables::schema(change.store)? >= Some(Schema::SECOND));
         require(
-            !spot.above.contains(&entry.file_id),
+            !is_inside,
             RejectionKind::InvalidRequest,
             "a directory cannot be moved into itself: choose another path",
         )?;

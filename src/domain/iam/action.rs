@@ -89,6 +89,7 @@ actions! {
     GetBucketWebsite = 69,
     GetEncryptionConfiguration = 70,
     GetReplicationConfiguration = 71,
+    PutBucketNotification = 72,
 }
 
 /// Actions of Amazon and MinIO that no request to an existing bucket needs here. Policies may name them.
@@ -108,7 +109,6 @@ const OTHER_ACTIONS: &[&str] = &[
     "PutAccelerateConfiguration",
     "PutAnalyticsConfiguration",
     "PutBucketLogging",
-    "PutBucketNotification",
     "PutBucketRequestPayment",
     "PutBucketWebsite",
     "PutEncryptionConfiguration",

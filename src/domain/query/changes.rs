@@ -71,7 +71,9 @@ fn page(
         return Ok(if from.is_some() { Changes::Expired } else { Changes::Unsubscribed });
     };
     let (generation, next) = (recovery::generation_counter(store)?, from.map_or(feed.next, |from| from.next));
-    let mut position = FeedPosition { generation, epoch: feed.epoch, file_id: watched.entry.file_id, next };
+    // Leaving a group can end the user's access without an event in this feed. Both terms only rise.
+    let epoch = feed.epoch.saturating_add(if watched.is_own { 0 } else { tables::group_exits(store, user)? });
+    let mut position = FeedPosition { generation, epoch, file_id: watched.entry.file_id, next };
     if from.is_some_and(|from| from != position) || !(feed.first..=feed.next).contains(&next) {
         return Ok(Changes::Expired);
     }
@@ -101,13 +103,23 @@ impl Viewer<'_> {
     /// Whether the events that follow may stem from a time at which the viewer could not see the watched entry.
     fn may_have_lost_access(&self, event: &Event) -> Result<bool, Fault> {
         let id = self.watched.entry.file_id;
+        let follows_moves =
+            self.watched.is_own && self.store.scope().and_then(|it| it.bound_to).is_none_or(|top| top == id);
+        // The loss of access to a former ancestor is not recognised below, and the move away from it may be on a later page.
+        let was_elsewhere = |place: &EventPlace| {
+            let depth = place.above.iter().chain([&event.file_id]).position(|above| *above == id);
+            depth.is_some_and(|depth| !place.above[..depth].iter().eq(self.watched.above.iter().rev()))
+        };
+        if !follows_moves && event.from.iter().chain([&event.place]).any(was_elsewhere) {
+            return Ok(true);
+        }
         if event.file_id != id && !self.watched.above.contains(&event.file_id) {
             return Ok(false);
         }
-        let follows_moves =
-            self.watched.is_own && self.store.scope().and_then(|it| it.bound_to).is_none_or(|top| top == id);
         Ok(match (event.kind, &event.from) {
             (EventKind::Moved, Some(from)) => !follows_moves && from.above != event.place.above,
+            // A delete marker ends grants without an event of their own.
+            (EventKind::Deleted, _) => !self.watched.is_own,
             (EventKind::Grants, _) if !self.watched.is_own => {
                 let groups = tables::groups_of(self.store, self.user)?.into_iter().map(|group| group.grantee());
                 groups.chain([self.user]).any(|grantee| event.revoked.contains(&grantee))
@@ -182,6 +194,21 @@ pub struct NotifyingBucket {
     pub is_gone: bool,
 }
 
+impl NotifyingBucket {
+    fn new(store: &dyn ReadStore, owner: UserId, bucket: FileId, row: Notifications) -> Result<Self, Fault> {
+        let is_gone = tables::entry(store, bucket)?.is_none_or(|entry| entry.owner != owner);
+        Ok(Self { owner, bucket, row, is_gone })
+    }
+}
+
+/// One bucket. Its row is empty if it has no rules.
+///
+/// # Errors
+/// When the storage fails.
+pub fn notifying_bucket(store: &dyn ReadStore, owner: UserId, bucket: FileId) -> Result<NotifyingBucket, Fault> {
+    NotifyingBucket::new(store, owner, bucket, tables::notifications(store, owner, bucket)?)
+}
+
 /// All buckets with notification rules.
 ///
 /// # Errors
@@ -189,9 +216,7 @@ pub struct NotifyingBucket {
 pub fn notifying_buckets(store: &dyn ReadStore) -> Result<Vec<NotifyingBucket>, Fault> {
     let describe = |(key, value): (Vec<u8>, Vec<u8>)| {
         let (owner, bucket) = keys::read_pair(&key, Table::Notifications)?;
-        let (owner, bucket) = (UserId(owner), FileId(bucket));
-        let is_gone = tables::entry(store, bucket)?.is_none_or(|entry| entry.owner != owner);
-        Ok(NotifyingBucket { owner, bucket, row: Notifications::from_bytes(&value)?, is_gone })
+        NotifyingBucket::new(store, UserId(owner), FileId(bucket), Notifications::from_bytes(&value)?)
     };
     store.scan(Table::Notifications, &[], None, MAX_NOTIFYING_BUCKETS)?.into_iter().map(describe).collect()
 }

@@ -54,7 +54,7 @@ pub use buckets::{
 };
 pub use changes::{
     ChangePage, Changes, FeedPosition, NotifyingBucket, changes, feed, feed_events, notification_rules,
-    notifying_buckets,
+    notifying_bucket, notifying_buckets,
 };
 pub use cluster::{
     ServerSignal, Signal, cluster_info, cluster_time, due, member_key, policy, ring, server, servers, signal,

@@ -193,6 +193,11 @@ fn extent_page(
     let Some(file) = reached.entry.file() else {
         return Err(reject(RejectionKind::InvalidRequest, "this is a directory: only files have content"));
     };
+    if file.current.size > 0 && tables::content(store, file.current.content_id)?.is_some_and(|it| it.is_patched()) {
+        let detail =
+            "a patched file consists of ranges of shared extents, which cannot be listed: read the file instead";
+        return Err(reject(RejectionKind::InvalidRequest, detail));
+    }
     let mut found = extents(store, file.current.content_id, cursor.from, limit + 1)?;
     let mut page = ExtentPage::default();
     if found.len() > limit {

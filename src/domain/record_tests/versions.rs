@@ -31,6 +31,8 @@ pub(super) fn version() -> FileVersion {
         made_by: UserId(1),
         attributes: None,
         marker: false,
+        lineage: None,
+        shared: 0,
     }
 }
 

@@ -41,6 +41,7 @@ numbered! {
         Lifecycle = 2,
         /// A version was deleted by its id.
         DeletedVersion = 3,
+        Multipart = 4,
     }
 }
 
@@ -60,6 +61,7 @@ record! {
     pub struct EventFile as "file of an event" {
         pub version: Version = 1,
         pub size: u64 = 2,
+        /// With `parts`, the S3 ETag. A version without an MD5 has the start of its SHA-256, or its content id, as one part.
         pub md5: Option<Md5> = 3,
         /// See `Attributes::parts`.
         pub parts: u32 = 4,

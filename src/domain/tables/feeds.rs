@@ -22,6 +22,24 @@ pub(crate) fn add_to_feeds(store: &mut dyn Store, change: i64) -> Result<(), Fau
     }
 }
 
+/// Users share 256 counters in `Meta`, which must stay small.
+fn group_exits_key(user: UserId) -> Vec<u8> {
+    format!("group_exits.{}", user.0 % 256).into_bytes()
+}
+
+/// A counter that rises whenever the user leaves a group while any feed exists.
+pub(crate) fn group_exits(store: &dyn ReadStore, user: UserId) -> Result<u64, Fault> {
+    Ok(read::<Number>(store, Table::Meta, &group_exits_key(user))?.map_or(0, |count| count.0))
+}
+
+pub(crate) fn note_group_exit(store: &mut dyn Store, user: UserId) -> Result<(), Fault> {
+    if count_feeds(store)? == 0 {
+        return Ok(());
+    }
+    let exits = group_exits(store, user)?.saturating_add(1);
+    write(store, Table::Meta, &group_exits_key(user), &Number(exits))
+}
+
 pub(crate) fn feed(store: &dyn ReadStore, owner: UserId) -> Result<Option<Feed>, Fault> {
     read(store, Table::Feeds, &keys::user(owner))
 }

@@ -83,7 +83,7 @@ pub(crate) fn rows_of(store: &MemoryStore) -> (Vec<RestoredRow>, Vec<(ContentId,
     for table in [Table::Contents].into_iter().chain(TABLES) {
         for (key, value) in store.scan(table, &[], None, usize::MAX).expect("no fault in memory") {
             match piece(table, &key, &value).expect("it can be read") {
-                Piece::Content(id, _) => contents.push((id, value)),
+                Piece::Content(id, content) if !content.is_patched() => contents.push((id, value)),
                 Piece::Left => {}
                 _ => rows.push(RestoredRow { table, key, value }),
             }

@@ -21,6 +21,7 @@ mod lifecycle;
 mod locks;
 mod machines;
 mod maintenance_bounds;
+mod mounts;
 mod move_as_version;
 mod object_lock;
 mod paging;

@@ -3,6 +3,7 @@
 mod buckets;
 mod history;
 mod lifecycle;
+mod mounts;
 mod places;
 
 use ringmaster_domain::rows::{FolderMetadata, LinkTerms, Rotation, SweepKind, UploadTerms, WrappedKey};
@@ -14,6 +15,7 @@ use ringmaster_domain::{
 };
 
 pub(crate) use self::lifecycle::bucket_with_rules;
+pub(crate) use self::mounts::with_live_handles;
 pub(crate) use self::places::{COMMANDS, place};
 use crate::faults::source::Source;
 
@@ -354,6 +356,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         105 => command::FreeBucketName { user: s.user(), name: s.text() }.into(),
         106 => command::SetPublicAccessBlock { user: s.user(), block: buckets::block(s) }.into(),
         100 => history::set_version(s),
+        place @ 110..=125 => mounts::command(place, s),
         109 => history::delete_object(s),
         101 => {
             let modified_at = s.maybe(|s| WallTime(s.number()));

@@ -9,7 +9,7 @@ use ringmaster_domain::{
 };
 
 use crate::faults::busy;
-use crate::faults::commands::{COMMANDS, command, place};
+use crate::faults::commands::{COMMANDS, command, place, with_live_handles};
 use crate::faults::source::Source;
 use crate::faults::stage::Stage;
 
@@ -79,6 +79,14 @@ fn run_by(stage: &mut Stage, key: AccessKey, command: Command) -> CommandResult 
     })
 }
 
+/// Any key may open a lease of its own, and a reader may subscribe.
+fn allows(kind: Kind, command: &Command) -> bool {
+    matches!(
+        (kind, command),
+        (_, Command::RenewLease(command::RenewLease { lease: None, .. })) | (Kind::Reading, Command::Subscribe(_))
+    )
+}
+
 /// Every command, with anything in it, is sent by the keys of all users and then by its user. The keys that do not allow it
 /// change nothing, whatever the command is.
 #[test]
@@ -95,11 +103,11 @@ fn no_command_goes_beyond_its_access_key() {
     for _ in 0..1500 {
         let mut stage = with_keys();
         for _ in 0..40 {
-            let made = command(&mut Source::new(&bytes()));
+            let made = with_live_handles(command(&mut Source::new(&bytes())), &stage.counting);
             for user in 1..=USERS {
                 let kinds = [Kind::Reading, Kind::Elsewhere, Kind::Everywhere];
                 let bounded = if made.is_for_programs() { &kinds[..2] } else { &kinds[..] };
-                for kind in bounded {
+                for kind in bounded.iter().filter(|kind| !allows(**kind, &made)) {
                     let before = stage.counting.store.clone();
                     let answer = run_by(&mut stage, key(user, *kind), made.clone());
                     assert!(stage.counting.store == before, "{made:?} has changed something: {answer:?}");

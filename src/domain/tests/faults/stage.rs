@@ -13,7 +13,7 @@ use ringmaster_domain::{
     command, plan,
 };
 
-use crate::faults::commands::{command, place};
+use crate::faults::commands::{command, place, with_live_handles};
 use crate::faults::counting::{Counting, Work};
 use crate::faults::restored::{BACKUP, naming, restore};
 use crate::faults::source::Source;
@@ -145,7 +145,7 @@ impl Stage {
         let operation = s.one_in(4).then(|| s.operation());
         let key = s.one_in(8).then(|| s.access_key());
         let (at, wall) = if s.one_in(64) { (s.number(), s.number()) } else { (self.now, self.now) };
-        let command = command(&mut s);
+        let command = with_live_handles(command(&mut s), &self.counting);
         self.apply(&Stamped {
             at: ClusterTime(at),
             wall: WallTime(wall),
@@ -294,6 +294,8 @@ impl Stage {
                 let file = s.file_ref();
                 query::stat(store, user, &file).expect("no fault").ok();
                 query::list(store, user, &file, None, 20).expect("no fault").ok();
+                query::inode(store, user, &file).expect("no fault").ok();
+                query::changes(store, user, &file, None, ClusterTime(self.now), 20).expect("no fault").ok();
                 query::retention(store, user, &file).expect("no fault").ok();
                 query::properties(store, user, &file).expect("no fault").ok();
                 query::precheck_write(store, user, &s.at(), s.replace().as_ref(), &[s.proof()], 1)
@@ -305,6 +307,8 @@ impl Stage {
                     .ok();
                 let id = s.file();
                 query::access(store, user, id, AccessMode::Write, lock.as_ref()).expect("no fault");
+                query::inodes(store, user, id, "", 20).expect("no fault").ok();
+                query::patched_files(store, id, 20).expect("no fault");
                 query::full_path(store, id).expect("no fault");
                 query::holders(store, s.blob()).expect("no fault");
             }

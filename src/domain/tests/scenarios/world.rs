@@ -341,7 +341,9 @@ fn refusal(no: &Rejection) -> String {
 
 fn tell(answer: &CommandResult) -> String {
     match answer {
-        Ok(Outcome::Done | Outcome::Version { .. }) => "done".to_owned(),
+        Ok(Outcome::Done | Outcome::Version { .. } | Outcome::Inode { .. } | Outcome::Handle { .. }) => {
+            "done".to_owned()
+        }
         Ok(Outcome::User { user_id, username, admin }) => {
             format!("user {user_id} {username}{}", if *admin { ", admin" } else { "" })
         }

@@ -3,7 +3,7 @@
 use ringmaster_domain::Command;
 
 /// How many commands there are. `place` knows each by its name.
-pub(crate) const COMMANDS: usize = 110;
+pub(crate) const COMMANDS: usize = 126;
 
 /// Does not compile until a new command is listed here. Generate it in `command` too.
 pub(crate) fn place(command: &Command) -> usize {
@@ -118,5 +118,21 @@ pub(crate) fn place(command: &Command) -> usize {
         Command::AttachBucket(_) => 104,
         Command::FreeBucketName(_) => 105,
         Command::SetPublicAccessBlock(_) => 106,
+        Command::Subscribe(_) => 110,
+        Command::SetNotifications(_) => 111,
+        Command::AdvanceNotifications(_) => 112,
+        Command::MakeInode(_) => 113,
+        Command::SetInode(_) => 114,
+        Command::Unlink(_) => 115,
+        Command::Rename(_) => 116,
+        Command::Patch(_) => 117,
+        Command::OpenDraft(_) => 118,
+        Command::PatchDraft(_) => 119,
+        Command::CloseDraft(_) => 120,
+        Command::Compact(_) => 121,
+        Command::SettlePatches(_) => 122,
+        Command::RenewLease(_) => 123,
+        Command::EndLease(_) => 124,
+        Command::SetRangeLock(_) => 125,
     }
 }
