@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringmaster::doors;
 use ringmaster::protocol::problem::Code;
+use ringmaster_protocol::changes::CURSOR_EXPIRED;
 use serde_json::Value;
 
 use reading::{Call, document, operations, page, source};
@@ -112,7 +113,10 @@ fn page_and_document_agree_on_who_may_call_and_under_a_key() {
 #[test]
 fn every_error_code_is_told_and_no_other() {
     let document = document();
-    let known: Vec<&str> = Code::ALL.iter().map(|code| code.as_str()).collect();
+    // `Code` is exhaustive in a release, so later codes are constants.
+    let codes: Vec<_> =
+        Code::ALL.iter().map(|code| (code.as_str(), code.status())).chain([(CURSOR_EXPIRED, 410)]).collect();
+    let known: Vec<&str> = codes.iter().map(|(code, _)| *code).collect();
     let listed = texts(&document["components"]["schemas"]["Problem"]["properties"]["code"]["enum"]);
     assert_eq!(listed, known, "docs/openapi.json, schema Problem");
 
@@ -123,7 +127,7 @@ fn every_error_code_is_told_and_no_other() {
         .into_iter()
         .filter_map(|row| Some((row[0].strip_prefix('`')?.strip_suffix('`')?.to_owned(), row[1].parse().ok()?)))
         .collect();
-    let real: Vec<(String, u16)> = Code::ALL.iter().map(|code| (code.as_str().to_owned(), code.status())).collect();
+    let real: Vec<(String, u16)> = codes.iter().map(|(code, status)| ((*code).to_owned(), *status)).collect();
     assert_eq!(told, real, "docs/use/http-api.md, the table of the errors");
 
     let mut used = BTreeSet::new();
@@ -136,11 +140,12 @@ fn every_error_code_is_told_and_no_other() {
             let description = answer["description"].as_str().expect("an error says which");
             for part in description.split("; `") {
                 let name = part.trim_start_matches('`').split('`').next().unwrap_or_default();
-                let code = Code::parse(name).unwrap_or_else(|| panic!("{call:?}: {status} names no code: {part}"));
+                let found = codes.iter().find(|(code, _)| *code == name);
+                let (code, expected) = *found.unwrap_or_else(|| panic!("{call:?}: {status} names no code: {part}"));
                 // tus prescribes this status, and the set of codes is closed.
-                let by_tus = code == Code::InvalidRequest && call.method == "PATCH" && status == "415";
-                assert!(by_tus || code.status().to_string() == *status, "{call:?}: {name} under {status}");
-                used.insert(code.as_str());
+                let by_tus = code == "invalid_request" && call.method == "PATCH" && status == "415";
+                assert!(by_tus || expected.to_string() == *status, "{call:?}: {name} under {status}");
+                used.insert(code);
             }
         }
     }

@@ -3,6 +3,7 @@
 use ringmaster::protocol::problem::{Code, Problem};
 use ringmaster::protocol::{accounts, api, groups, keys, properties, retention, sharing, uploads, versions};
 use ringmaster_protocol::buckets::MarkedStat;
+use ringmaster_protocol::fs::{Posix, WithPosix};
 use ringmaster_protocol::keys::KeyList;
 
 use super::schema::Shapes;
@@ -10,6 +11,7 @@ use super::schema::Shapes;
 mod buckets;
 mod cluster;
 mod links;
+mod mount;
 
 const TIME: &str = "2026-11-23T05:00:00.000Z";
 
@@ -28,6 +30,7 @@ pub(crate) fn check(shapes: &mut Shapes<'_>) {
     of_files(shapes);
     of_versions(shapes);
     of_uploads(shapes);
+    mount::check(shapes);
     of_locks(shapes);
     buckets::check(shapes);
     cluster::check(shapes);
@@ -155,7 +158,8 @@ fn of_files(shapes: &mut Shapes<'_>) {
         ..file.clone()
     };
     let marked = |stat: &api::Stat, public_acl| MarkedStat { stat: stat.clone(), public_acl };
-    shapes.answer("Stat", &marked(&file, true), &marked(&directory, false));
+    let full = WithPosix { entry: marked(&file, true), posix: Some(Posix::default()) };
+    shapes.answer("Stat", &full, &WithPosix { entry: marked(&directory, false), posix: None });
     let listing = api::Listing { files: vec![directory], next_cursor: Some(text()) };
     shapes.answer("Listing", &listing, &api::Listing { files: Vec::new(), next_cursor: None });
     let granted =
