@@ -26,6 +26,31 @@ async fn photos_are_browsed_and_searched() {
     script.run(cluster, ask).await;
 }
 
+/// The listing follows the change feed, and works without it.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_listing_updates_by_itself() {
+    let Some(script) = Script::find("live.mjs") else { return };
+    let cluster = without_accounts(1, 1).await;
+    script.run(cluster, ask).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn disks_are_grouped_by_machine() {
+    let Some(script) = Script::find("disks.mjs") else { return };
+    let mut cluster = Cluster::prepare(&fast_detection(1, 2));
+    let machines = [("tower", &["disk-red", "disk-green", "disk-blue"][..]), ("mini", &["disk-only"])];
+    for (server, (machine, disks)) in cluster.servers.iter_mut().zip(machines) {
+        let keys = format!("data_dirs = {disks:?}\nallow_shared_file_system = true");
+        let text = std::fs::read_to_string(&server.config).expect("its configuration");
+        let old = text.lines().find(|line| line.starts_with("data_dir")).expect("its data folder");
+        std::fs::write(&server.config, text.replace(old, &keys)).expect("written");
+        server.set_environment("RINGMASTER__SERVER__MACHINE", machine.to_owned());
+    }
+    cluster.start_all();
+    cluster.wait_ready().await;
+    script.run(cluster, ask).await;
+}
+
 /// A large file is on its way while the leader dies, and then the node that served the page.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_outlives_its_nodes() {

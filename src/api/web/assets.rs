@@ -30,7 +30,7 @@ page! {
     calls: "call.js" "issuer.js" "nodes.js" "problems.js" "session.js" "storedLogin.js" "tickets.js" "vigil.js";
     cluster: "ClusterPage.js" "Events.js" "Nodes.js" "Repairs.js" "RingView.js" "SafeMode.js" "Servers.js" "hosts.js" "verdict.js" "watch.js";
     editor: "Editor.js" "dialogs.js" "encoding.js" "open.js" "storage.js";
-    files: "BucketSettings.js" "CompareDialog.js" "Details.js" "DropZone.js" "DryRun.js" "Exposure.js" "FilesPage.js" "Keeping.js" "LinkList.js" "LinkMaker.js" "MoveDialog.js" "NewFolderDialog.js" "Preview.js" "Properties.js" "Row.js" "Search.js" "Section.js" "ShareDialog.js" "SharedByMe.js" "SharedPage.js" "Table.js" "Thumbnail.js" "Tools.js" "Trail.js" "TrashPage.js" "Versions.js" "Viewer.js" "Waiting.js" "actions.js" "buckets.js" "drag.js" "given.js" "listing.js" "shared.js" "text.js" "visibleRows.js";
+    files: "BucketSettings.js" "CompareDialog.js" "Details.js" "DropZone.js" "DryRun.js" "Exposure.js" "FilesPage.js" "Keeping.js" "LinkList.js" "LinkMaker.js" "MoveDialog.js" "NewFolderDialog.js" "Preview.js" "Properties.js" "Row.js" "Search.js" "Section.js" "ShareDialog.js" "SharedByMe.js" "SharedPage.js" "Table.js" "Thumbnail.js" "Tools.js" "Trail.js" "TrashPage.js" "Versions.js" "Viewer.js" "Waiting.js" "actions.js" "buckets.js" "drag.js" "feed.js" "given.js" "listing.js" "shared.js" "text.js" "visibleRows.js";
     link: "preview.js" "upload.js";
     markdown: "Markdown.js" "parse.js" "targets.js" "tree.js" "worker.js";
     parts: "Confirm.js" "Dialog.js" "Form.js" "Icon.js" "Menu.js" "Notes.js" "RingMark.js";

@@ -94,5 +94,5 @@ function NewName({ entry, name, close }) {
     close();
     attempt(() => rename(entry, event.target.value));
   };
-  return html`<input type="text" ref=${field} value=${name} aria-label=${say('rename')} onKeyDown=${key} onBlur=${done} />`;
+  return html`<input type="text" ref=${field} defaultValue=${name} aria-label=${say('rename')} onKeyDown=${key} onBlur=${done} />`;
 }

@@ -21,12 +21,20 @@ function Head({ by, label, kind }) {
   `;
 }
 
-export function Table({ entries, selected, chosen, setChosen, path, owner, setDetailed, isSearch, isLoading }) {
+export function Table({ entries: latest, selected, chosen, setChosen, path, owner, setDetailed, isSearch, isLoading }) {
   const frame = useRef(null);
   const last = useRef(null);
   /** The index to focus once its row is rendered. Infinity follows the last row while the listing is still loading. */
   const wanted = useRef(null);
   const [renamed, setRenamed] = useState(null);
+  const focused = document.activeElement;
+  // Moving a row blurs it, which would submit a half-typed name.
+  const held = useRef(latest);
+  if (renamed === null || !frame.current?.contains(focused)) held.current = latest;
+  const entries = held.current;
+  useLayoutEffect(() => {
+    if (document.activeElement === document.body && frame.current?.contains(focused)) focused.focus({ preventScroll: true });
+  }, [entries]);
   const isGrid = useStore(layout) === 'grid';
   const { from, to, columns, padding, reveal } = useVisibleRows(frame, entries.length);
 

@@ -61,7 +61,7 @@ export function Viewer({ file, files, close }) {
         <h2><${Icon} name=${drawingOf(file)} /> <span>${name}</span> <small>${bytes(file.size)}</small></h2>
         <${Actions} key=${file.file_id} ...${{ file, source, setSource }} />
       </header>
-      <div class="stage"><${Preview} key=${`${file.file_id}-${file.version}`} file=${file} source=${source} /></div>
+      <div class="stage"><${Preview} key=${isText(file) ? file.file_id : `${file.file_id}-${file.version}`} file=${file} source=${source} /></div>
       ${files.length > 1 && html`
         <footer>
           <button type="button" class="plain" disabled=${at <= 0} aria-label=${say('viewer.before')} onClick=${() => turn(-1)}><${Icon} name="back" /></button>

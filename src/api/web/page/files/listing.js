@@ -4,6 +4,7 @@ import { kept, store } from '../base/store.js';
 import { language } from '../base/words.js';
 import { get } from '../calls/call.js';
 import { useEffect, useState } from '../base/preact.js';
+import { followChanges } from './feed.js';
 
 const PAGE = 1000;
 /** Others change what is there as well. Large directories are not asked for again by themselves. */
@@ -57,14 +58,13 @@ export function useListing(path, owner) {
     };
     const again = () => (document.hidden ? null : load());
     const ends = changes.watch(load);
-    document.addEventListener('visibilitychange', again);
-    load();
+    const unfollow = followChanges({ path, owner }, load);
     return () => {
       over = true;
       clearTimeout(timer);
       stop.abort(new Error('another place'));
       ends();
-      document.removeEventListener('visibilitychange', again);
+      unfollow();
     };
   }, [about]);
   return state.about === about ? state : { entries: null };

@@ -22,6 +22,7 @@ export default {
   'problem.invalid_path': 'Ungültiger Name.',
   'problem.unauthenticated': 'Deine Sitzung ist beendet. Melde dich erneut an.',
   'problem.forbidden': 'Keine Berechtigung.',
+  'problem.cursor_expired': 'Die Liste der Änderungen ist abgelaufen. Lade die Seite neu.',
   'problem.not_found': 'Nicht gefunden oder nicht mit dir geteilt.',
   'problem.method_not_allowed': 'Der Server unterstützt diese Aktion nicht. Lade die Seite neu.',
   'problem.already_exists': 'Dieser Name ist bereits vergeben.',

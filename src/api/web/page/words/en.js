@@ -22,6 +22,7 @@ export default {
   'problem.invalid_path': 'Invalid name.',
   'problem.unauthenticated': 'Your session has ended. Log in again.',
   'problem.forbidden': 'Permission denied.',
+  'problem.cursor_expired': 'The list of changes has expired. Reload the page.',
   'problem.not_found': 'Not found, or not shared with you.',
   'problem.method_not_allowed': 'The server does not support this action. Reload the page.',
   'problem.already_exists': 'This name is already in use.',
