@@ -194,7 +194,8 @@ impl Committed {
         readable(query::record_of_blob(&self.rows, at, blob))
     }
 
-    /// The extents of files, versions, the trash and unfinished uploads.
+    /// The extents of files, versions, the trash, drafts and unfinished uploads. The sources of a patched content
+    /// count until its tree is reaped.
     pub(super) fn live_extents(&self) -> BTreeMap<BlobId, Extent> {
         let content = |id: ContentId| {
             let row = readable(self.rows.get(Table::Contents, &id.0.to_be_bytes()));

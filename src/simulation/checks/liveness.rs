@@ -87,6 +87,8 @@ async fn settled(cluster: &Cluster, awaited: Awaited) -> anyhow::Result<()> {
         let outlook = Outlook::of(truth);
         directory_is_current(truth).context("the directory")?;
         repairs_are_done(truth, &outlook).context("repairs")?;
+        // Compaction makes garbage, so it must finish first.
+        ensure!(!outlook.can_finish || !truth.committed.has_rows(Table::Patched), "compaction");
         if awaited != Awaited::Repairs && !outlook.is_held {
             garbage_rows_are_gone(truth, awaited).context("garbage rows")?;
             unrecorded_copies_are_erased(truth).context("unrecorded copies")?;

@@ -24,7 +24,7 @@ use crate::cluster::Cluster;
 use crate::machine::{Machine, lock};
 use crate::world::{self, Group, millis};
 use ringmaster_backup::{Folder, Index, Named, Seen, verify_index};
-use ringmaster_domain::{FileId, Sha256, Table, Version, query, restored};
+use ringmaster_domain::{ContentId, FileId, Sha256, Table, Version, query, restored};
 use ringmaster_platform::fs;
 use ringmaster_platform::hashing::sha256;
 
@@ -88,18 +88,18 @@ impl Site {
         self.machine.disk.inspect(|| {
             let folder = Folder::open(Path::new(FOLDER))?;
             let index = Index::open(&folder.latest()?)?;
-            let mut digests = BTreeMap::new();
+            let mut sources = BTreeMap::new();
             index.each(Table::Contents, |key, value| {
                 if let Some((content_id, blobs)) = restored::blobs(&index, key, value)? {
                     let parts = blobs.into_iter().map(|blob| fs::read(folder.blob_path(blob)));
-                    digests.insert(content_id, sha256(parts.collect::<Result<Vec<_>, _>>()?.concat()));
+                    sources.insert(content_id, parts.collect::<Result<Vec<_>, _>>()?.concat());
                 }
                 Ok(())
             })?;
             let mut files = BTreeMap::new();
             index.each_version(|file_id, version, _| {
                 let path = query::full_path(&index, file_id)?;
-                let digest = *digests.get(&version.content_id).with_context(|| format!("{path} has no content"))?;
+                let digest = sha256(assemble(&index, &sources, version.content_id).with_context(|| path.clone())?);
                 ensure!(version.sha256.is_none_or(|recorded| recorded == digest), "{path} has the wrong bytes");
                 files.insert((file_id, version.version), (path, digest));
                 Ok(())
@@ -107,6 +107,21 @@ impl Site {
             Ok(files)
         })
     }
+}
+
+/// The bytes of a content, which may be patched, from those of the unpatched contents.
+fn assemble(index: &Index, sources: &BTreeMap<ContentId, Vec<u8>>, id: ContentId) -> anyhow::Result<Vec<u8>> {
+    if let Some(bytes) = sources.get(&id) {
+        return Ok(bytes.clone());
+    }
+    let size = query::content(index, id)?.filter(|root| root.is_patched()).context("its content is missing")?.size();
+    let mut bytes = vec![0; size as usize];
+    for slice in query::slices(index, id, &(0..size), usize::MAX)?.ok().context("its tree is incomplete")? {
+        let source = sources.get(&slice.content_id).context("the source of a slice is missing")?;
+        let part = source.get(slice.from as usize..(slice.from + slice.length) as usize);
+        bytes[slice.offset as usize..slice.end() as usize].copy_from_slice(part.context("a source is too short")?);
+    }
+    Ok(bytes)
 }
 
 impl Backups {

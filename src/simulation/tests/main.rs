@@ -31,6 +31,15 @@ fn the_fixed_seeds_include_machines_with_several_disks() {
 }
 
 #[test]
+fn the_fixed_seeds_include_the_calls_of_a_mount() {
+    let has_calls = |seed| {
+        let timeline = passes(&[&format!("--seed={seed}"), "--size=tiny"]);
+        ["POST /patch", "POST /fs/draft", "GET /changes"].iter().all(|call| timeline.contains(call))
+    };
+    assert!((1..=40).any(has_calls));
+}
+
+#[test]
 fn fresh_seeds_pass() {
     passes(&["--duration=2m"]);
 }

@@ -221,6 +221,7 @@ impl Actor {
             (400, _) if (manner.cut.is_some() || excuses.has_faults()) && response.header("retry-after").is_some() => {
                 Attempt::Unavailable
             }
+            (410, None) if request.uri.starts_with("/changes") && self.may_have_forgotten() => Attempt::Unavailable,
             (400..500, Some(code)) => Attempt::Refused(code),
             _ => {
                 self.fail("undocumented status", request, summarise(response));

@@ -9,6 +9,7 @@
 //! | `perform`, `resumable`, `multipart` | operations, with their retries |
 //! | `reuse` | sequences that reuse the key or the path of an upload |
 //! | `buckets` | S3, versioning, object lock, lifecycle rules and bucket access, with checks of their own |
+//! | `mount` | patches, drafts, leases and the change feed, with checks of their own |
 //! | `actor`, `exchange` | single attempts |
 //! | `request`, `reply` | the translation between calls and HTTP |
 //! | `content`, `ledger` | the bytes and the records that clients share |
@@ -22,6 +23,7 @@ mod content;
 mod exchange;
 mod ledger;
 mod mix;
+mod mount;
 mod multipart;
 mod perform;
 mod reply;
@@ -43,6 +45,7 @@ use self::actor::{Actor, Stage};
 use self::buckets::{Buckets, Kind};
 use self::ledger::TreeLedger;
 use self::mix::Mix;
+use self::mount::Mount;
 use self::request::Request;
 use crate::cluster::Cluster;
 use crate::history::operation::{BASE, User};
@@ -83,6 +86,16 @@ pub(crate) const EXPECTED: &[&str] = &[
     "bucket setting: done",
     "bucket visit: done",
     "bucket visit: denied",
+    "patch: done",
+    "patch: refused",
+    "commit draft: done",
+    "commit draft: refused",
+    "rename: done",
+    "unlink: done",
+    "range lock: done",
+    "range lock: refused",
+    "read inode: done",
+    "feed event: seen",
 ];
 
 /// How long after the end of the faults clients still try to learn the outcomes of their requests.
@@ -95,6 +108,7 @@ pub(crate) struct Workload {
     random: Mutex<Rng>,
     /// The task that works on them has them meanwhile.
     buckets: Arc<Mutex<Option<Buckets>>>,
+    mount: Arc<Mutex<Option<Mount>>>,
 }
 
 impl Workload {
@@ -105,7 +119,7 @@ impl Workload {
         let clients = (0..cluster.scenario.clients).map(|it| cluster.new_client(format!("client-{it}"))).collect();
         let (logins, ledger, background) = Default::default();
         let stage = Arc::new(Stage { cluster: Arc::clone(cluster), mix, clients, logins, ledger, background });
-        let workload = Self { stage, random: Mutex::new(random), buckets: Arc::default() };
+        let workload = Self { stage, random: Mutex::new(random), buckets: Arc::default(), mount: Arc::default() };
         for user in (0..workload.stage.mix.users).map(User) {
             let signed_up = workload.stage.clients[0].run(set_up_user(workload.thorough_actor(user))).await;
             signed_up.flatten().with_context(|| format!("cannot set up {user:?}"))?;
@@ -114,6 +128,10 @@ impl Workload {
         if let Some(kind) = kind {
             let created = workload.stage.clients[0].run(Buckets::create(kind, workload.thorough_actor(User(0)))).await;
             *lock(&workload.buckets) = Some(created.flatten().context("cannot set up the buckets")?);
+        }
+        if lock(&workload.random).u8(..4) == 0 {
+            let created = workload.stage.clients[0].run(Mount::create(workload.thorough_actor(User(0)))).await;
+            *lock(&workload.mount) = Some(created.flatten().context("cannot set up the mount")?);
         }
         Ok(workload)
     }
@@ -141,6 +159,15 @@ impl Workload {
                 *lock(&place) = Some(buckets);
             });
         }
+        let mount = lock(&self.mount).take();
+        if let Some(mount) = mount {
+            let mut actor = Actor { deadline, is_thorough: false, ..self.thorough_actor(User(0)) };
+            let (work, place) = (mount.work(actor.fork(), stop.clone()), Arc::clone(&self.mount));
+            actor.in_background(async move {
+                let mount = work.await;
+                *lock(&place) = Some(mount);
+            });
+        }
         join_all(clients).await;
         loop {
             let Some(task) = lock(&self.stage.background).pop() else { break };
@@ -158,6 +185,10 @@ impl Workload {
         let buckets = lock(&self.buckets).take();
         if let Some(buckets) = buckets {
             clients[0].run(buckets.audit(self.thorough_actor(User(0)))).await;
+        }
+        let mount = lock(&self.mount).take();
+        if let Some(mount) = mount {
+            clients[0].run(mount.audit(self.thorough_actor(User(0)))).await;
         }
         self.check_histories();
         let deletes_everything = lock(&self.random).u32(..4) == 0;

@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, happens_within};
 use crate::disk::Disk;
 use crate::machine::START_MS;
 use crate::scenario::{Scenario, WEEK, one_of};
-use ringmaster_backup::{Folder, Index};
+use ringmaster_backup::{Folder, Index, each_node, unused_contents};
 use ringmaster_client::{Directory as Client, Limits, Source, restored_row};
 use ringmaster_domain::restored::{self, Piece};
 use ringmaster_domain::{ContentId, Sha256, Table, TokenId, query};
@@ -75,9 +75,10 @@ async fn send(client: &Client, backup: Backup, rows_at_once: usize) -> anyhow::R
 fn read() -> anyhow::Result<Backup> {
     let folder = Folder::open(Path::new(FOLDER))?;
     let index = Index::open(&folder.latest()?)?;
+    let unused = unused_contents(&index, |_, _| false)?;
     let mut contents = Vec::new();
     index.each(Table::Contents, |key, value| {
-        if let Some((content_id, blobs)) = restored::blobs(&index, key, value)? {
+        if let Some((content_id, blobs)) = restored::blobs(&index, key, value)?.filter(|(id, _)| !unused.contains(id)) {
             let parts = blobs.into_iter().map(|blob| fs::read(folder.blob_path(blob)));
             contents.push((content_id, value.to_vec(), parts.collect::<Result<Vec<_>, _>>()?.concat()));
         }
@@ -97,6 +98,11 @@ fn read() -> anyhow::Result<Backup> {
         groups: 0,
     };
     let mut rows = Vec::new();
+    each_node(&index, &unused, |key, value| {
+        done.contents += 1;
+        rows.push(restored_row(Table::Contents.name(), key, value));
+        Ok(())
+    })?;
     // Access keys are left out, as they are without `--old-secret-file`.
     for table in restored::TABLES.into_iter().filter(|table| *table != Table::AccessKeys) {
         index.each(table, |key, value| {
