@@ -17,6 +17,7 @@ mod folder;
 mod format;
 mod index;
 mod legacy;
+mod patched;
 mod presence;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ mod walk;
 pub use folder::{Fetched, Folder, Swept};
 pub use format::{Head, write_index};
 pub use index::Index;
+pub use patched::{damaged_nodes, each_node, unused_contents};
 pub use presence::Presence;
 pub use verify::{FileFault, MAX_NAMED, Named, Seen, Verified, file_sha256, name_faults, verify_index};
 pub use walk::{NamedContent, NamedExtent, contents, extents};

@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::damaged;
 use super::folder::{Folder, log_entry};
 use super::index::Index;
+use super::patched::damaged_nodes;
 use ringmaster_domain::check::Violation;
 use ringmaster_domain::{BlobId, ContentId, FileId, Sha256, check, query};
 use ringmaster_platform::fs;
@@ -147,7 +148,7 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
 }
 
 /// The files that name damaged contents, the first [`MAX_NAMED`] by their names, and how many there are. An old version is
-/// told as its file.
+/// told as its file. A patched version is damaged if any of its sources is.
 ///
 /// # Errors
 /// When the index cannot be read.
@@ -156,8 +157,10 @@ pub fn name_faults(index: &Index, damaged: &BTreeMap<ContentId, String>) -> anyh
     if damaged.is_empty() {
         return Ok((faults, files));
     }
+    let nodes = damaged_nodes(index, |id| damaged.contains_key(&id))?;
     index.each_version(|file_id, version, current| {
-        let Some(detail) = damaged.get(&version.content_id) else { return Ok(()) };
+        let cause = nodes.get(&version.content_id).unwrap_or(&version.content_id);
+        let Some(detail) = damaged.get(cause) else { return Ok(()) };
         files += 1;
         if faults.len() < MAX_NAMED {
             let what = if current { String::new() } else { format!("version {}: ", version.version) };

@@ -15,7 +15,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde::Serialize;
 
 use self::keys::{LeftKey, Secrets};
-use self::rows::{Counts, LeftOut, read_rows};
+use self::rows::{Counts, LeftOut, read_nodes, read_rows};
 use super::backup::blocking;
 use super::secret::{OperatorArgs, strangers_hint};
 use crate::error::CliError;
@@ -24,7 +24,7 @@ use crate::output::Output;
 use crate::progress::Progress;
 use crate::session::Session;
 use ringmaster_backup::{
-    ADVICE, FileFault, Folder, Index, Named, NamedContent, Seen, contents, name_faults, verify_index,
+    ADVICE, FileFault, Folder, Index, Named, NamedContent, Seen, contents, name_faults, unused_contents, verify_index,
 };
 use ringmaster_client::{Directory, Source};
 use ringmaster_domain::{ContentId, Sha256, Table, query, restored};
@@ -114,7 +114,7 @@ struct Report {
     keys: u64,
     /// Those that were left out, since their secrets were sealed under another cluster's.
     left_out_keys: Vec<LeftKey>,
-    /// Runs of bytes that files and versions consist of.
+    /// Runs of bytes that files and versions consist of, and the tree nodes of patched ones.
     contents: u64,
     /// Of the contents, those that were sent by this run.
     sent: u64,
@@ -261,10 +261,11 @@ async fn restore(
     }
 
     // Bytes come first: a file that is there has them, however often this breaks off.
-    let seen = progress.begin("sending", all - left.contents.len() as u64);
+    let seen = progress.begin("sending", all.saturating_sub(left.contents.len() as u64));
     send_contents(args, directory, &folder, &index, &left, &seen, &mut report).await?;
     progress.begin("sending users, files and shares", 0);
-    let counts = send_rows(directory, &index, &left).await?;
+    let (nodes, counts) = send_rows(directory, &index, &left).await?;
+    (report.contents, report.sent) = (report.contents + nodes, report.sent + nodes);
     report.count(&counts);
     let Counts { entries, users, grants, versions, trash, retentions, properties, keys, groups, bucket_rows } = counts;
     let retentions = retentions + bucket_rows;
@@ -312,11 +313,12 @@ fn tell_before(mut report: Report, status: &Status, index: &Index) -> anyhow::Re
     report.restored_before = true;
     let mut bytes = 0_u64;
     let mut counts = read_rows(index, &LeftOut::default(), &mut |_| Ok(()))?;
-    index.each_extent(|_, extent| {
-        bytes += extent.size;
+    let unused = unused_contents(index, |_, _| false)?;
+    index.each_extent(|id, extent| {
+        bytes += if unused.contains(&id) { 0 } else { extent.size };
         Ok(())
     })?;
-    let all = count_contents(index)?;
+    let all = count_contents(index)?.saturating_sub(unused.len() as u64);
     report.contents = all;
     let of_backup = counts.entries + counts.versions;
     if let Some(came) = status.came {
@@ -343,13 +345,15 @@ async fn missing(directory: &Directory, contents: BTreeSet<ContentId>) -> Result
     Ok(missing)
 }
 
-/// Sends all rows but those of contents.
-async fn send_rows(directory: &Directory, index: &Arc<Index>, left: &Arc<LeftOut>) -> Result<Counts, CliError> {
+/// Sends the tree nodes, and all rows that are not contents. Returns the counts of both.
+async fn send_rows(directory: &Directory, index: &Arc<Index>, left: &Arc<LeftOut>) -> Result<(u64, Counts), CliError> {
     let (sender, mut batches) = tokio::sync::mpsc::channel::<anyhow::Result<Vec<Row>>>(2);
     let (reading, left) = (index.clone(), left.clone());
     let taken_at = query::cluster_time(&**index).map_err(anyhow::Error::from)?.0;
     let counting = tokio::task::spawn_blocking(move || {
-        let counted = read_rows(&reading, &left, &mut |batch| Ok(sender.blocking_send(Ok(batch))?));
+        let send = &mut |batch| Ok(sender.blocking_send(Ok(batch))?);
+        let counted =
+            read_nodes(&reading, &left, send).and_then(|nodes| Ok((nodes, read_rows(&reading, &left, send)?)));
         counted.map_err(|error| drop(sender.blocking_send(Err(error))))
     });
     while let Some(batch) = batches.recv().await {

@@ -1,4 +1,5 @@
-//! The leader's background jobs: restoring missing copies, rebalancing, deleting garbage, and expiring locks and sessions.
+//! The leader's background jobs: restoring missing copies, rebalancing, compacting patched files, deleting garbage, and
+//! expiring locks and sessions.
 //!
 //! Start with `leader`, the loop that drives `scheduler`:
 //!
@@ -17,6 +18,7 @@
 pub(crate) mod adoption;
 mod assess;
 mod commit;
+mod compaction;
 mod confirmation;
 pub(crate) mod damage;
 pub(crate) mod deletion;

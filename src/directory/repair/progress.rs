@@ -35,6 +35,8 @@ pub(crate) struct Progress {
     pub(crate) round_seconds: Histogram,
     pub(crate) repair_seconds: Histogram,
     pub(crate) idle_servers: Gauge,
+    pub(crate) compacted_bytes: Counter,
+    pub(crate) patched_files: Gauge,
     in_flight: Gauge,
     queued: Gauge,
     files: AtomicU64,
@@ -67,6 +69,14 @@ impl Progress {
             idle_servers: metrics.gauge(
                 "ringmaster_repair_idle_servers",
                 "File servers without user traffic, which repair at full speed",
+            ),
+            compacted_bytes: metrics.counter(
+                "ringmaster_compacted_bytes_total",
+                "Bytes of patched files that this node rewrote as leader, one copy each",
+            ),
+            patched_files: metrics.gauge(
+                "ringmaster_compaction_pending_files",
+                "Patched files that await compaction or a digest; 0 on followers",
             ),
             in_flight: metrics.gauge("ringmaster_repair_in_flight", "Files being repaired or moved"),
             queued: metrics.gauge("ringmaster_repair_queued", "Files queued in the current repair round"),

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
 use super::assess::Assessor;
@@ -28,6 +30,8 @@ const BATCHES_AT_ONCE: usize = 8;
 /// The same of what works off what was deleted, beside the loop: so many, and the rest with the next look. One is in flight at
 /// a time, and users' commands come in between.
 const REAPS_AT_ONCE: usize = 64;
+/// The most of those in flight while files are being patched.
+const MAX_REAPERS: i64 = 8;
 /// How many windows in a row are looked at where nothing in them can be mended.
 const PLANS_AT_ONCE: usize = 16;
 /// Rounds that events call for are this far apart at least.
@@ -96,6 +100,7 @@ impl RepairScheduler {
             tokio::join!(looking, committing, giving_out, watching);
             Ended::Support
         });
+        tasks.spawn(super::compaction::run(node.clone()).map(|()| Ended::Support));
         Self {
             worker: Worker { node: node.clone(), limits, looker, committer },
             log_use: LogUse::new(node.handle().user_proposals(), Instant::now()),
@@ -385,7 +390,7 @@ impl RepairScheduler {
     fn begin_reaping(&mut self, command: Command) {
         if !std::mem::replace(&mut self.reaping, true) {
             let node = self.node.clone();
-            self.tasks.spawn(async move { Ended::Reaping(propose_batches(&node, command, REAPS_AT_ONCE).await) });
+            self.tasks.spawn(async move { Ended::Reaping(reap(&node, command).await) });
         }
     }
 
@@ -399,23 +404,34 @@ impl RepairScheduler {
 
     /// In batches that each leave the log free in between; what is left after some is planned again.
     async fn propose_all(&self, command: Command) -> anyhow::Result<()> {
-        propose_batches(&self.node, command, BATCHES_AT_ONCE).await
+        propose_batches(&self.node, command, BATCHES_AT_ONCE).await.map(drop)
     }
 }
 
-async fn propose_batches(node: &App, command: Command, most: usize) -> anyhow::Result<()> {
+/// Every patch leaves a dead tree, and one batch releases about five deep ones. That outpaces a few writers but not many, so
+/// a backlog gets one batch in flight for each file that is being patched.
+async fn reap(node: &App, command: Command) -> anyhow::Result<()> {
+    if propose_batches(node, command.clone(), BATCHES_AT_ONCE).await? {
+        let reapers = 0..node.progress.patched_files.get().clamp(1, MAX_REAPERS);
+        try_join_all(reapers.map(|_| propose_batches(node, command.clone(), REAPS_AT_ONCE - BATCHES_AT_ONCE))).await?;
+    }
+    Ok(())
+}
+
+/// Returns whether work is left after `most` batches.
+async fn propose_batches(node: &App, command: Command, most: usize) -> anyhow::Result<bool> {
     for _ in 0..most {
         let proposal = Proposal { operation: None, key: None, session: None, permit: None, command: command.clone() };
         match node.handle().propose(proposal).await? {
             Ok(Outcome::Progress { more: true, rows }) if rows > 0 => {}
-            Ok(_) => return Ok(()),
+            Ok(_) => return Ok(false),
             // Somebody else was faster: the next look will see.
             Err(rejection) if !rejection.kind.is_final() => {
                 tracing::debug!(?command, reason = rejection.detail, "a maintenance command of the leader was stale");
-                return Ok(());
+                return Ok(false);
             }
             Err(rejection) => anyhow::bail!("{command:?} was refused: {}", rejection.detail),
         }
     }
-    Ok(())
+    Ok(true)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::keys::Secrets;
-use ringmaster_backup::Index;
+use ringmaster_backup::{Index, damaged_nodes, each_node, unused_contents};
 use ringmaster_client::restored_row;
 use ringmaster_domain::restored::{Piece, TABLES, piece, without_damaged};
 use ringmaster_domain::{ContentId, FileId, Table, Version};
@@ -13,6 +13,9 @@ use ringmaster_protocol::restore::Row;
 const ROWS_AT_ONCE: usize = ringmaster_domain::terms::MAX_RESTORED;
 /// And their bytes, in base64: far below what a JSON body may have.
 const BYTES_AT_ONCE: usize = 512 * 1024;
+
+/// Tree nodes that are sent at once. Each also updates the rows of up to 12 children.
+const NODES_AT_ONCE: usize = 50;
 
 /// What a restore goes without.
 #[derive(Default)]
@@ -35,8 +38,10 @@ impl LeftOut {
     pub(super) fn by(index: &Index, damaged: BTreeSet<ContentId>, secrets: Secrets) -> anyhow::Result<Self> {
         let mut left = Self { contents: damaged, secrets: Some(secrets), ..Self::default() };
         if left.contents.is_empty() {
-            return Ok(left);
+            return Ok(Self { contents: unused_contents(index, |_, _| false)?, ..left });
         }
+        let nodes = damaged_nodes(index, |id| left.contents.contains(&id))?;
+        left.contents.extend(nodes.into_keys());
         let mut versioned = BTreeSet::new();
         index.each_version(|file, version, current| {
             if current && left.contents.contains(&version.content_id) {
@@ -56,19 +61,8 @@ impl LeftOut {
             }
             Ok(())
         })?;
-        // What only an old version of such a file names is not sent either: a content that nothing names stays for ever.
-        let mut orphans = BTreeSet::new();
-        index.each_version(|file, version, _| {
-            if left.files.contains(&file) && !left.contents.contains(&version.content_id) {
-                orphans.insert(version.content_id);
-            }
-            Ok(())
-        })?;
-        index.each_version(|file, version, _| {
-            if !left.files.contains(&file) {
-                orphans.remove(&version.content_id);
-            }
-            Ok(())
+        let mut orphans = unused_contents(index, |file, version| {
+            left.files.contains(&file) || left.contents.contains(&version.content_id)
         })?;
         left.contents.append(&mut orphans);
         Ok(left)
@@ -107,6 +101,27 @@ pub(super) fn lifecycle_buckets(index: &Index) -> anyhow::Result<u64> {
         count += u64::from(matches!(piece(Table::Buckets, key, value)?, Piece::Bucket(_, row) if row.has_lifecycle));
         Ok(())
     })?;
+    Ok(count)
+}
+
+/// Gives the tree nodes of patched contents to `send` in bounded batches, and counts them. They precede all other rows.
+///
+/// # Errors
+/// As [`read_rows`].
+pub(super) fn read_nodes(
+    index: &Index,
+    left: &LeftOut,
+    send: &mut dyn FnMut(Vec<Row>) -> anyhow::Result<()>,
+) -> anyhow::Result<u64> {
+    let (mut batch, mut count) = (Vec::new(), 0);
+    each_node(index, &left.contents, |key, value| {
+        count += 1;
+        batch.push(restored_row(Table::Contents.name(), key, value));
+        if batch.len() == NODES_AT_ONCE { send(std::mem::take(&mut batch)) } else { Ok(()) }
+    })?;
+    if !batch.is_empty() {
+        send(batch)?;
+    }
     Ok(count)
 }
 

@@ -1,0 +1,84 @@
+//! The trees of patched contents in an index: which contents a restore needs, and which share the damage of another.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::index::Index;
+use ringmaster_domain::restored::{Piece, piece};
+use ringmaster_domain::rows::{Content, Draft, FileVersion, Layout};
+use ringmaster_domain::{ContentId, FileId, Table, query};
+use ringmaster_types::record::Record as _;
+
+/// The contents on which a tree node holds a reference, once for each. Other contents have none.
+fn children(content: &Content) -> impl Iterator<Item = ContentId> {
+    let slices = if let Layout::Slices(node) = &content.layout { &node.slices[..] } else { &[] };
+    slices.iter().map(|slice| slice.content_id)
+}
+
+/// Calls `visit` with the key and value of every tree node that a restore sends. A node follows the nodes below it.
+///
+/// # Errors
+/// When the index cannot be read, and those of `visit`.
+pub fn each_node(
+    index: &Index,
+    left_out: &BTreeSet<ContentId>,
+    mut visit: impl FnMut(&[u8], &[u8]) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    index.each(Table::Contents, |key, value| match piece(Table::Contents, key, value)? {
+        Piece::Content(id, node) if node.is_patched() && !node.is_dead() && !left_out.contains(&id) => {
+            visit(key, value)
+        }
+        _ => Ok(()),
+    })
+}
+
+/// The live tree nodes above damaged contents, each with one of those contents.
+///
+/// # Errors
+/// When the index cannot be read.
+pub fn damaged_nodes(
+    index: &Index,
+    is_damaged: impl Fn(ContentId) -> bool,
+) -> anyhow::Result<BTreeMap<ContentId, ContentId>> {
+    let mut nodes = BTreeMap::new();
+    each_node(index, &BTreeSet::new(), |key, value| {
+        let Piece::Content(id, node) = piece(Table::Contents, key, value)? else { return Ok(()) };
+        let cause = children(&node).find_map(|it| if is_damaged(it) { Some(it) } else { nodes.get(&it).copied() });
+        nodes.extend(cause.map(|cause| (id, cause)));
+        Ok(())
+    })?;
+    Ok(nodes)
+}
+
+/// The contents that only dead tree nodes, drafts and skipped versions keep. A restore must leave them out, because nothing
+/// would ever release them. Memory grows with the references that are dropped, not with the index.
+///
+/// # Errors
+/// When the index cannot be read.
+pub fn unused_contents(
+    index: &Index,
+    is_skipped: impl Fn(FileId, &FileVersion) -> bool,
+) -> anyhow::Result<BTreeSet<ContentId>> {
+    let (mut unused, mut refs) = (BTreeSet::new(), BTreeMap::new());
+    let mut release = |id| -> anyhow::Result<()> {
+        let mut released = vec![id];
+        while let Some(id) = released.pop() {
+            let Some(content) = query::content(index, id)?.filter(|content| !content.is_dead()) else { continue };
+            let left: u64 = refs.remove(&id).unwrap_or(content.refs);
+            if left > 1 {
+                refs.insert(id, left - 1);
+            } else if unused.insert(id) {
+                released.extend(children(&content));
+            }
+        }
+        Ok(())
+    };
+    index.each(Table::Contents, |_, value| {
+        let content = Content::from_bytes(value)?;
+        children(&content).filter(|_| content.is_dead()).try_for_each(&mut release)
+    })?;
+    index.each(Table::Drafts, |_, value| release(Draft::from_bytes(value)?.content_id))?;
+    index.each_version(
+        |file, version, _| if is_skipped(file, version) { release(version.content_id) } else { Ok(()) },
+    )?;
+    Ok(unused)
+}

@@ -1,0 +1,120 @@
+//! Chooses the ranges of a patched file that are worth rewriting. Pure.
+//!
+//! A write adds at most two slices, and a merge may cost [`BYTES_PER_SLICE`] for each slice that it removes. So the bytes
+//! rewritten per write are bounded on average, whatever the size of the file.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use ringmaster_domain::ContentId;
+use ringmaster_domain::posix::MAX_COMPACTED_SLICES;
+use ringmaster_domain::rows::Slice;
+
+/// Slices that are planned over at once. A stretch that starts in the first half ends within the window.
+pub(super) const WINDOW: usize = 2 * MAX_COMPACTED_SLICES;
+/// About the bytes that could be streamed in the time of one more call to a file server.
+const BYTES_PER_SLICE: u64 = 256 << 10;
+/// The longest slice that is merged while its file is being written.
+const TINY: u64 = 128 << 10;
+/// The longest hole that a merge fills with zeros.
+const SMALL_HOLE: u64 = 16 << 10;
+
+/// How much a file uses of the sources that it does not use in one piece.
+#[derive(Debug, Default)]
+pub(super) struct SourceUse {
+    /// The bytes used, and the size.
+    sources: BTreeMap<ContentId, (u64, u64)>,
+    /// Once a slice was left out, the sum of a new source could be too low.
+    is_full: bool,
+}
+
+impl SourceUse {
+    /// Counts a slice of a source of `size` bytes. Sources beyond `limit` are taken to be fully used.
+    pub(super) fn add(&mut self, slice: &Slice, size: u64, limit: usize) {
+        self.is_full |= self.sources.len() >= limit;
+        if slice.length < size && (!self.is_full || self.sources.contains_key(&slice.content_id)) {
+            self.sources.entry(slice.content_id).or_insert((0, size)).0 += slice.length;
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.sources.len()
+    }
+
+    /// Whether less than half of the slice's source is used, so that rewriting the rest frees more than it costs.
+    fn is_wasteful(&self, slice: &Slice) -> bool {
+        self.sources.get(&slice.content_id).is_some_and(|(used, size)| *used < size.div_ceil(2))
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Mode<'a> {
+    /// The file is being written. Only a long run of tiny slices is merged: merging a short one would leave a blob that is too
+    /// small to read quickly and too large to merge again.
+    Busy,
+    Idle(&'a SourceUse),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Plan {
+    /// Replace this range by one blob, and continue at its end.
+    Rewrite(Range<u64>),
+    /// Continue at this offset.
+    Skip(u64),
+    /// Nothing is left to do up to the end of the file.
+    End,
+}
+
+/// The first thing to do about the next [`WINDOW`] slices, or about the fewer that the file has left.
+pub(super) fn plan(window: &[Slice], mode: Mode<'_>, blob_bytes: u64) -> Plan {
+    let is_wasteful = |slice| matches!(mode, Mode::Idle(sources) if sources.is_wasteful(slice));
+    let wasteful: Vec<bool> = window.iter().map(is_wasteful).collect();
+    for (at, first) in window.iter().enumerate() {
+        if window.len() >= WINDOW && at >= MAX_COMPACTED_SLICES {
+            return Plan::Skip(first.offset);
+        }
+        let stretch = stretch(&window[at..], blob_bytes);
+        let end = match mode {
+            Mode::Busy => {
+                let last = stretch.take_while(|slice| slice.length <= TINY).zip(1..).last();
+                let is_long = |end, count| count == MAX_COMPACTED_SLICES || end - first.offset >= blob_bytes / 2;
+                last.filter(|(last, count)| *count > 1 && is_long(last.end(), *count)).map(|(last, _)| last.end())
+            }
+            Mode::Idle(_) if wasteful[at] && first.length > blob_bytes => Some(first.offset + blob_bytes),
+            Mode::Idle(_) => best_end(first.offset, stretch.zip(&wasteful[at..])),
+        };
+        if let Some(end) = end {
+            return Plan::Rewrite(first.offset..end);
+        }
+    }
+    Plan::End
+}
+
+/// The end of the prefix whose cost is furthest within its budget. The longest affordable prefix would always spend the whole
+/// budget, by including long slices. The bytes of slices marked as wasteful cost nothing.
+fn best_end<'a>(start: u64, stretch: impl Iterator<Item = (&'a Slice, &'a bool)>) -> Option<u64> {
+    // One slice remains, so its share cannot be spent.
+    let (mut budget, mut best, mut end) = (0, BYTES_PER_SLICE, None);
+    for (slice, is_wasteful) in stretch {
+        budget += BYTES_PER_SLICE + if *is_wasteful { slice.length } else { 0 };
+        // From here on, a stretch that starts after this slice is better.
+        let Some(unspent) = budget.checked_sub(slice.end() - start) else { break };
+        if unspent >= best {
+            (best, end) = (unspent, Some(slice.end()));
+        }
+    }
+    end
+}
+
+/// The first slices, as many as one blob can replace.
+fn stretch(slices: &[Slice], blob_bytes: u64) -> impl Iterator<Item = &Slice> {
+    let start = slices.first().map_or(0, |first| first.offset);
+    let mut end = start;
+    slices.iter().take(MAX_COMPACTED_SLICES).take_while(move |slice| {
+        let hole = slice.offset.saturating_sub(std::mem::replace(&mut end, slice.end()));
+        hole <= SMALL_HOLE && end - start <= blob_bytes
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,155 @@
+//! One extent as a source of bytes: its copies in order of preference, the node's cache, and reports of damage.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures_util::{StreamExt, stream};
+
+use super::cache::BlobCache;
+use super::download::{Blob, Download, DownloadError, SourceFailed, download, download_from_the_dead};
+use crate::health::monitor::address;
+use crate::hooks::RarePath;
+use crate::node::App;
+use ringmaster_client::blobs::ServerAddress;
+use ringmaster_domain::query::{self, ExtentStat};
+use ringmaster_domain::response::{ContentStat, ReplicaStat};
+use ringmaster_domain::rows::{Server, ServerState};
+use ringmaster_domain::{CopyAt, CopyId, Fault, ReadStore, ServerId};
+
+/// For whom bytes are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reader {
+    User,
+    /// A background job. It bypasses the cache and the users' connections, and is not counted as their traffic.
+    Job,
+}
+
+/// One extent, and where its copies are.
+pub(crate) struct Places {
+    /// In its content.
+    pub(super) offset: u64,
+    pub(super) size: u64,
+    blob: Blob,
+    replicas: Vec<ReplicaStat>,
+    servers: BTreeMap<ServerId, Server>,
+}
+
+impl Places {
+    /// Those of a content's first extent. They are read from only where it has no other one.
+    pub(crate) fn first(store: &dyn ReadStore, content: &ContentStat) -> Result<Self, Fault> {
+        let sha256 = match content.sha256 {
+            Some(whole) if content.extents <= 1 => Some(whole),
+            _ => query::extents(store, content.content_id, 0, 1)?.first().map(|first| first.extent.sha256),
+        };
+        Self::find(store, Blob { id: content.blob_id, sha256 }, 0..content.size, content.replicas.clone())
+    }
+
+    /// The servers of `replicas` are looked up.
+    fn find(store: &dyn ReadStore, blob: Blob, bytes: Range<u64>, replicas: Vec<ReplicaStat>) -> Result<Self, Fault> {
+        let mut servers = BTreeMap::new();
+        for replica in &replicas {
+            if let Some(server) = query::server(store, replica.server_id)? {
+                servers.insert(replica.server_id, server);
+            }
+        }
+        Ok(Self { offset: bytes.start, size: bytes.end - bytes.start, blob, replicas, servers })
+    }
+
+    pub(super) fn of(store: &dyn ReadStore, found: ExtentStat) -> Result<Self, Fault> {
+        let ExtentStat { offset, extent, counted } = found;
+        let replicas = extent.replicas.iter().map(|replica| ReplicaStat {
+            server_id: replica.server_id,
+            epoch: replica.epoch,
+            copy_id: replica.copy_id,
+            counts: counted.contains(&replica.server_id),
+        });
+        let blob = Blob { id: extent.blob_id, sha256: Some(extent.sha256) };
+        Self::find(store, blob, offset..offset.saturating_add(extent.size), replicas.collect())
+    }
+
+    /// The directory knows that every file server with a copy is down.
+    pub(crate) fn is_lost_for_now(&self) -> bool {
+        let server = |id: &ServerId| self.servers.get(id).map(|server| server.state);
+        let down = |id: &ServerId| server(id).is_none_or(|state| state == ServerState::Down);
+        self.replicas.iter().all(|replica| down(&replica.server_id))
+    }
+
+    /// Copies that count come before those that do not, and servers that this node has no doubt about before those that it
+    /// has. A copy that does not count (its server was away) is the last resort, and has to show its digest as each one has.
+    fn sources(&self, node: &App) -> Vec<ServerAddress> {
+        let mut ranked: Vec<(u8, ServerAddress)> = Vec::new();
+        for replica in &self.replicas {
+            let Some(server) = self.servers.get(&replica.server_id) else { continue };
+            let rank = match (replica.counts, node.servers.is_suspect(replica.server_id), server.state) {
+                (true, false, _) => 0,
+                (true, true, _) => 1,
+                (false, false, ServerState::Up | ServerState::Draining) => 2,
+                _ => 3,
+            };
+            ranked.push((rank, address(server)));
+        }
+        ranked.sort_by_key(|(rank, _)| *rank); // Stable: the record's order holds within a rank.
+        ranked.into_iter().map(|(_, address)| address).collect()
+    }
+
+    /// The copies that are held to be good: that one of them is not is news.
+    fn counted_copies(&self) -> Vec<(ServerAddress, CopyId)> {
+        let counted = self.replicas.iter().filter(|replica| replica.counts);
+        counted.filter_map(|replica| Some((address(self.servers.get(&replica.server_id)?), replica.copy_id))).collect()
+    }
+
+    /// Opens those of `range`, which counts in the content, that the extent has.
+    pub(super) async fn open(&self, node: &App, range: &Range<u64>, reader: Reader) -> Result<Download, DownloadError> {
+        let first = range.start.saturating_sub(self.offset);
+        let last = range.end.saturating_sub(self.offset).min(self.size);
+        if reader == Reader::User
+            && let Some(bytes) = node.kept_blobs.get(self.blob.id).filter(|bytes| bytes.len() as u64 == self.size)
+        {
+            let part = bytes.slice(first as usize..last as usize);
+            node.counters.sent.inc_by(part.len() as u64);
+            return Ok(stream::once(ready(Ok(part))).boxed());
+        }
+        let reporter = node.clone();
+        let (blob, size) = (self.blob, self.size);
+        let counted = self.counted_copies();
+        let report = move |failed: SourceFailed| {
+            if let Some((at, copy_id)) = counted.iter().find(|(at, _)| at.server_id == failed.server_id) {
+                let copy = CopyAt { server_id: at.server_id, blob_id: blob.id, copy_id: *copy_id };
+                reporter.doubt(at.clone(), copy, size, blob.sha256, &failed.error);
+            }
+            reporter.note_blob_error(&failed.error);
+            RarePath::ReadFailedOver.reached();
+            reporter.counters.fallovers.inc();
+            tracing::warn!(
+                server_id = %failed.server_id,
+                error = %failed.error,
+                "cannot read a copy: trying the next one"
+            );
+        };
+        let blobs = Arc::clone(if reader == Reader::User { &node.blobs } else { &node.repair_blobs });
+        let sources = self.sources(node);
+        if self.is_lost_for_now() {
+            return download_from_the_dead(blobs, blob, sources, first..last, report).await;
+        }
+        let opened = download(blobs, blob, sources, first..last, report).await?;
+        if reader == Reader::Job {
+            return Ok(opened);
+        }
+        node.counters.sent.inc_by(last - first);
+        if first > 0 || last < size || !BlobCache::takes(size) {
+            return Ok(opened);
+        }
+        let kept = Arc::clone(&node.kept_blobs);
+        Ok(opened
+            .inspect(move |piece| {
+                if let Ok(bytes) = piece
+                    && bytes.len() as u64 == size
+                {
+                    kept.keep(blob.id, bytes);
+                }
+            })
+            .boxed())
+    }
+}
