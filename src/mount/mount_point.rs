@@ -25,7 +25,7 @@ pub(crate) fn prepare(path: &Path) -> Result<PathBuf> {
         let folder = rustix::fs::open(path, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
         std::fs::read_link(format!("/proc/self/fd/{}", folder.as_raw_fd()))
     };
-    let path = resolve().with_context(|| format!("the mount point {shown} must be an existing directory"))?;
+    let path = resolve().with_context(|| format!("the mount point {shown} is missing or is not a directory"))?;
     let table = std::fs::read("/proc/self/mounts").context("cannot read the mount table")?;
     match topmost(&String::from_utf8_lossy(&table), &path) {
         None | Some("autofs") => {}

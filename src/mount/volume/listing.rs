@@ -6,8 +6,9 @@ use fuser::{Errno, FopenFlags};
 use ringmaster_protocol::fs::InodePage;
 use tokio::time::Instant;
 
-use super::{Entry, Opened, Volume};
+use super::{Entry, Opened, Volume, gate_of};
 use crate::attributes::Attributes;
+use crate::inodes::Place;
 use crate::{Result, locked};
 
 /// The size of `fuse_direntplus` without the name.
@@ -73,14 +74,14 @@ impl Volume {
         while first >= page.end() && page.content.next.is_some() {
             *page = self.page(file_id, page.end(), page.content.next.as_deref()).await?;
         }
-        // Names that this mount has removed since the page was read must not return to the kernel's cache.
-        let is_outdated = self.inodes().last_known(file_id).is_some_and(|directory| directory.as_of > page.asked);
         for (inode, next) in page.content.inodes.iter().skip((first - page.start) as usize).zip(first + 1..) {
             if !fits(&inode.name) {
                 break;
             }
             let mut entry = self.enter(ino, &inode.name, Attributes::new(inode, page.asked));
-            if is_outdated {
+            // Names that this mount has removed since the page was read must not return to the kernel's cache.
+            let gate = self.gates[gate_of(Place::new(ino, &inode.name))].try_read();
+            if !gate.is_ok_and(|changed| *changed < Some(page.asked)) {
                 entry.ttl = Duration::ZERO;
             }
             entries.push(Listed { next, name: inode.name.clone(), entry });

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use fuser::{Errno, FileAttr, FopenFlags};
 use tokio::sync::{RwLock, Semaphore};
+use tokio::time::Instant;
 
 pub(crate) use self::listing::Listed;
 pub(crate) use self::locks::range_lock;
@@ -70,7 +71,8 @@ pub(crate) struct Volume {
     descriptors: Mutex<HashMap<u64, Arc<Descriptor>>>,
     listings: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<listing::Listing>>>>,
     /// By the hash of a name. A file is not opened while it loses its name, so an open one always gets its draft.
-    gates: Vec<RwLock<()>>,
+    /// Each holds the time of the last unlink or rename that took it.
+    gates: Vec<RwLock<Option<Instant>>>,
     /// One permit per byte of the patches in memory.
     uploads: Semaphore,
     last_handle: AtomicU64,

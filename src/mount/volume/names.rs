@@ -7,6 +7,7 @@ use fuser::{Errno, Owner};
 use futures_util::future::OptionFuture;
 use ringmaster_protocol::fs::{Changed, Child, Create, InodeKind, PosixChange, Rename, Unlink};
 use ringmaster_types::path::{MAX_COMPONENT_BYTES, is_component};
+use tokio::sync::RwLockWriteGuard;
 use tokio::time::Instant;
 
 use super::{Entry, Volume, gate_of};
@@ -86,7 +87,7 @@ impl Volume {
     pub(crate) async fn unlink(&self, parent: u64, name: &OsStr, directory: bool) -> Result<()> {
         let unlink = &Unlink { at: self.child(parent, name)?, directory, time_ns: Some(self.now_ns()) };
         let place = Place::new(parent, &unlink.at.name);
-        let _gate = self.gates[gate_of(place)].write().await;
+        let _gate = self.close_gate(gate_of(place)).await;
         let victim = self.open_at(place, &unlink.at).await?;
         let changed = self.displace(victim, self.remote.call(|it| async move { it.unlink(unlink).await })).await?;
         let last = self.names_changed(&changed);
@@ -104,7 +105,7 @@ impl Volume {
         let (old, new) = (Place::new(from.0, &rename.from.name), Place::new(to.0, &rename.to.name));
         let (low, high) = (gate_of(old).min(gate_of(new)), gate_of(old).max(gate_of(new)));
         let _gates =
-            (self.gates[low].write().await, OptionFuture::from((low != high).then(|| self.gates[high].write())).await);
+            (self.close_gate(low).await, OptionFuture::from((low != high).then(|| self.close_gate(high))).await);
 
         let source = self.find(&rename.from).await?;
         let file = self.open_as(&source);
@@ -134,6 +135,12 @@ impl Volume {
             is_directory: moved.is_directory(),
         });
         Ok(())
+    }
+
+    async fn close_gate(&self, index: usize) -> RwLockWriteGuard<'_, Option<Instant>> {
+        let mut gate = self.gates[index].write().await;
+        *gate = Some(Instant::now());
+        gate
     }
 
     fn inode_of(&self, attributes: &Attributes) -> Option<u64> {
