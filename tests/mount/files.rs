@@ -1,0 +1,71 @@
+//! The behaviour of single files: versions, holes, attributes and unlinking.
+
+use crate::site::Site;
+
+#[tokio::test]
+async fn one_version_remains_per_open_and_close() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mount = site.mount("a", &[]).await;
+    let program = site.program();
+    for flags in ["O_CREAT", "O_APPEND", "O_TRUNC"] {
+        program.run(&format!("f = os.open('a/f', O_WRONLY | {flags})"));
+        program.run("for _ in range(3): os.write(f, b'x'); os.fsync(f)");
+        program.run("os.close(f)");
+    }
+    program.run("os.close(os.open('a/f', O_RDWR))");
+    let (_, page) = site.cluster.get(0, "/versions?path=/work/f").await;
+    let sizes: Vec<_> = page["versions"].as_array().expect("a list").iter().map(|it| it["size"].clone()).collect();
+    assert_eq!(sizes, [3, 6, 3], "{page}");
+}
+
+#[tokio::test]
+async fn an_unlinked_file_stays_usable_until_it_is_closed() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = site.two_mounts().await;
+    let program = site.program();
+    for (name, removal) in
+        [("f", "os.unlink('a/f')"), ("g", "Path('a/new').write_text('new'); os.rename('a/new', 'a/g')")]
+    {
+        // The other mount writes the file, so that it is in no cache of this one.
+        program.run(&format!("data = os.urandom(3_000_000); Path('b/{name}').write_bytes(data)"));
+        program.run(&format!("f = os.open('a/{name}', O_RDWR); {removal}"));
+        site.post("/trash/empty", serde_json::json!({})).await;
+        program.run("os.pwrite(f, b'head', 0); os.ftruncate(f, 2_000_000); os.fsync(f)");
+        program.check("os.pread(f, 4_000_000, 0) == b'head' + data[4:2_000_000]", "True");
+        program.check("os.fstat(f).st_nlink, os.fstat(f).st_size", "(0, 2000000)");
+        program.run("os.close(f)");
+    }
+    program.check("os.listdir('a')", "['g']");
+    assert_eq!(site.stored("g").await, "new");
+}
+
+#[tokio::test]
+async fn holes_read_as_zeros_and_take_no_space() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = site.two_mounts().await;
+    let program = site.program();
+    program.run("f = os.open('a/f', O_CREAT | O_RDWR); os.write(f, b'abcd'); os.fsync(f); os.ftruncate(f, 2)");
+    program.run("os.pwrite(f, b'end', 10 << 30); os.close(f); f = os.open('b/f', O_RDONLY)");
+    program.check("os.pread(f, 4, 0), os.pread(f, 9, (10 << 30) - 1)", r"(b'ab\x00\x00', b'\x00end')");
+    let mebibytes: u64 = site.shell("du -sm .. --one-file-system | cut -f 1").parse().expect("a number");
+    assert!(mebibytes < 1024, "{mebibytes} MiB");
+}
+
+#[tokio::test]
+async fn extended_attributes_links_and_special_files_reach_another_mount() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = site.two_mounts().await;
+    let program = site.program();
+    program.run("Path('a/f').touch(); os.symlink('f', 'a/link'); os.mkfifo('a/pipe')");
+    program.run(r"os.setxattr('a/f', 'user.text', b'blue'); os.setxattr('a/f', 'user.Binary', b'\x00\xff')");
+    program.check("os.readlink('b/link'), Path('b/pipe').is_fifo()", "('f', True)");
+    assert_eq!(site.stored("link").await, "f");
+    program.check("sorted(os.listxattr('b/f'))", "['user.Binary', 'user.text']");
+    program.check("os.getxattr('b/f', 'user.Binary')", r"b'\x00\xff'");
+    program.check("os.setxattr('b/f', 'user.text', b'red', XATTR_CREATE)", "EEXIST");
+    program.check("os.setxattr('b/f', 'user.absent', b'red', XATTR_REPLACE)", "ENODATA");
+    program.run("Path('b/f').write_text('new content')");
+    program.check("os.getxattr('b/f', 'user.text')", "b'blue'");
+    program.run("os.removexattr('b/f', 'user.text')");
+    program.check("os.getxattr('b/f', 'user.text')", "ENODATA");
+}
