@@ -69,6 +69,9 @@ die() {
 # Puts the tool cache first on PATH.
 use_tools() { export PATH=$TOOLS/bin:$PATH; }
 
+# Whether this user has the FUSE device and its helper. A container may still forbid mounting.
+has_fuse() { [[ -c /dev/fuse && -w /dev/fuse ]] && command -v fusermount3 >/dev/null; }
+
 # Builds the release binary, $RINGMASTER.
 build() {
     if [ -n "${RINGMASTER_BIN:-}" ]; then

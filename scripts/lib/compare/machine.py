@@ -66,6 +66,9 @@ class Servers:
     def bytes_read_from_disk(self) -> int:
         return sum(self._field("io", "read_bytes"))
 
+    def bytes_written_to_disk(self) -> int:
+        return sum(self._field("io", "write_bytes"))
+
     def reset_peak_memory(self) -> None:
         for process in self.processes:
             (process / "clear_refs").write_text("5")

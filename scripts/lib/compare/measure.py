@@ -1,7 +1,7 @@
 """Runs the rows of scripts/compare on the systems that it started, and prints the table.
 
-Arguments: WORK SECONDS ROUNDS LARGE_MIB SMALL_OBJECTS CLIENTS KINDS; the last two are lists separated by spaces.
-The exit code is 1 if a row failed.
+Arguments: WORK SECONDS ROUNDS LARGE_MIB SMALL_OBJECTS MOUNT_MIB MOUNT_FILES CLIENTS KINDS.
+The last two are lists separated by spaces. The exit code is 1 if a row failed.
 """
 
 import contextlib
@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 
+import mounts
 import rows
 import systems
 from machine import MIB, Failure, busy_seconds
@@ -155,13 +156,14 @@ def report(results: list[Result]) -> None:
 
 
 def main() -> int:
-    work, seconds, rounds, large_mib, objects, clients, kinds = sys.argv[1:]
+    work, seconds, rounds, large_mib, objects, mount_mib, mount_files, clients, kinds = sys.argv[1:]
     settings = Settings(Path(work), int(seconds), int(rounds), int(large_mib) * MIB, int(objects))
     try:
         everyone = systems.load(settings.work)
     except ERRORS as error:
         sys.exit(f"error: cannot set up the systems: {error}")
     selected = rows.select(settings, kinds.split(), [int(count) for count in clients.split()])
+    selected += mounts.select(settings, kinds.split(), int(mount_mib) * MIB, int(mount_files))
     results = [measure(row, everyone) for row in selected]
     report(results)
     return int(any(result.error for result in results))

@@ -1,29 +1,34 @@
-"""Writes files of 4 KiB into a mounted directory, each synced: DIRECTORY AT_ONCE SECONDS. Prints what requests.lua does."""
+"""Writes synced files of 4 KiB into a mounted folder, and prints the result in the format of requests.lua.
 
-import os, sys, threading, time
+Arguments: FOLDER THREADS SECONDS [shared|separate]. With `separate`, each thread writes into its own subfolder.
+"""
 
-directory, at_once, seconds = sys.argv[1], int(sys.argv[2]), float(sys.argv[3])
+import os
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+folder, threads, seconds = sys.argv[1], int(sys.argv[2]), float(sys.argv[3])
 BYTES = b"0123456789abcdef" * 256
-run, end, times = time.time_ns(), time.monotonic() + seconds, []
+separator = "/" if sys.argv[4:] == ["separate"] else "-"
+prefixes = [f"{folder}/{time.time_ns()}-{thread}{separator}" for thread in range(threads)]
+for prefix in prefixes:
+    os.makedirs(os.path.dirname(prefix), exist_ok=True)
+start = time.monotonic()
 
 
-def write(client):
-    number = 0
-    while time.monotonic() < end:
-        begun = time.monotonic()
-        file = os.open(f"{directory}/{run}-{client}-{number}", os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
+def write(prefix: str) -> list[float]:
+    times: list[float] = []
+    while (begun := time.monotonic()) < start + seconds:
+        file = os.open(f"{prefix}{len(times)}", os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
         os.write(file, BYTES)
         os.fsync(file)
         os.close(file)
         times.append(time.monotonic() - begun)
-        number += 1
+    return times
 
 
-clients = [threading.Thread(target=write, args=(client,)) for client in range(at_once)]
-for client in clients:
-    client.start()
-for client in clients:
-    client.join()
-times.sort()
-half, most = (times[len(times) * percent // 100] * 1000 for percent in (50, 99))
-print(f"RESULT {len(times) / seconds:.0f} {half:.1f} {most:.1f} 0")
+with ThreadPoolExecutor(threads) as pool:
+    latencies = sorted(latency for times in pool.map(write, prefixes) for latency in times)
+median, p99 = (latencies[len(latencies) * percent // 100] * 1000 for percent in (50, 99))
+print(f"RESULT {len(latencies) / (time.monotonic() - start):.1f} {median:.1f} {p99:.1f} 0")

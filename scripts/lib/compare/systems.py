@@ -76,6 +76,10 @@ class System:
     def endpoint(self, protocol: str) -> str:
         return self.url
 
+    def mount_command(self, point: Path, cache: Path) -> tuple[list[str], dict[str, str]]:
+        """The command and environment of a FUSE client that stays in the foreground."""
+        raise NotImplementedError
+
     def fill(self, keys: Sequence[str], content: bytes) -> None:
         protocol = self.protocols[0]
         send_all(self.endpoint(protocol), "PUT", [self.target(protocol, "PUT", key) for key in keys], content)
@@ -93,11 +97,15 @@ class SeaweedFS(System):
 
 
 class MooseFS(System):
-    protocols = ("mount",)
+    protocols = ("mount", "fuse")
 
     def __init__(self, title: str, folder: Path, pid: str) -> None:
         super().__init__(title, folder)
         self.pid = pid
+
+    def mount_command(self, point: Path, cache: Path) -> tuple[list[str], dict[str, str]]:
+        # moosefs-inside.sh gives the master this address in its network namespace.
+        return ["nsenter", "--target", self.pid, "--net", "mfsmount", str(point), "-f", "-H", "10.77.0.1"], {}
 
 
 class S3System(System):
@@ -195,7 +203,7 @@ class MinIO(S3System):
 class Ringmaster(S3System):
     """A cluster of scripts/cluster, which defines the port offsets."""
 
-    protocols = ("s3", "http", "commit")
+    protocols = ("s3", "http", "commit", "fuse")
 
     def __init__(self, title: str, folder: Path, port_base: str, setup_code: str) -> None:
         super().__init__(title, folder)
@@ -219,13 +227,18 @@ class Ringmaster(S3System):
                 self.node = self.node % 3 + 1
         self.url, self.s3_url = self.address(40), self.address(60)
 
+    def mount_command(self, point: Path, cache: Path) -> tuple[list[str], dict[str, str]]:
+        binary = str((self.servers.processes[0] / "exe").readlink())
+        environment = {"RINGMASTER_URL": self.url, "RINGMASTER_TOKEN": self.authorization.removeprefix("Bearer ")}
+        return [binary, "mount", f"/{BUCKET}", str(point), "--cache-dir", str(cache)], environment
+
     def call(self, path: str, document: dict[str, Any] | None = None) -> Any:
         headers = {"Content-Type": "application/json"}
         if self.authorization:
             headers["Authorization"] = self.authorization
         method, body = ("POST", json.dumps(document).encode()) if document else ("GET", None)
         with connect(self.url) as connection:
-            return json.load(send(connection, method, path, body, headers))
+            return json.loads(send(connection, method, path, body, headers).read() or "null")
 
     def target(self, protocol: str, method: str, key: str) -> str:
         if protocol == "s3":
