@@ -26,8 +26,7 @@ pub(crate) fn prepare(path: &Path) -> Result<PathBuf> {
         std::fs::read_link(format!("/proc/self/fd/{}", folder.as_raw_fd()))
     };
     let path = resolve().with_context(|| format!("the mount point {shown} is missing or is not a directory"))?;
-    let table = std::fs::read("/proc/self/mounts").context("cannot read the mount table")?;
-    match topmost(&String::from_utf8_lossy(&table), &path) {
+    match topmost(&path)?.map(|mounted| mounted.kind).as_deref() {
         None | Some("autofs") => {}
         Some("fuse" | "fuse.ringmaster")
             if matches!(rustix::fs::statfs(&path), Err(Errno::NOTCONN | Errno::CONNABORTED)) =>
@@ -39,19 +38,33 @@ pub(crate) fn prepare(path: &Path) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// The type of the file system that is mounted at `path`.
-fn topmost<'a>(table: &'a str, path: &Path) -> Option<&'a str> {
+#[derive(PartialEq, Eq)]
+pub(crate) struct FileSystem {
+    /// Not reused while the file system is alive, even after a lazy unmount.
+    device: String,
+    kind: String,
+}
+
+/// The file system that is mounted at `path`.
+pub(crate) fn topmost(path: &Path) -> Result<Option<FileSystem>> {
+    let table = std::fs::read("/proc/self/mountinfo").context("cannot read the mount table")?;
     let escape = |path: String, special: char| path.replace(special, &format!("\\{:03o}", u32::from(special)));
     let escaped = "\\ \t\n".chars().fold(path.to_string_lossy().into_owned(), escape);
-    table.lines().rev().find_map(|line| {
+    Ok(String::from_utf8_lossy(&table).lines().rev().find_map(|line| {
         let mut fields = line.split(' ');
-        let (point, kind) = (fields.nth(1)?, fields.next()?);
-        (point == escaped).then_some(kind)
-    })
+        let (device, point) = (fields.nth(2)?, fields.nth(1)?);
+        let kind = fields.skip_while(|field| *field != "-").nth(1)?;
+        (point == escaped).then(|| FileSystem { device: device.to_owned(), kind: kind.to_owned() })
+    }))
+}
+
+/// Unmounts `own`, but not a file system that has taken its place after a lazy unmount.
+pub(crate) fn detach_own(path: &Path, own: Option<&FileSystem>) -> Result<()> {
+    if topmost(path)?.as_ref() == own { detach(path) } else { Ok(()) }
 }
 
 /// Unmounts even if files are open.
-pub(crate) fn detach(path: &Path) -> Result<()> {
+fn detach(path: &Path) -> Result<()> {
     let failure = format!("cannot unmount {}", path.display());
     match umount2(path, MntFlags::MNT_DETACH) {
         // `EINVAL`: it is no longer mounted.

@@ -1,7 +1,11 @@
 //! Invalidates the kernel's caches. Errors are ignored: they mean that the kernel has already dropped the item.
+//!
+//! The kernel discards attributes that are in flight during an invalidation, and the `read` that asked for them stops at the old
+//! size. An open file therefore gets no redundant invalidation: its attributes are never cached, and its pages are dropped once per
+//! version, at the latest before `open` or a lock returns.
 
-use std::collections::{HashSet, VecDeque};
-use std::sync::{Mutex, OnceLock};
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use fuser::{INodeNo, Notifier};
 use ringmaster_platform::task;
@@ -16,6 +20,12 @@ pub(crate) enum Cached {
     Attributes(u64),
     /// The pages and the attributes of an inode.
     Pages(u64),
+    /// The same for an open file, unless they were already dropped for this version and `force` is false.
+    Version {
+        ino: u64,
+        version: u64,
+        force: bool,
+    },
     Name {
         parent: u64,
         name: String,
@@ -23,15 +33,27 @@ pub(crate) enum Cached {
     },
 }
 
+/// For each open inode, the version for which its pages were last dropped. The inner lock is held while they are being dropped.
+type Dropped = Mutex<HashMap<u64, Arc<Mutex<u64>>>>;
+
 #[derive(Default)]
 pub(crate) struct Notices {
     pub notifier: OnceLock<Notifier>,
     /// The names and attributes that the kernel may still use without asking.
     granted: Mutex<VecDeque<(Instant, Cached)>>,
     revoking: tokio::sync::Mutex<()>,
+    dropped: Arc<Dropped>,
 }
 
 impl Notices {
+    pub(crate) fn opened(&self, ino: u64) {
+        locked(&self.dropped).entry(ino).or_default();
+    }
+
+    pub(crate) fn closed(&self, ino: u64) {
+        locked(&self.dropped).remove(&ino);
+    }
+
     pub(crate) fn grant(&self, item: Cached) {
         let (mut granted, now) = (locked(&self.granted), Instant::now());
         while granted.front().is_some_and(|(at, _)| now - *at > TTL + TTL / 10) {
@@ -52,24 +74,37 @@ impl Notices {
     /// Never waits for another request, unlike [`Self::invalidate`].
     pub(crate) fn invalidate_attributes(&self, ino: u64) {
         if let Some(notifier) = self.notifier.get() {
-            send(notifier, Cached::Attributes(ino));
+            notifier.inval_inode(INodeNo(ino), -1, 0).ok();
         }
     }
 
     pub(crate) fn invalidate(&self, items: impl IntoIterator<Item = Cached> + Send + 'static) -> JoinHandle<()> {
-        let notifier = self.notifier.get().cloned();
+        let (notifier, dropped) = (self.notifier.get().cloned(), self.dropped.clone());
         task::spawn_blocking(move || {
             if let Some(notifier) = notifier {
-                items.into_iter().for_each(|item| send(&notifier, item));
+                items.into_iter().for_each(|item| send(&notifier, &dropped, item));
             }
         })
     }
 }
 
-fn send(notifier: &Notifier, item: Cached) {
+fn send(notifier: &Notifier, dropped: &Dropped, item: Cached) {
+    let drop_pages = |ino: u64, version: u64, force: bool| {
+        let last = locked(dropped).get(&ino).cloned().unwrap_or_default();
+        let mut last = locked(&last);
+        if !force && *last >= version {
+            return Ok(());
+        }
+        *last = version;
+        notifier.inval_inode(INodeNo(ino), 0, 0)
+    };
     let sent = match item {
-        Cached::Attributes(ino) => notifier.inval_inode(INodeNo(ino), -1, 0),
-        Cached::Pages(ino) => notifier.inval_inode(INodeNo(ino), 0, 0),
+        Cached::Attributes(ino) => {
+            let open = locked(dropped);
+            if open.contains_key(&ino) { Ok(()) } else { notifier.inval_inode(INodeNo(ino), -1, 0) }
+        }
+        Cached::Pages(ino) => drop_pages(ino, 0, true),
+        Cached::Version { ino, version, force } => drop_pages(ino, version, force),
         Cached::Name { parent, name, is_directory } => match notifier.expire_entry(INodeNo(parent), name.as_ref()) {
             // Before Linux 6.2 a name can only be dropped, which for a directory breaks `getcwd` and detaches mounts.
             Err(_) if !is_directory => notifier.inval_entry(INodeNo(parent), name.as_ref()),

@@ -71,6 +71,7 @@ impl Options {
 pub struct Mounted {
     volume: Arc<Volume>,
     mount_point: PathBuf,
+    own: Option<mount_point::FileSystem>,
     ended: oneshot::Receiver<io::Result<()>>,
 }
 
@@ -101,11 +102,12 @@ pub async fn mount(directory: Directory, options: Options) -> Result<Mounted> {
             mount_point.display()
         )
     })?;
+    let own = mount_point::topmost(&mount_point)?;
     volume.notices.notifier.get_or_init(|| session.notifier());
     // Not a task: the runtime would wait for it at exit, and it runs for as long as any process has a file open.
     let (end, ended) = oneshot::channel();
     std::thread::Builder::new().name("fuse".to_owned()).spawn(move || end.send(session.run()).ok())?;
-    Ok(Mounted { volume, mount_point, ended })
+    Ok(Mounted { volume, mount_point, own, ended })
 }
 
 /// Every file with uncommitted data takes a descriptor.
@@ -121,11 +123,11 @@ impl Mounted {
     /// # Errors
     /// When it cannot be unmounted, or open files cannot be committed.
     pub async fn run(self, stop: impl Future<Output = ()>) -> Result<()> {
-        let Self { volume, mount_point, ended } = self;
+        let Self { volume, mount_point, own, ended } = self;
         let background = task::spawn(volume.clone().maintain());
         let unmounted = tokio::select! {
             ended = ended => ended.unwrap_or_else(|error| Err(io::Error::other(error))).context("the FUSE session failed"),
-            () = stop => task::spawn_blocking(move || mount_point::detach(&mount_point)).await?,
+            () = stop => task::spawn_blocking(move || mount_point::detach_own(&mount_point, own.as_ref())).await?,
         };
         let failed = volume.shut_down().await;
         background.abort();

@@ -68,3 +68,17 @@ async fn sigterm_commits_open_files_and_unmounts() {
     assert_eq!(mount.point.mounts(), 0);
     assert_eq!(site.stored("f").await, "unsynced");
 }
+
+#[tokio::test]
+async fn stopping_a_lazily_unmounted_mount_leaves_its_successor_alone() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let mut old = site.mount("a", &[]).await;
+    let holder = site.program();
+    holder.run("Path('a/f').write_text('kept'); f = os.open('a/f', O_RDONLY)");
+    site.shell("fusermount3 -u -z a");
+    let next = site.mount("a", &[]).await;
+    old.process.signal(Signal::TERM);
+    old.process.exit().await;
+    assert_eq!(next.point.mounts(), 1);
+    assert_eq!(site.shell("cat a/f"), "kept");
+}

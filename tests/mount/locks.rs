@@ -34,6 +34,19 @@ async fn a_lock_excludes_other_mounts_and_hands_over_the_data() {
     }
 }
 
+/// The kernel keeps the old size if an invalidation overtakes its request for the new one.
+#[tokio::test]
+async fn the_first_read_under_a_lock_reaches_the_new_end_of_the_file() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = site.two_mounts().await;
+    let programs = contenders(&site);
+    for size in 3..80 {
+        let program = &programs[size % 2];
+        program.check("fcntl.lockf(f, LOCK_EX) or len(os.pread(f, 999, 0))", &size.to_string());
+        program.run(&format!("os.pwrite(f, b'x', {size}); fcntl.lockf(f, LOCK_UN)"));
+    }
+}
+
 #[tokio::test]
 async fn byte_ranges_conflict_only_where_they_overlap() {
     let Some(site) = Site::start(&[]).await else { return };

@@ -48,8 +48,9 @@ use trees::{At, Pair, Step, Trees};
 /// another user's, or id:N. Any other path is local; prefix it with ./ if it contains a colon.
 ///
 /// Files with the same size and modification time are skipped. If only the time differs, checksums decide. Special
-/// files, and symbolic links without --preserve, are skipped in FROM and never replaced or deleted in TO. Owners and
-/// times before 1970 are not stored. If a run is interrupted, the same command resumes it.
+/// files, and symbolic links without --preserve, are skipped in FROM and never replaced or deleted in TO. In the cluster,
+/// both count as ordinary files without --preserve. Owners and times
+/// before 1970 are not stored. If a run is interrupted, the same command resumes it.
 ///
 /// On a file system that ignores case, a local file whose name differs only in case is overwritten only with --delete.
 /// Two remote names that it cannot tell apart are an error, and nothing is deleted.

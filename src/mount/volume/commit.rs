@@ -21,6 +21,8 @@ use crate::remote::{by_id, stale_if_missing};
 
 /// After this many drafts have lost to other writers, a commit gives up atomicity in order to finish.
 const DRAFT_ATTEMPTS: usize = 3;
+/// A rewrite loses its draft only to server failures. It fails after this many, because pieces would leave a truncated file.
+const REWRITE_ATTEMPTS: usize = 10;
 /// Per commit. Large patches are limited further by their memory.
 const PARALLEL_PATCHES: usize = 8;
 
@@ -71,7 +73,8 @@ impl Volume {
         let (file_id, (first, rest)) = (state.base.file_id, dirty.edits());
         let patch = |edit| Patch { set: dirty.set, ..guarded(state, edit, dirty.writer) };
         let empty = dirty.truncate == Some(0);
-        for _ in 0..if rest.is_empty() { 0 } else { DRAFT_ATTEMPTS } {
+        let attempts = if empty { REWRITE_ATTEMPTS } else { DRAFT_ATTEMPTS };
+        for _ in 0..if rest.is_empty() { 0 } else { attempts } {
             let draft = self
                 .remote
                 .call(|it| async move { it.open_draft(file_id, empty).await })
@@ -91,6 +94,9 @@ impl Volume {
             if let lease @ Some(_) = state.lease() {
                 self.remote.call(|it| async move { it.renew_lease(lease).await }).await?;
             }
+        }
+        if empty && !rest.is_empty() {
+            return Err(Errno::EIO);
         }
         let mut inode = self.send(file_id, &patch(first), Some(dirty)).await?;
         for edit in rest {

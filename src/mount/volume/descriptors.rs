@@ -11,6 +11,7 @@ use crate::attributes::Attributes;
 use crate::calls::Call;
 use crate::dirty::Change;
 use crate::inodes::Place;
+use crate::notices::Cached;
 use crate::open_file::{Descriptor, OpenFile};
 use crate::{Result, locked};
 
@@ -30,7 +31,7 @@ impl Volume {
         }
         let opened = self.attach(ino, attributes, flags, self.random_id()).await?;
         if !opened.flags.contains(FopenFlags::FOPEN_KEEP_CACHE) {
-            self.notices.invalidate_attributes(ino);
+            self.notices.invalidate([Cached::Version { ino, version: attributes.version, force: true }]).await.ok();
         }
         let truncated =
             if flags & libc::O_TRUNC == 0 { Ok(()) } else { self.truncate(call, opened.handle, is_root).await };
@@ -84,6 +85,7 @@ impl Volume {
             let (file, descriptors) =
                 files.entry(ino).or_insert_with(|| (Arc::new(OpenFile::new(ino, attributes, paged_version)), 0));
             *descriptors += 1;
+            self.notices.opened(ino);
             file.clone()
         };
         let state = &mut *file.state.write().await;
@@ -135,6 +137,7 @@ impl Volume {
             return result;
         }
         files.remove(&state.ino);
+        self.notices.closed(state.ino);
         if let Ok(node) = self.inodes().node(state.ino) {
             node.paged_version = state.paged_version;
         }

@@ -102,8 +102,10 @@ impl Volume {
             return Vec::new();
         }
         inodes.expire(change.file_id);
-        let has_pages = open_version.is_some() && change.change == ChangeType::Updated;
-        let mut outdated = Vec::from_iter(ino.map(if has_pages { Cached::Pages } else { Cached::Attributes }));
+        let version = change.version.filter(|_| open_version.is_some() && change.change == ChangeType::Updated);
+        let item =
+            |ino| version.map_or(Cached::Attributes(ino), |version| Cached::Version { ino, version, force: false });
+        let mut outdated = Vec::from_iter(ino.map(item));
         if matches!(change.change, ChangeType::Created | ChangeType::Moved | ChangeType::Deleted) {
             for (id, path) in change
                 .parent_id

@@ -98,7 +98,7 @@ impl Volume {
         let State { ino, base, paged_version, failures, .. } = *state;
         drop(state);
         if paged_version != base.version {
-            self.notices.invalidate([Cached::Pages(ino)]).await.ok();
+            self.notices.invalidate([Cached::Version { ino, version: base.version, force: true }]).await.ok();
             let mut state = descriptor.file.state.write().await;
             if state.failures == failures {
                 state.paged_version = base.version;

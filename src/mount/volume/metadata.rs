@@ -60,7 +60,11 @@ impl Volume {
         let is_same_file = (attributes.file_id, attributes.origin) == (state.base.file_id, state.base.origin);
         if state.draft.is_none() && is_same_file && attributes.is_newer_than(&state.base) {
             if attributes.version != state.base.version && attributes.version != state.paged_version {
-                self.notices.invalidate([Cached::Pages(state.ino)]);
+                self.notices.invalidate([Cached::Version {
+                    ino: state.ino,
+                    version: attributes.version,
+                    force: false,
+                }]);
             }
             state.base = attributes;
         }
@@ -69,13 +73,14 @@ impl Volume {
 
     /// Adds what this mount knows beyond a response: uncommitted changes, or a commit that overtook it.
     fn describe(&self, ino: u64, fetched: Attributes) -> Entry {
-        let local = self.open_file(ino).and_then(|file| file.local());
+        let file = self.open_file(ino);
+        let local = file.as_ref().and_then(|file| file.local());
         self.notices.grant(Cached::Attributes(ino));
         let mut inodes = self.inodes();
         let newest =
             Some(inodes.learn(Attributes { linked: true, ..fetched })).filter(|it| it.origin == fetched.origin);
         let attributes = local.or_else(|| inodes.removed(ino)).or(newest).unwrap_or(fetched);
-        Entry { ino, attributes, ttl: inodes.ttl(fetched.as_of) }
+        Entry { ino, attributes, ttl: if file.is_some() { Duration::ZERO } else { inodes.ttl(fetched.as_of) } }
     }
 
     /// Describes a name to the kernel, which holds a reference until it forgets the inode.

@@ -128,6 +128,7 @@ impl Volume {
             && moved.file_id != source.file_id
         {
             (state.base, state.paged_version) = (moved, 0);
+            self.notices.invalidate([Cached::Pages(state.ino)]);
         }
         self.notices.grant(Cached::Name {
             parent: to.0,
