@@ -114,12 +114,12 @@ async fn unusable_mount_points_and_folders_are_refused() {
     let unused = ["free", "file"].map(|name| MountPoint(site.folder.join(name)));
     site.shell("mkdir free; touch file; echo kept >a/f");
     for (arguments, expected) in [
-        ("/work a", "already"),
-        ("/work absent", "absent"),
-        ("/work file", "not a"),
+        ("/team a", "already"),
+        ("/team absent", "absent"),
+        ("/team file", "not a"),
         ("/absent free", "/absent"),
-        ("/work/f free", "is a file"),
-        ("/work free --cache-dir file/cache", "cache"),
+        ("/team/f free", "is a file"),
+        ("/team free --cache-dir file/cache", "cache"),
     ] {
         let message = refusal(&site, &format!(r#""$BINARY" mount {arguments}"#));
         assert!(message.contains(expected), "{arguments}: {message}");
@@ -135,6 +135,6 @@ async fn a_missing_fuse_device_is_named() {
     }
     let Some(site) = Site::start(&[]).await else { return };
     let message =
-        refusal(&site, r#"unshare --mount sh -ec 'mkdir a; mount -t tmpfs tmpfs /dev; exec "$BINARY" mount /work a'"#);
+        refusal(&site, r#"unshare --mount sh -ec 'mkdir a; mount -t tmpfs tmpfs /dev; exec "$BINARY" mount /team a'"#);
     assert!(message.contains("/dev/fuse"), "{message}");
 }

@@ -13,7 +13,7 @@ async fn one_version_remains_per_open_and_close() {
         program.run("os.close(f)");
     }
     program.run("os.close(os.open('a/f', O_RDWR))");
-    let (_, page) = site.cluster.get(0, "/versions?path=/work/f").await;
+    let (_, page) = site.cluster.get(0, "/versions?path=/team/f").await;
     let sizes: Vec<_> = page["versions"].as_array().expect("a list").iter().map(|it| it["size"].clone()).collect();
     assert_eq!(sizes, [3, 6, 3], "{page}");
 }

@@ -8,19 +8,19 @@ async fn a_mount_agrees_with_s3_webdav_and_the_http_api() {
     let _mount = site.mount("a", &[]).await;
     let (key, s3_url) = (site.key("write").await.join(":"), site.cluster.s3_url(0));
     site.shell(&format!(
-        r#"s3() {{ curl -fsS -u '{key}' --aws-sigv4 aws:amz:us-east-1:s3 -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' {s3_url}/work/"$@"; }}
-        dav() {{ curl -fsS -u '{key}' $RINGMASTER_URL/dav/work/"$@"; }}
+        r#"s3() {{ curl -fsS -u '{key}' --aws-sigv4 aws:amz:us-east-1:s3 -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' {s3_url}/team/"$@"; }}
+        dav() {{ curl -fsS -u '{key}' $RINGMASTER_URL/dav/team/"$@"; }}
         http() {{ curl -fsS --oauth2-bearer $RINGMASTER_TOKEN $RINGMASTER_URL/"$@"; }}
-        same() {{ s3 f | cmp - f; dav f | cmp - f; http 'read?path=/work/f' | cmp - f; cmp a/f f; }}
+        same() {{ s3 f | cmp - f; dav f | cmp - f; http 'read?path=/team/f' | cmp - f; cmp a/f f; }}
         head -c 300000 /dev/urandom >f; cp f a/f; same
         for file in f a/f; do echo patch | dd of=$file bs=1000 seek=7 conv=notrunc; echo tail >>$file; done; same
 
         echo by S3 >f; s3 f -T f; same
         echo by WebDAV >f; dav f -T f; same
-        echo by the HTTP API >f; http 'update?path=/work/f' -T f; same
+        echo by the HTTP API >f; http 'update?path=/team/f' -T f; same
 
         ls -l a; for name in s3 dav http; do test ! -e a/$name; done
-        s3 s3 -T f; dav dav -T f; http 'write?path=/work/http' -T f; dav f -X DELETE
+        s3 s3 -T f; dav dav -T f; http 'write?path=/team/http' -T f; dav f -X DELETE
         sleep 1
         for name in s3 dav http; do cmp f a/$name; done
         test ! -e a/f; test "$(echo a/*)" = 'a/dav a/http a/s3'"#
@@ -97,7 +97,7 @@ async fn a_replaced_or_deleted_file_is_stale_and_the_unsaved_data_is_kept() {
         ("renamed", "printf theirs >b/new; mv b/new b/renamed"),
         (
             "uploaded",
-            r#"printf theirs | curl -fsS -T - --oauth2-bearer $RINGMASTER_TOKEN "$RINGMASTER_URL/update?path=/work/uploaded""#,
+            r#"printf theirs | curl -fsS -T - --oauth2-bearer $RINGMASTER_TOKEN "$RINGMASTER_URL/update?path=/team/uploaded""#,
         ),
     ] {
         program.run(&format!("Path('a/{name}').write_text('old'); f = os.open('a/{name}', O_WRONLY)"));

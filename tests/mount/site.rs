@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::program::{Program, Running};
 
 /// The mounted folder, which is also an S3 bucket.
-pub(crate) const REMOTE: &str = "/work";
+pub(crate) const REMOTE: &str = "/team";
 /// Entries and attributes may be cached for this long.
 pub(crate) const CACHE_LIFETIME: std::time::Duration = std::time::Duration::from_secs(1);
 

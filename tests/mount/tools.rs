@@ -72,7 +72,7 @@ async fn sqlite_is_written_from_two_mounts() {
             done | sqlite3 -bail -cmd '.timeout 120000' $1/db
         }
         insert a & insert b; wait $!
-        "$BINARY" cat /work/db >db
+        "$BINARY" cat /team/db >db
         for file in a/db b/db db; do sqlite3 $file 'PRAGMA integrity_check; SELECT count(*), max(n) FROM t'; done"#,
     );
     assert_eq!(output, format!("delete{}", "\nok\n40|40".repeat(3)));
