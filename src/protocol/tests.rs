@@ -90,6 +90,15 @@ const BODIES: &[(&str, Reader)] = readers! {
     "Transfer": admin::Transfer,
     "Unlock": api::Unlock,
     "Unshare": sharing::Unshare,
+    "CloseDraft": crate::fs::CloseDraft,
+    "CreateInode": crate::fs::Create,
+    "EndLease": crate::fs::EndLease,
+    "OpenDraft": crate::fs::OpenDraft,
+    "RangeLock": crate::fs::RangeLock,
+    "Rename": crate::fs::Rename,
+    "RenewLease": crate::fs::RenewLease,
+    "SetInode": crate::fs::SetInode,
+    "Unlink": crate::fs::Unlink,
 };
 
 #[test]
