@@ -2,7 +2,7 @@
 
 use super::Report;
 use crate::attributes::Attributes;
-use crate::rows::{Entry, FileVersion};
+use crate::rows::{DOOMED, Entry, FileVersion};
 use crate::{Fault, ReadStore, rules, tables};
 
 pub(super) fn entry(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
@@ -23,7 +23,10 @@ pub(super) fn entry(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entr
 
 fn deleted(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
     let id = entry.file_id;
-    let versioned = rules::history(store, rules::ancestors(store, entry)?.into_iter())?.is_some();
+    let above = rules::ancestors(store, entry)?;
+    // A purged folder has left its bucket, and keeps its deleted names until it is reaped.
+    let top = above.last().map(|top| tables::entry(store, *top)).transpose()?.flatten();
+    let versioned = top.is_some_and(|top| top.parent == DOOMED) || rules::history(store, above.into_iter())?.is_some();
     report.expect("deleted_names_are_in_versioned_buckets", versioned, || format!("entry {id}"));
     let live = tables::child(store, entry.parent, &entry.name)?.map(|id| tables::entry(store, id)).transpose()?;
     let unique = live.flatten().is_none_or(|live| live.is_directory() != entry.is_directory());

@@ -300,3 +300,17 @@ fn an_heir_receives_deleted_names_and_their_history() {
     assert_eq!(cluster.sizes_of("a/x"), [Some(2), None, Some(1)]);
     assert_eq!(cluster.version_of("/b/z/y/x", None).map(|found| found.stat.owner_id), Some(ADA));
 }
+
+#[test]
+fn a_purged_folder_passes_the_check_before_it_is_reaped() {
+    let mut cluster = with_bucket(ADA, vec![ENABLED]);
+    for path in ["/b/d/kept", "/b/d/deleted", "/b/d/e/deleted"] {
+        cluster.put_object(path, 1);
+    }
+    cluster.put_marker("/b/d/deleted");
+    cluster.put_marker("/b/d/e/deleted");
+    cluster.step(delete("/b/d", true));
+    assert_eq!(cluster.number_of_rows(Table::DeletedNames), 3);
+    cluster.pass_time(DAY);
+    assert_eq!(cluster.number_of_rows(Table::DeletedNames), 0);
+}
