@@ -58,6 +58,9 @@ impl Change<'_> {
                 self.try_publish(bucket, row)?;
             }
             BucketChange::Policy { to } => {
+                if row.has_policy {
+                    tables::note_access_loss(self.store, bucket.owner)?;
+                }
                 self.put_document(id, row, DocumentKind::Policy, to.clone().map(BucketDocument::Policy))?;
                 if let Some(policy) = to {
                     let detail = "a public access block of the bucket or the cluster forbids public policies";

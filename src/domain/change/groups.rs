@@ -95,7 +95,7 @@ impl Change<'_> {
     fn forget_group(&mut self, id: GroupId, user: UserId) -> Result<(), Fault> {
         let mut groups = tables::groups_of(self.store, user)?;
         groups.retain(|other| *other != id);
-        tables::note_group_exit(self.store, user)?;
+        tables::note_access_loss(self.store, user)?;
         tables::put_groups_of(self.store, user, groups)
     }
 }

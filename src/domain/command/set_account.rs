@@ -42,6 +42,7 @@ impl Act for SetAccount {
         }
         tables::put_user(change.store, &User { disabled, admin, admin_by_issuer, ..user })?;
         if disabled {
+            tables::note_access_loss(change.store, user_id)?;
             change.end_access(user_id)?;
         }
         Ok(Outcome::Done)

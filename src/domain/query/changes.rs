@@ -71,13 +71,17 @@ fn page(
         return Ok(if from.is_some() { Changes::Expired } else { Changes::Unsubscribed });
     };
     let (generation, next) = (recovery::generation_counter(store)?, from.map_or(feed.next, |from| from.next));
-    // Leaving a group can end the user's access without an event in this feed. Both terms only rise.
-    let epoch = feed.epoch.saturating_add(if watched.is_own { 0 } else { tables::group_exits(store, user)? });
+    // A recipient can lose access without an event in this feed. All terms only rise.
+    let mut epoch = feed.epoch;
+    for concerned in [user, tree].into_iter().filter(|_| !watched.is_own) {
+        epoch = epoch.saturating_add(tables::access_losses(store, concerned)?);
+    }
     let mut position = FeedPosition { generation, epoch, file_id: watched.entry.file_id, next };
     if from.is_some_and(|from| from != position) || !(feed.first..=feed.next).contains(&next) {
         return Ok(Changes::Expired);
     }
-    let (viewer, mut events) = (Viewer { store, user, tree, watched }, Vec::new());
+    let has_denials = watched.denials(store, user)?.is_some();
+    let (viewer, mut events) = (Viewer { store, user, tree, watched, has_denials }, Vec::new());
     for (number, event) in if next < feed.next { tables::events(store, tree, next, limit)? } else { Vec::new() } {
         if number != position.next || viewer.may_have_lost_access(&event)? {
             return Ok(Changes::Expired);
@@ -97,6 +101,8 @@ struct Viewer<'a> {
     user: UserId,
     tree: UserId,
     watched: Reached,
+    /// A bucket policy can deny the viewer access by path, so that a rename can end it.
+    has_denials: bool,
 }
 
 impl Viewer<'_> {
@@ -108,7 +114,8 @@ impl Viewer<'_> {
         // The loss of access to a former ancestor is not recognised below, and the move away from it may be on a later page.
         let was_elsewhere = |place: &EventPlace| {
             let depth = place.above.iter().chain([&event.file_id]).position(|above| *above == id);
-            depth.is_some_and(|depth| !place.above[..depth].iter().eq(self.watched.above.iter().rev()))
+            let was_renamed = self.has_denials && !place.path.components().starts_with(self.watched.path.components());
+            depth.is_some_and(|depth| was_renamed || !place.above[..depth].iter().eq(self.watched.above.iter().rev()))
         };
         if !follows_moves && event.from.iter().chain([&event.place]).any(was_elsewhere) {
             return Ok(true);

@@ -55,7 +55,7 @@ impl Reached {
         }
     }
 
-    fn denials(&self, store: &dyn ReadStore, user: UserId) -> Result<Option<Denials>, Fault> {
+    pub(crate) fn denials(&self, store: &dyn ReadStore, user: UserId) -> Result<Option<Denials>, Fault> {
         let Some(top) = self.top_level().filter(|_| !self.is_own) else { return Ok(None) };
         Denials::of(store, user, self.entry.owner, top)
     }

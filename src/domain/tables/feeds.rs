@@ -23,21 +23,22 @@ pub(crate) fn add_to_feeds(store: &mut dyn Store, change: i64) -> Result<(), Fau
 }
 
 /// Users share 256 counters in `Meta`, which must stay small.
-fn group_exits_key(user: UserId) -> Vec<u8> {
-    format!("group_exits.{}", user.0 % 256).into_bytes()
+fn access_losses_key(user: UserId) -> Vec<u8> {
+    format!("access_losses.{}", user.0 % 256).into_bytes()
 }
 
-/// A counter that rises whenever the user leaves a group while any feed exists.
-pub(crate) fn group_exits(store: &dyn ReadStore, user: UserId) -> Result<u64, Fault> {
-    Ok(read::<Number>(store, Table::Meta, &group_exits_key(user))?.map_or(0, |count| count.0))
+/// A counter for losses of access that make no event. While any feed exists, it rises when the user leaves a group or is
+/// disabled, and when a policy of one of the user's buckets is replaced or removed.
+pub(crate) fn access_losses(store: &dyn ReadStore, user: UserId) -> Result<u64, Fault> {
+    Ok(read::<Number>(store, Table::Meta, &access_losses_key(user))?.map_or(0, |count| count.0))
 }
 
-pub(crate) fn note_group_exit(store: &mut dyn Store, user: UserId) -> Result<(), Fault> {
+pub(crate) fn note_access_loss(store: &mut dyn Store, user: UserId) -> Result<(), Fault> {
     if count_feeds(store)? == 0 {
         return Ok(());
     }
-    let exits = group_exits(store, user)?.saturating_add(1);
-    write(store, Table::Meta, &group_exits_key(user), &Number(exits))
+    let losses = access_losses(store, user)?.saturating_add(1);
+    write(store, Table::Meta, &access_losses_key(user), &Number(losses))
 }
 
 pub(crate) fn feed(store: &dyn ReadStore, owner: UserId) -> Result<Option<Feed>, Fault> {

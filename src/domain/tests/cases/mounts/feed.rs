@@ -159,8 +159,8 @@ fn notification_rules_keep_the_feed_until_their_bucket_is_gone() {
     assert_eq!(cluster.number_of_rows(Table::Feeds), 0);
 }
 
-#[test]
-fn a_policy_that_denies_a_listing_hides_its_events() {
+/// Bob has a share of `/b`, whose policy denies listing below `private`.
+fn with_private_prefix() -> Cluster {
     let mut cluster = with_file();
     cluster.share("/b", "bob");
     let patterns = Vec::from_iter(compile_pattern("private/*", Syntax { wildcards: true, variables: false }));
@@ -170,8 +170,47 @@ fn a_policy_that_denies_a_listing_hides_its_events() {
         "b",
         vec![PolicyCondition { key, test, negated: false, for_all: false, if_absent: false }],
     );
+    cluster
+}
+
+#[test]
+fn a_policy_that_denies_a_listing_hides_its_events() {
+    let mut cluster = with_private_prefix();
     let mut bob = Watcher::new(&mut cluster, BOB, "/b");
     cluster.write("/b/private/secret");
     cluster.step(cluster.rename("/b/private/secret", "/b/public"));
     assert_eq!(bob.lines(&cluster), ["Created /b/private", "Created /b/public"]);
+}
+
+#[test]
+fn events_stay_hidden_after_the_policy_is_removed() {
+    let mut cluster = with_private_prefix();
+    let (mut ada, mut bob) = (Watcher::new(&mut cluster, ADA, "/b"), Watcher::new(&mut cluster, BOB, "/b"));
+    cluster.write("/b/private/secret");
+    cluster.configure(BucketChange::Policy { to: None }).expect("ada owns it");
+    assert_eq!(bob.lines(&cluster), ["expired"]);
+    assert_eq!(ada.lines(&cluster), ["Created /b/private", "Created /b/private/secret"]);
+}
+
+#[test]
+fn events_stay_hidden_after_a_folder_returns_from_a_denied_name() {
+    let mut cluster = with_private_prefix();
+    cluster.mkdir("/b/public");
+    let mut bob = Watcher::new(&mut cluster, BOB, "/b/public");
+    cluster.step(cluster.rename("/b/public", "/b/private"));
+    cluster.write("/b/private/secret");
+    cluster.step(cluster.rename("/b/private", "/b/public"));
+    assert_eq!(bob.lines(&cluster), ["expired"]);
+}
+
+#[test]
+fn a_recipients_position_expires_when_the_account_is_disabled() {
+    let mut cluster = with_file();
+    cluster.share("/b", "bob");
+    let mut bob = Watcher::new(&mut cluster, BOB, "/b");
+    let set = |disabled| command::SetAccount { user: ADA, username: "bob".to_owned(), disabled, admin: None };
+    cluster.step(set(Some(true)));
+    cluster.write("/b/secret");
+    cluster.step(set(Some(false)));
+    assert_eq!(bob.lines(&cluster), ["expired"]);
 }
