@@ -105,6 +105,8 @@ record! {
         pub origin: Version = 5,
         pub writable: bool = 6,
         pub has_properties: bool = 7,
+        /// `None` for a file, and for a directory that has not been empty since schema 1.
+        pub subdirectories: Option<u64> = 8,
     }
 }
 

@@ -133,6 +133,8 @@ record! {
         pub(crate) filled: u64 = 2,
         /// Its names in `DeletedNames`, which `all` does not include.
         pub(crate) deleted: u64 = 3 since super::Schema::SECOND,
+        /// The directories among `all`. `None` while `all` is 0, and if the directory has not been empty since schema 1.
+        pub(crate) directories: Option<u64> = 4 since super::Schema::SECOND,
     }
 }
 

@@ -28,14 +28,17 @@ pub(crate) struct Attributes {
     pub writable: bool,
     pub has_properties: bool,
     pub linked: bool,
+    /// For a directory, 1 means that its subdirectories are not counted, as on ext4.
+    pub links: u32,
     /// The start of the query or the end of the change that returned them, so that a slow query never undoes a change.
     pub as_of: Instant,
 }
 
 impl Attributes {
-    pub(crate) const fn new(inode: &Inode, as_of: Instant) -> Self {
+    pub(crate) fn new(inode: &Inode, as_of: Instant) -> Self {
         let Inode { file_id, posix, size, version, origin, writable, has_properties, .. } = *inode;
-        Self { file_id, posix, size, version, origin, writable, has_properties, linked: true, as_of }
+        let links = inode.subdirectories.and_then(|count| u32::try_from(count).ok()?.checked_add(2)).unwrap_or(1);
+        Self { file_id, posix, size, version, origin, writable, has_properties, linked: true, links, as_of }
     }
 
     pub(crate) fn is_newer_than(&self, other: &Self) -> bool {
@@ -94,8 +97,7 @@ impl Attributes {
                 InodeKind::BlockDevice => FileType::BlockDevice,
             },
             perm: (self.mode() & 0o7777) as u16,
-            // For a directory, 1 means that subdirectories are not counted, as on Btrfs.
-            nlink: self.linked.into(),
+            nlink: if self.linked { self.links } else { 0 },
             uid: self.posix.uid.unwrap_or(MOUNTER.0),
             gid: self.gid(),
             rdev: self.posix.rdev,

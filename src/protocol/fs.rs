@@ -69,6 +69,9 @@ pub struct Inode {
     pub origin: u64,
     pub writable: bool,
     pub has_properties: bool,
+    /// Absent for a file, and for a directory that has not been empty since schema 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subdirectories: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,9 +1,8 @@
 //! Changes of POSIX attributes.
 
 use super::Change;
-use crate::posix::{Inode, Nanos, Posix, PosixChange};
-use crate::response::Access;
-use crate::rows::{Entry, EntryKind};
+use crate::posix::{Nanos, Posix, PosixChange};
+use crate::rows::Entry;
 use crate::stop::{Stop, require};
 use crate::{Fault, FileId, RejectionKind, Version, tables};
 
@@ -21,20 +20,16 @@ impl Change<'_> {
             ..base
         }));
         require(entry.has_valid_posix(), RejectionKind::InvalidRequest, "a mode must be from 0 to 4095 (octal 7777)")?;
-        // The other APIs show the version's own modification time.
-        if let (EntryKind::File(file), Some(mtime)) = (&mut entry.kind, set.mtime) {
-            file.current.edit(|attributes| attributes.mtime = mtime.to_wall());
-        }
         (entry.implicit, entry.stays) = (false, false);
         Ok(tables::put_entry(self.store, entry)?)
     }
 
     /// Notes that a mount changes the names in a directory. The directory stays when it becomes empty.
-    pub(crate) fn touch_directory(&mut self, id: FileId, access: Access, at: Option<Nanos>) -> Result<Inode, Stop> {
+    pub(crate) fn touch_directory(&mut self, id: FileId, at: Option<Nanos>) -> Result<Entry, Stop> {
         let mut directory = tables::known_entry(self.store, id)?;
         let (base, now) = (directory.posix(), Some(at.unwrap_or_else(|| self.wall.into())));
         self.set_posix(&mut directory, base, &PosixChange { mtime: now, ctime: now, ..PosixChange::default() })?;
-        Ok(directory.inode(access))
+        Ok(directory)
     }
 
     /// Gives the copy of a file's current version the attributes of its source, so that a symbolic link stays one.

@@ -1,14 +1,16 @@
 //! Entries and names.
 
+use super::refs::Refs;
 use super::{Report, history};
 use crate::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
 use crate::record::Record;
 use crate::rows::{BIN, Children, DOOMED, Entry, EntryKind, FIRST_FILE_ID, NO_PARENT, Number, Span};
 use crate::tables::{self, Counter, keys};
-use crate::{Fault, FileId, FilePath, ReadStore, Table, UserId};
+use crate::{ContentId, Fault, FileId, FilePath, ReadStore, Table, UserId};
 
 pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     let next = Counter::File.peek(report.store)?;
+    let mut subdirectories = Refs::default();
     report.each(Table::Entries, |report, store, key, value| {
         let entry = Entry::from_bytes(value)?;
         let id = entry.file_id;
@@ -21,6 +23,12 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
             report.expect("fences_are_below_the_counter", file.last_fence <= last, || {
                 format!("file {id} had fence {}, but the last one issued is {last}", file.last_fence)
             });
+        }
+        if entry.is_directory()
+            && !entry.deleted
+            && tables::number_of_children(store, entry.parent)?.directories.is_some()
+        {
+            subdirectories.add(ContentId(entry.parent.0.into()), 1);
         }
         history::entry(report, store, &entry)?;
         place(report, store, &entry)
@@ -36,11 +44,11 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
             Ok(())
         })?;
     }
-    children(report)
+    children(report, &subdirectories)
 }
 
-/// Names are in the table in which they are looked for, and as many as the directory's number says.
-fn children(report: &mut Report<'_>) -> Result<(), Fault> {
+/// Each name is in the right table, and the counts of each directory are right. `subdirectories` has those found, by parent.
+fn children(report: &mut Report<'_>, subdirectories: &Refs) -> Result<(), Fault> {
     for table in [Table::Names, Table::Bare, Table::DeletedNames] {
         let mut found: Option<(FileId, u64)> = None;
         report.each(table, |report, store, key, value| {
@@ -62,8 +70,10 @@ fn children(report: &mut Report<'_>) -> Result<(), Fault> {
         })?;
         counted(report, table, found)?;
     }
+    let mut recorded = Refs::default();
     report.each(Table::Children, |report, store, key, value| {
-        let Children { all, filled, deleted } = Children::from_bytes(value)?;
+        let Children { all, filled, deleted, directories } = Children::from_bytes(value)?;
+        recorded.add(ContentId(keys::read_u64(key, Table::Children)?.into()), directories.unwrap_or(0));
         let any = |table| Ok::<_, Fault>(!store.scan(table, key, keys::end_of(key).as_deref(), 1)?.is_empty());
         let trash = key == keys::entry(DOOMED) || key == keys::entry(BIN);
         let holds = (all > 0 || deleted > 0)
@@ -72,12 +82,15 @@ fn children(report: &mut Report<'_>) -> Result<(), Fault> {
             && any(Table::DeletedNames)? == (deleted > 0);
         report.expect("what_is_counted_is_there", holds, || format!("{key:?}: {all}, {filled}, {deleted}"));
         Ok(())
-    })
+    })?;
+    let detail = || "a directory's number of subdirectories is wrong".to_owned();
+    report.expect("subdirectories_are_counted", recorded == *subdirectories, detail);
+    Ok(())
 }
 
 fn counted(report: &mut Report<'_>, table: Table, found: Option<(FileId, u64)>) -> Result<(), Fault> {
     let Some((directory, found)) = found else { return Ok(()) };
-    let Children { all, filled, deleted } = tables::number_of_children(report.store, directory)?;
+    let Children { all, filled, deleted, .. } = tables::number_of_children(report.store, directory)?;
     let kept = match table {
         Table::Names if directory != DOOMED && directory != BIN => filled,
         Table::Names => all,

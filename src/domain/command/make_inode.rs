@@ -71,8 +71,9 @@ impl Act for MakeInode {
             tables::put_content(change.store, file.current.content_id, &content)?;
         }
         let base = Posix { kind: self.kind, rdev: self.rdev, ..entry.posix() };
+        entry.set_version_mtime(self.set.mtime);
         change.set_posix(&mut entry, base, &self.set)?;
-        let parents = vec![change.touch_directory(self.at.parent, parent.access, self.set.ctime)?];
-        Ok(Outcome::Inode { inode: Box::new(entry.inode(access)), parents })
+        let parents = vec![change.touch_directory(self.at.parent, self.set.ctime)?.inode(change.store, parent.access)?];
+        Ok(Outcome::Inode { inode: Box::new(entry.inode(change.store, access)?), parents })
     }
 }

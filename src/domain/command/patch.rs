@@ -55,11 +55,12 @@ impl Act for Patch {
         let (shared, _) = rules::still_shared(&self.edit, shared, shared_end);
         change.patch_version((self.user, self.writer), &mut reached, built, shared)?;
         if reached.entry.posix.is_some() || self.set != PosixChange::default() {
+            reached.entry.set_version_mtime(self.set.mtime);
             change.set_posix(&mut reached.entry, Posix { mtime: change.wall.into(), ..posix }, &self.set)?;
         } else {
             tables::put_entry(change.store, &reached.entry)?;
         }
-        Ok(Outcome::Inode { inode: Box::new(reached.entry.inode(reached.access)), parents: Vec::new() })
+        Ok(Outcome::Inode { inode: Box::new(reached.entry.inode(change.store, reached.access)?), parents: Vec::new() })
     }
 }
 

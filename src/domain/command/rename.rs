@@ -38,7 +38,7 @@ impl Act for Rename {
             && let Found::Entry(there) = rules::look(change.store, self.user, &to)?
         {
             if there.entry.file_id == id {
-                return Ok(Outcome::Inode { inode: Box::new(source.entry.inode(source.access)), parents: Vec::new() });
+                return Ok(Outcome::Inode { inode: Box::new(source.entry.inode(change.store, source.access)?), parents: Vec::new() });
             }
             let detail = "a file and a directory cannot replace each other: delete the destination first";
             require(there.entry.is_directory() == is_directory, RejectionKind::AlreadyExists, detail)?;
@@ -47,9 +47,9 @@ impl Act for Rename {
                 || tables::has_deleted_children(change.store, there.entry.file_id)?;
             require(!is_used, RejectionKind::NotEmpty, "the destination is not empty: delete its contents first")?;
         }
-        let mut parents = vec![change.touch_directory(self.from.parent, old_parent.access, self.time)?];
+        let mut parents = vec![(change.touch_directory(self.from.parent, self.time)?, old_parent.access)];
         if self.to.parent != self.from.parent {
-            parents.push(change.touch_directory(self.to.parent, new_parent.access, self.time)?);
+            parents.push((change.touch_directory(self.to.parent, self.time)?, new_parent.access));
         }
         let replace = (!self.no_replace).then(Replace::default);
         Move { replace, replace_directory: is_directory, ..Move::new(self.user, FileRef::Id(id), to.clone()) }
@@ -57,6 +57,7 @@ impl Act for Rename {
         let mut moved = rules::reach(change.store, self.user, &FileRef::Path(to))?;
         let base = source.entry.posix();
         change.set_posix(&mut moved.entry, base, &PosixChange { ctime: self.time, ..PosixChange::default() })?;
-        Ok(Outcome::Inode { inode: Box::new(moved.entry.inode(moved.access)), parents })
+        let parents = parents.iter().map(|(parent, access)| parent.inode(change.store, *access)).collect::<Result<_, _>>()?;
+        Ok(Outcome::Inode { inode: Box::new(moved.entry.inode(change.store, moved.access)?), parents })
     }
 }

@@ -29,7 +29,11 @@ impl Act for SetInode {
         rules::check_update(change.store, self.user, &reached, None, change.tokens(self.lock.as_ref()))?;
         change.end_void_lock(&reached.entry)?;
         let base = reached.entry.posix();
+        // A version under object lock keeps its own time. Only mounts then show the new one.
+        if reached.entry.file().is_some_and(|file| rules::check_destroy(&file.current, change.clocks(), false).is_ok()) {
+            reached.entry.set_version_mtime(self.set.mtime);
+        }
         change.set_posix(&mut reached.entry, base, &self.set)?;
-        Ok(Outcome::Inode { inode: Box::new(reached.entry.inode(reached.access)), parents: Vec::new() })
+        Ok(Outcome::Inode { inode: Box::new(reached.entry.inode(change.store, reached.access)?), parents: Vec::new() })
     }
 }

@@ -37,7 +37,7 @@ impl Act for SetRangeLock {
             require(!self.lock.exclusive || reached.may_write(), RejectionKind::Forbidden, detail)?;
             let is_free = !locks.iter().any(|lock| lock.conflicts_with(&self.lock));
             require(is_free, RejectionKind::Locked, "another process has locked this range: try again later")?;
-            Outcome::Inode { inode: Box::new(reached.entry.inode(reached.access)), parents: Vec::new() }
+            Outcome::Inode { inode: Box::new(reached.entry.inode(change.store, reached.access)?), parents: Vec::new() }
         };
         let locks = self.applied_to(locks);
         lease.files.retain(|file| *file != self.file_id);

@@ -31,11 +31,11 @@ impl Act for Unlink {
         let reached = rules::reach(change.store, self.user, &FileRef::Path(at))?;
         let detail = if self.directory { "this is a file, not a directory" } else { "this is a directory, not a file" };
         require(reached.entry.is_directory() == self.directory, RejectionKind::InvalidRequest, detail)?;
-        let inode = Box::new(reached.entry.inode(reached.access));
-        let parents = vec![change.touch_directory(self.at.parent, parent.access, self.time)?];
+        let inode = Box::new(reached.entry.inode(change.store, reached.access)?);
+        let directory = change.touch_directory(self.at.parent, self.time)?;
         let how = Deletion { recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
         let detail = "this entry has too many shares to be deleted in one step: use `ringmaster rm`";
         require(change.delete(self.user, reached, &how)?, RejectionKind::TooManyRequests, detail)?;
-        Ok(Outcome::Inode { inode, parents })
+        Ok(Outcome::Inode { inode, parents: vec![directory.inode(change.store, parent.access)?] })
     }
 }

@@ -13,7 +13,7 @@ use crate::{FileId, ReadStore, RejectionKind, UserId};
 /// # Errors
 /// When the storage fails.
 pub fn inode(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Asked<Inode> {
-    settle(rules::reach(store, user, file).map(|reached| reached.entry.inode(reached.access)))
+    settle(rules::reach(store, user, file).and_then(|reached| Ok(reached.entry.inode(store, reached.access)?)))
 }
 
 /// # Errors
@@ -50,7 +50,7 @@ fn page(store: &Budget<'_>, user: UserId, id: FileId, after: &str, limit: usize)
             break;
         }
         let entry = tables::known_entry(store, child)?;
-        page.inodes.push(entry.inode(rules::access_below(store, &receiver, reached.access, &entry)?));
+        page.inodes.push(entry.inode(store, rules::access_below(store, &receiver, reached.access, &entry)?)?);
     }
     Ok(page)
 }

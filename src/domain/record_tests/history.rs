@@ -24,7 +24,8 @@ pub(super) fn records(golden: &mut Golden) {
     let marked = File::new(FileVersion::delete_marker(Version(4), user));
     let marked = File { highest: Some(Version(6)), null_version: Some(Version(1)), ..marked };
     golden.add("row.file.deleted", &Entry { deleted: true, deletions: 2, ..entry(EntryKind::File(Box::new(marked))) });
-    golden.add("row.children.deleted", &Children { all: 0, filled: 0, deleted: 3 });
+    golden.add("row.children.deleted", &Children { deleted: 3, ..Children::default() });
+    golden.add("row.children.directories", &Children { all: 3, filled: 1, deleted: 0, directories: Some(2) });
 
     for (name, version) in [("current", None), ("null", Some(VersionId::Null)), ("version", id)] {
         let delete = command::DeleteObject {

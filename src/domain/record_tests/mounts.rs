@@ -44,7 +44,10 @@ fn inodes(golden: &mut Golden) {
     );
     golden.answer("stat.posix", Ok(Outcome::Stat(Box::new(Stat { posix: Some(Box::new(posix)), ..stat(false) }))));
     let (file_id, name, origin) = (FileId(12), "a".to_owned(), Version(5));
-    let inode = Inode { file_id, name, posix, size: 4, origin, writable: true, has_properties: true };
+    let inode =
+        Inode { file_id, name, posix, size: 4, origin, writable: true, has_properties: true, subdirectories: None };
+    let directory = Inode { subdirectories: Some(2), ..inode.clone() };
+    golden.answer("inode.directory", Ok(Outcome::Inode { inode: Box::new(directory), parents: Vec::new() }));
     golden.answer("inode", Ok(Outcome::Inode { inode: Box::new(inode.clone()), parents: vec![inode] }));
     golden.answer("handle", Ok(Outcome::Handle { id: 1, size: 2 }));
     golden.answer("rejected.TooLarge", Err(Rejection { kind: RejectionKind::TooLarge, detail: "why".to_owned() }));

@@ -32,7 +32,7 @@ fn what_is_not_known_is_a_fault() {
 
 #[test]
 fn what_is_not_spelled_as_it_is_written_is_a_fault() {
-    let children = Children { all: 12, filled: 3, deleted: 0 }.to_bytes();
+    let children = Children { all: 12, filled: 3, ..Children::default() }.to_bytes();
     assert_eq!(hex::encode(&children), "01080c1003");
     let wrong = [
         ("a field that nobody knows", "01080c10037801"),

@@ -42,7 +42,7 @@ pub(super) fn place() -> ExtentAt {
 
 pub(super) fn rows(golden: &mut Golden) {
     golden.add("row.file", &entry(EntryKind::File(Box::new(File::new(version())))));
-    golden.add("row.children", &Children { all: 300, filled: 2, deleted: 0 });
+    golden.add("row.children", &Children { all: 300, filled: 2, ..Children::default() });
     let kept = File { last_fence: Fence(8), kept: 2, oldest: Version(1), ..File::new(version()) };
     golden.add("row.file.kept", &entry(EntryKind::File(Box::new(kept))));
     golden.add("row.content", &content(Layout::One(extent())));

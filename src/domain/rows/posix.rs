@@ -1,9 +1,9 @@
 //! The POSIX view of an entry.
 
-use super::Entry;
-use crate::Version;
+use super::{Entry, EntryKind};
 use crate::posix::{Inode, InodeKind, Nanos, Posix};
 use crate::response::Access;
+use crate::{Fault, ReadStore, Version, tables};
 
 /// The set-user-ID and set-group-ID bits.
 const SET_ID: u32 = 0o6000;
@@ -32,6 +32,13 @@ impl Entry {
         }
     }
 
+    /// Sets the modification time of a file's current version, which the other APIs show.
+    pub(crate) fn set_version_mtime(&mut self, mtime: Option<Nanos>) {
+        if let (EntryKind::File(file), Some(mtime)) = (&mut self.kind, mtime) {
+            file.current.edit(|attributes| attributes.mtime = mtime.to_wall());
+        }
+    }
+
     /// Whether the stored attributes fit this kind of entry.
     pub(crate) fn has_valid_posix(&self) -> bool {
         self.posix.as_ref().is_none_or(|posix| {
@@ -39,8 +46,9 @@ impl Entry {
         })
     }
 
-    pub(crate) fn inode(&self, access: Access) -> Inode {
-        Inode {
+    pub(crate) fn inode(&self, store: &dyn ReadStore, access: Access) -> Result<Inode, Fault> {
+        let subdirectories = self.is_directory().then(|| tables::number_of_subdirectories(store, self.file_id));
+        Ok(Inode {
             file_id: self.file_id,
             name: self.name.clone(),
             posix: self.posix(),
@@ -48,6 +56,7 @@ impl Entry {
             origin: self.file().map_or(Version(0), |file| file.current.origin()),
             writable: access >= Access::Write,
             has_properties: self.properties.is_some(),
-        }
+            subdirectories: subdirectories.transpose()?.flatten(),
+        })
     }
 }

@@ -11,13 +11,19 @@
 //! `Children` has the numbers. Whether a directory is empty is one get: a scan would pass over all that was deleted in it.
 
 use super::keys;
-use super::{entry, read, write};
+use super::{entry, read, schema, write};
 use crate::path::MAX_COMPONENTS;
 use crate::rows::{BIN, Children, DOOMED, Entry, NO_PARENT, Number};
-use crate::{Fault, FileId, ReadStore, Store, Table};
+use crate::{Fault, FileId, ReadStore, Schema, Store, Table};
 
 pub(crate) fn number_of_children(store: &dyn ReadStore, directory: FileId) -> Result<Children, Fault> {
     Ok(read(store, Table::Children, &keys::entry(directory))?.unwrap_or_default())
+}
+
+/// `None` if the directory has not been empty since schema 1, which did not count them.
+pub(crate) fn number_of_subdirectories(store: &dyn ReadStore, directory: FileId) -> Result<Option<u64>, Fault> {
+    let children = number_of_children(store, directory)?;
+    Ok(if children.all == 0 { Some(0) } else { children.directories })
 }
 
 fn put(store: &mut dyn Store, directory: FileId, children: Children) -> Result<(), Fault> {
@@ -78,7 +84,11 @@ pub(super) fn come(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     let filled = is_filled(store, entry)?;
     put_name(store, entry, filled)?;
     let mut children = number_of_children(store, entry.parent)?;
+    if children.all == 0 && schema(store)? >= Some(Schema::SECOND) {
+        children.directories = Some(0);
+    }
     children.all = children.all.saturating_add(1);
+    children.directories = children.directories.map(|count| count.saturating_add(entry.is_directory().into()));
     put(store, entry.parent, children)?;
     if filled { climb(store, entry.parent, Climb::Filled) } else { Ok(()) }
 }
@@ -93,6 +103,8 @@ pub(super) fn go(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     delete_name(store, entry, filled)?;
     let mut children = number_of_children(store, entry.parent)?;
     children.all = children.all.saturating_sub(1);
+    let directories = children.directories.filter(|_| children.all > 0);
+    children.directories = directories.map(|count| count.saturating_sub(entry.is_directory().into()));
     put(store, entry.parent, children)?;
     if filled { climb(store, entry.parent, Climb::Emptied) } else { Ok(()) }
 }

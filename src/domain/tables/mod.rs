@@ -25,7 +25,7 @@ mod versions;
 
 pub(crate) use accounts::*;
 pub(crate) use buckets::*;
-pub(crate) use children::{is_filled, number_of_children};
+pub(crate) use children::{is_filled, number_of_children, number_of_subdirectories};
 pub(crate) use contents::*;
 pub(crate) use feeds::*;
 pub(crate) use groups::*;

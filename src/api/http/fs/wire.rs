@@ -29,6 +29,7 @@ pub(super) fn inode(inode: Inode) -> fs::Inode {
         origin: inode.origin.0,
         writable: inode.writable,
         has_properties: inode.has_properties,
+        subdirectories: inode.subdirectories,
     }
 }
 

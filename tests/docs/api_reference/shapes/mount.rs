@@ -28,7 +28,7 @@ pub(super) fn check(shapes: &mut Shapes<'_>) {
     shapes.query("/fs/lookup", "get", &fs::Child::default());
 
     let posix = fs::Posix { mode: Some(0o644), uid: Some(1), gid: Some(1), ..fs::Posix::default() };
-    let inode = || fs::Inode { posix, ..fs::Inode::default() };
+    let inode = || fs::Inode { posix, subdirectories: Some(1), ..fs::Inode::default() };
     shapes.answer("Posix", &posix, &fs::Posix::default());
     shapes.answer("Inode", &inode(), &fs::Inode::default());
     shapes.answer("InodePage", &fs::InodePage { inodes: vec![inode()], next: Some(text()) }, &fs::InodePage::default());

@@ -1,6 +1,7 @@
 //! The POSIX commands.
 
 use ringmaster_domain::posix::Nanos;
+use ringmaster_domain::rows::{DefaultLock, ObjectLockMode, ObjectLockSettings};
 use ringmaster_domain::terms::Replace;
 
 use super::*;
@@ -48,6 +49,36 @@ fn names_follow_the_posix_rules() {
 }
 
 #[test]
+fn subdirectories_are_counted_for_every_api() {
+    let mut cluster = with_file();
+    let counts = |outcome| match outcome {
+        Outcome::Inode { parents, .. } => parents.iter().map(|parent| parent.subdirectories).collect::<Vec<_>>(),
+        other => panic!("{other:?} is not an inode"),
+    };
+    assert_eq!(cluster.inode("/b/f").subdirectories, None);
+    cluster.write("/b/implicit/g");
+    assert_eq!(counts(cluster.step(cluster.make_inode("/b/d", InodeKind::Directory))), [Some(2)]);
+    assert_eq!(counts(cluster.step(cluster.rename("/b/d", "/b/implicit/d"))), [Some(1), Some(1)]);
+    assert_eq!(cluster.restored_copy().inode("/b/implicit").subdirectories, Some(1));
+    assert_eq!(counts(cluster.step(cluster.unlink("/b/implicit/d", true))), [Some(0)]);
+    cluster.step(delete("/b/implicit", false));
+    assert_eq!(cluster.inode("/b").subdirectories, Some(0));
+}
+
+#[test]
+fn subdirectories_from_schema_1_are_unknown_until_their_parent_has_been_empty() {
+    let mut cluster = Cluster::new();
+    cluster.write("/old/f");
+    cluster.raise_to_second_schema();
+    cluster.step(cluster.make_inode("/old/d", InodeKind::Directory));
+    assert_eq!(cluster.inode("/old").subdirectories, None);
+    cluster.step(cluster.unlink("/old/d", true));
+    cluster.step(cluster.unlink("/old/f", false));
+    cluster.step(cluster.make_inode("/old/d", InodeKind::Directory));
+    assert_eq!(cluster.inode("/old").subdirectories, Some(1));
+}
+
+#[test]
 fn a_link_survives_copies_renames_and_restores_but_not_an_overwrite() {
     let mut cluster = with_bucket(ADA, vec![ENABLED]);
     let (data, set) =
@@ -87,6 +118,21 @@ fn an_overwrite_keeps_the_mode_without_set_id_bits() {
     cluster.step(chmod(ADA, 0o6755));
     cluster.put_object("/b/f", 9);
     assert_eq!(cluster.inode("/b/f").posix.mode, Some(0o755));
+}
+
+#[test]
+fn a_new_time_reaches_the_other_apis_unless_the_version_is_locked() {
+    let default = Some(DefaultLock { mode: ObjectLockMode::Compliance, days: 1, years: 0 });
+    let locked = BucketChange::ObjectLock(ObjectLockSettings { default });
+    for (settings, shown) in [(vec![ENABLED], Some(7)), (vec![ENABLED, locked], None)] {
+        let mut cluster = with_bucket(ADA, settings);
+        cluster.put_object("/b/f", 1);
+        let set = PosixChange { mtime: Some(Nanos(7_000_000)), ..PosixChange::default() };
+        cluster.step(command::SetInode { set, ..chmod(ADA, 0) });
+        assert_eq!(cluster.inode("/b/f").posix.mtime, Nanos(7_000_000));
+        let attributes = cluster.current_content("/b/f").expect("a file").attributes;
+        assert_eq!(attributes.and_then(|it| it.mtime).map(|time| time.0), shown);
+    }
 }
 
 #[test]
