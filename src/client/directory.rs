@@ -180,7 +180,7 @@ impl Directory {
         if prefer_leader && self.learns && self.wire.token.is_some() && !self.wire.nodes.leader_known() {
             self.discover(DISCOVERY_LIMIT.min(remaining)).await;
         }
-        self.wire.nodes.choose(prefer_leader)
+        self.wire.nodes.choose(prefer_leader || request.prefers_leader)
     }
 
     /// Asks a few nodes, one after the other, until one says who leads.

@@ -39,7 +39,7 @@ impl Directory {
     /// # Errors
     /// Refused with `not_found`.
     pub async fn inode(&self, file: &FileName) -> Result<Inode, ClientError> {
-        self.call_json(&Request::get("/fs/inode").file(file)).await
+        self.call_json(&Request::get_from_leader("/fs/inode").file(file)).await
     }
 
     /// The attributes of an entry, if a client has set any.
@@ -55,7 +55,8 @@ impl Directory {
     /// # Errors
     /// Refused with `not_found` or `invalid_path`.
     pub async fn lookup(&self, child: &Child) -> Result<Inode, ClientError> {
-        self.call_json(&Request::get("/fs/lookup").query("parent", child.parent).query("name", &child.name)).await
+        self.call_json(&Request::get_from_leader("/fs/lookup").query("parent", child.parent).query("name", &child.name))
+            .await
     }
 
     /// At most 1,000 children of a directory whose names follow `after`.

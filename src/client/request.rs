@@ -42,6 +42,8 @@ pub(super) struct Request {
     pub(super) key: Option<String>,
     /// Sent without the token.
     pub(super) anonymous: bool,
+    /// A query that goes to the leader if that is known.
+    pub(super) prefers_leader: bool,
 }
 
 impl Request {
@@ -54,7 +56,13 @@ impl Request {
             body: RequestBody::Empty,
             key: None,
             anonymous: false,
+            prefers_leader: false,
         }
+    }
+
+    /// A small query that often follows a change. A follower would first ask the leader, and then wait to apply that change.
+    pub(super) fn get_from_leader(path: &'static str) -> Self {
+        Self { prefers_leader: true, ..Self::get(path) }
     }
 
     pub(super) fn head(path: impl Into<Cow<'static, str>>) -> Self {
