@@ -12,7 +12,7 @@ from pathlib import Path
 import machine
 from machine import MIB, Failure, run
 from rows import PARTS, Client, Requests, Row, Settings, Work, size_text
-from systems import S3System, System
+from systems import Ringmaster, System
 
 FILES_PER_FOLDER = 1000
 LARGE = "mount-large"
@@ -118,11 +118,15 @@ class Listing(Row):
 @contextlib.contextmanager
 def large_file(system: System, source: Path) -> Iterator[None]:
     """On exit, compares the large file with `source` through a new mount, and deletes it."""
-    with system.temporary(LARGE) if isinstance(system, S3System) else contextlib.nullcontext():
+    with contextlib.ExitStack() as stack:
+        if isinstance(system, Ringmaster):
+            # A draft's earlier states keep its data for as long as garbage lingered when they were replaced.
+            stack.enter_context(system.garbage_linger(10_000))
+            stack.enter_context(system.temporary(LARGE))
         yield
         with mounted(system) as point:
             run(["cmp", source, point / LARGE])
-            if not isinstance(system, S3System):
+            if not isinstance(system, Ringmaster):
                 # MooseFS would keep the content in its trash.
                 os.truncate(point / LARGE, 0)
                 (point / LARGE).unlink()

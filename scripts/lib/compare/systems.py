@@ -247,14 +247,19 @@ class Ringmaster(S3System):
             return "/mkdir " + json.dumps({"path": "/" + key.replace("/", "-")})
         return f"/{'write' if method == 'PUT' else 'read'}?path=/{BUCKET}/{key}"
 
+    @contextlib.contextmanager
+    def garbage_linger(self, milliseconds: int) -> Iterator[None]:
+        before = self.call("/admin/policy")["garbage_linger_ms"]
+        self.call("/admin/policy", {"garbage_linger_ms": milliseconds})
+        try:
+            yield
+        finally:
+            self.call("/admin/policy", {"garbage_linger_ms": before})
+
     def reclaim(self, prefix: str, limit: int) -> None:
         # Turns run with the default, because a download that outlasts half of this time costs an extra commit.
-        default = self.call("/admin/policy")["garbage_linger_ms"]
-        self.call("/admin/policy", {"garbage_linger_ms": 0})
-        try:
+        with self.garbage_linger(0):
             super().reclaim(prefix, limit)
-        finally:
-            self.call("/admin/policy", {"garbage_linger_ms": default})
 
 
 KNOWN: dict[str, tuple[str, Callable[..., System]]] = {
