@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use fuser::{Errno, Request, RequestId};
@@ -24,6 +24,9 @@ const GRACE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct Call {
+    pub pid: u32,
+    /// For the write-back of a mapped page, the process that probably waits for it. The kernel never interrupts such a request.
+    pub mapper: OnceLock<u32>,
     /// The caller has received a signal.
     pub interrupted: CancellationToken,
     abandoned: AtomicBool,
@@ -35,16 +38,18 @@ impl Call {
         if self.abandoned.load(Relaxed) { Err(Errno::EINTR) } else { Ok(()) }
     }
 
-    async fn abandonment(&self, pid: u32, progress: &Progress) {
+    async fn abandonment(&self, progress: &Progress) {
         let started = Instant::now();
         loop {
             sleep(POLL).await;
             let is_stuck = started.elapsed() >= GRACE && progress.is_stalled();
-            let is_over = if self.interrupted.is_cancelled() {
-                is_stuck || is_asked_to_end(pid)
+            let is_over = if let Some(&mapper) = self.mapper.get() {
+                progress.is_stalled() && (is_asked_to_end(mapper) || (is_stuck && is_exiting(mapper)))
+            } else if self.interrupted.is_cancelled() {
+                is_stuck || is_asked_to_end(self.pid)
             } else {
                 // A process that closes its files on exit no longer receives signals.
-                is_stuck && is_exiting(pid)
+                is_stuck && is_exiting(self.pid)
             };
             if is_over {
                 return self.abandoned.store(true, Relaxed);
@@ -86,7 +91,8 @@ impl Calls {
     ) where
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        let (calls, call, id, pid) = (self.clone(), Arc::<Call>::default(), request.request_id(), request.pid());
+        let (calls, id) = (self.clone(), request.request_id());
+        let call = Arc::new(Call { pid: request.pid(), ..Call::default() });
         locked(&self.running).insert(id, call.clone());
         let mut work = Box::pin(work(call.clone()));
         let _runtime = self.runtime.enter();
@@ -94,7 +100,7 @@ impl Calls {
             reply(tokio::select! {
                 biased;
                 result = &mut work => result,
-                () = call.abandonment(pid, &calls.progress) => Err(Errno::EINTR),
+                () = call.abandonment(&calls.progress) => Err(Errno::EINTR),
             });
             locked(&calls.running).remove(&id);
             if call.check().is_err() {

@@ -12,12 +12,17 @@ use tempfile::NamedTempFile;
 use tokio::time::Instant;
 
 use crate::cache::Cache;
+use crate::early::EarlyUpload;
 use crate::ranges::{Ranges, indexes, overlap};
+use crate::uploader::Uploader;
 
 /// The largest body of a patch. It is held in memory until the response arrives.
 pub(crate) const PATCH_BYTES: u64 = 16 << 20;
 /// Bounds the memory for one file's ranges, and the patches of one commit.
 const MAX_RANGES: usize = 16_384;
+
+/// The first edit, and further ones that may follow it in any order.
+pub(crate) type Edits = (Edit, Vec<Edit>);
 
 #[derive(Clone, Copy)]
 pub(crate) enum Change<'a> {
@@ -44,6 +49,7 @@ pub(crate) struct Dirty {
     spool: Option<NamedTempFile>,
     /// Bytes counted against the cache.
     charged: u64,
+    early: Option<EarlyUpload>,
     pub set: PosixChange,
     pub writer: u64,
     pub since: Instant,
@@ -60,6 +66,7 @@ impl Dirty {
             appended: 0,
             spool: None,
             charged: 0,
+            early: None,
             set: PosixChange::default(),
             writer: 0,
             since: Instant::now(),
@@ -85,8 +92,9 @@ impl Dirty {
     pub(crate) fn apply(&mut self, change: Change<'_>) -> io::Result<()> {
         match change {
             Change::Write(offset, data) => {
-                self.store(offset, data)?;
                 let (range, before) = (offset..offset + data.len() as u64, self.written.bytes());
+                self.early.iter_mut().for_each(|early| early.sent.remove(&range));
+                self.store(offset, data)?;
                 self.extend = self.extend.max(range.end);
                 self.holes.remove(&range);
                 self.written.insert(range);
@@ -99,16 +107,37 @@ impl Dirty {
             }
             Change::Truncate(size) => {
                 (self.truncate, self.extend) = (Some(size.min(self.truncate.unwrap_or(size))), size);
+                self.early.take_if(|early| size < early.end);
                 self.written.remove(&(size..u64::MAX));
                 self.holes.remove(&(size..u64::MAX));
             }
             Change::Allocate { zero, extend } => {
                 self.extend = self.extend.max(extend);
+                self.early.iter_mut().for_each(|early| early.sent.remove(zero));
                 self.written.remove(zero);
                 self.holes.insert(zero.clone());
             }
         }
         Ok(())
+    }
+
+    /// Starts or continues the early upload if the written byte at `offset` belongs to a run that is too long for one patch.
+    pub(crate) fn upload_early(&mut self, uploader: &Uploader, file_id: u64, offset: u64) {
+        let Some(run) = self.written.overlapping(&(offset..offset + 1)).next() else { return };
+        // The commit applies any other truncation to the draft, where it would cut off what was sent.
+        if run.end - run.start <= PATCH_BYTES || self.truncate.is_some_and(|size| size > 0) {
+            return;
+        }
+        if self.early.is_none()
+            && let Some(Ok(spool)) = self.spool.as_ref().map(|spool| spool.as_file().try_clone())
+        {
+            self.early = Some(EarlyUpload::start(uploader.clone(), file_id, self.truncate.is_some(), spool));
+        }
+        self.early.iter_mut().for_each(|early| early.offer(&run));
+    }
+
+    pub(crate) const fn take_early(&mut self) -> Option<EarlyUpload> {
+        self.early.take()
     }
 
     fn charge(&mut self, bytes: u64) {
@@ -153,14 +182,14 @@ impl Dirty {
         Ok(buffer.into())
     }
 
-    /// The first edit, and further ones that may follow it in any order.
-    pub(crate) fn edits(&self) -> (Edit, Vec<Edit>) {
-        let mut edit =
-            Edit { truncate: self.truncate, extend: self.extend, append: self.appended > 0, ..Edit::default() };
+    /// The edits that turn the committed version, or the draft of an early upload, into the file.
+    pub(crate) fn edits(&self, early: Option<&EarlyUpload>) -> Edits {
+        let mut written = self.written.clone();
+        early.iter().flat_map(|early| early.sent.iter()).for_each(|sent| written.remove(&sent));
+        let truncate = self.truncate.filter(|_| early.is_none_or(|early| !early.is_rewrite));
+        let mut edit = Edit { truncate, extend: self.extend, append: self.appended > 0, ..Edit::default() };
         let mut edits = Vec::new();
-        for (mut range, is_hole) in
-            self.holes.iter().map(|it| (it, true)).chain(self.written.iter().map(|it| (it, false)))
-        {
+        for (mut range, is_hole) in self.holes.iter().map(|it| (it, true)).chain(written.iter().map(|it| (it, false))) {
             while !range.is_empty() {
                 let free = PATCH_BYTES - self.body_size(&edit);
                 if free == 0 || edit.holes.len() + edit.writes.len() == MAX_PATCH_RANGES {
@@ -236,11 +265,11 @@ mod tests {
         }
         assert_eq!((dirty.size(10), dirty.needed(0..6)), (6, 0..4));
         assert_eq!(dirty.overlay(10, &(0..6), b"0123")?, b"0a\0c\0\0"[..]);
-        assert_eq!(dirty.body(&dirty.edits().0)?, b"ac"[..]);
+        assert_eq!(dirty.body(&dirty.edits(None).0)?, b"ac"[..]);
         assert!(!dirty.admits(Change::Append(b"x")));
 
         dirty.apply(Change::Write(8, &vec![1; PATCH_BYTES as usize]))?;
-        let (first, rest) = dirty.edits();
+        let (first, rest) = dirty.edits(None);
         assert_eq!((first.truncate, dirty.body_size(&first)), (Some(4), PATCH_BYTES));
         assert_eq!((rest.len(), rest[0].truncate, dirty.body_size(&rest[0])), (1, None, 2));
         drop(dirty);

@@ -41,6 +41,15 @@ pub(crate) struct Node {
     pub paged_version: u64,
 }
 
+#[derive(Clone, Copy)]
+struct Known {
+    attributes: Attributes,
+    /// Invalid attributes remain to outrank older responses.
+    is_valid: bool,
+    /// When this version was first received.
+    since: Instant,
+}
+
 pub(crate) struct Inodes {
     /// A hash table would need three times its size while it grows.
     nodes: BTreeMap<u64, Node>,
@@ -49,8 +58,8 @@ pub(crate) struct Inodes {
     last_alias: u64,
     /// By inode number: entries that this mount removed, which `fstat` must still describe.
     removed: HashMap<u64, Attributes>,
-    /// By file id, with whether they are still valid. Invalid ones remain to outrank older responses.
-    attributes: Cache<u64, (Attributes, bool)>,
+    /// By file id.
+    attributes: Cache<u64, Known>,
     valid_since: Instant,
     /// See `Content::epoch`.
     pub epoch: u64,
@@ -154,22 +163,34 @@ impl Inodes {
 
     /// Caches attributes unless newer ones are known, and returns the newest.
     pub(crate) fn learn(&mut self, attributes: Attributes) -> Attributes {
-        match self.last_known(attributes.file_id) {
-            Some(known) if !attributes.is_newer_than(&known) => known,
-            _ => {
-                self.attributes.insert(attributes.file_id, (attributes, true));
-                attributes
-            }
+        let since = match self.attributes.peek(&attributes.file_id) {
+            Some(known) if !attributes.is_newer_than(&known.attributes) => return known.attributes,
+            Some(known) if known.attributes.version == attributes.version => known.since,
+            _ => Instant::now(),
+        };
+        self.attributes.insert(attributes.file_id, Known { attributes, is_valid: true, since });
+        attributes
+    }
+
+    /// Ends the inode of a file if a response shows that it has returned to an earlier version, as it does when S3 deletes the
+    /// current one. A response with a lower version is merely late if it was requested before the higher one was received.
+    pub(crate) fn detach_if_reverted(&mut self, response: &Attributes) -> bool {
+        let known = self.attributes.peek(&response.file_id);
+        let is_reverted = known.is_some_and(|it| response.version < it.attributes.version && response.as_of > it.since);
+        if is_reverted {
+            self.attributes.remove(&response.file_id);
+            self.detach(response.file_id);
         }
+        is_reverted
     }
 
     pub(crate) fn last_known(&self, file_id: u64) -> Option<Attributes> {
-        self.attributes.peek(&file_id).map(|(attributes, _)| *attributes)
+        self.attributes.peek(&file_id).map(|known| known.attributes)
     }
 
     pub(crate) fn fresh(&self, ino: u64) -> Option<Attributes> {
         let (file_id, origin) = self.identity(ino).ok()?;
-        let (attributes, is_valid) = *self.attributes.get(&file_id)?;
+        let Known { attributes, is_valid, .. } = *self.attributes.get(&file_id)?;
         (is_valid && attributes.origin == origin && !self.ttl(attributes.as_of).is_zero()).then_some(attributes)
     }
 
@@ -179,8 +200,8 @@ impl Inodes {
     }
 
     pub(crate) fn expire(&mut self, file_id: u64) {
-        if let Some(known) = self.last_known(file_id) {
-            self.attributes.insert(file_id, (known, false));
+        if let Some(known) = self.attributes.peek(&file_id).copied() {
+            self.attributes.insert(file_id, Known { is_valid: false, ..known });
         }
     }
 
@@ -218,5 +239,15 @@ mod tests {
         inodes.forget(old, 1);
         inodes.forget(new, 2);
         assert_eq!((inodes.nodes.len(), inodes.aliases.len()), (1, 1));
+    }
+
+    #[test]
+    fn only_a_later_query_shows_that_a_version_was_deleted() {
+        let (mut inodes, late) = (Inodes::new(&file(5, 0)), file(7, 1));
+        let ino = inodes.reference(Place::new(ROOT, "a"), file(7, 2));
+        assert!(!inodes.detach_if_reverted(&late));
+        let later = Attributes { as_of: Instant::now() + Duration::from_millis(1), ..late };
+        assert!(inodes.detach_if_reverted(&later));
+        assert_eq!((inodes.identity(ino), inodes.learn(later).version), (Err(Errno::ESTALE), 1));
     }
 }

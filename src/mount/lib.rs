@@ -12,6 +12,7 @@ mod blocks;
 mod cache;
 mod calls;
 mod dirty;
+mod early;
 mod inodes;
 mod kernel;
 mod lease;
@@ -22,6 +23,7 @@ mod ranges;
 mod remote;
 mod replies;
 mod session;
+mod uploader;
 mod volume;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

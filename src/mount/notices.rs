@@ -26,6 +26,11 @@ pub(crate) enum Cached {
         version: u64,
         force: bool,
     },
+    /// The page that contains an offset.
+    Tail {
+        ino: u64,
+        offset: u64,
+    },
     Name {
         parent: u64,
         name: String,
@@ -105,6 +110,7 @@ fn send(notifier: &Notifier, dropped: &Dropped, item: Cached) {
         }
         Cached::Pages(ino) => drop_pages(ino, 0, true),
         Cached::Version { ino, version, force } => drop_pages(ino, version, force),
+        Cached::Tail { ino, offset } => notifier.inval_inode(INodeNo(ino), offset.cast_signed(), 1),
         Cached::Name { parent, name, is_directory } => match notifier.expire_entry(INodeNo(parent), name.as_ref()) {
             // Before Linux 6.2 a name can only be dropped, which for a directory breaks `getcwd` and detaches mounts.
             Err(_) if !is_directory => notifier.inval_entry(INodeNo(parent), name.as_ref()),

@@ -98,6 +98,8 @@ impl State {
 
 pub(crate) struct Descriptor {
     pub file: Arc<OpenFile>,
+    /// The process id.
+    pub opener: u32,
     /// See `Patch::writer`. `None` if it is open only for reading.
     pub writer: Option<u64>,
     /// [`State::failures`] when it was opened.

@@ -82,6 +82,24 @@ async fn a_lost_quorum_blocks_calls_until_a_signal_the_timeout_or_its_return() {
 }
 
 #[tokio::test]
+async fn a_signal_ends_a_process_whose_mapped_pages_wait_for_a_quorum() {
+    let Some(mut site) = Site::set_up(Setup::new(3, 2), &[]).await else { return };
+    let _mount = site.mount("a", &[]).await;
+    let [mut writer, mut mapper] = [(); 2].map(|()| site.program());
+    writer.run("f = os.open('a/f', O_CREAT | O_WRONLY); os.write(f, b'abc'); os.fsync(f); os.pwrite(f, b'A', 0)");
+    mapper.run("pages = mmap.mmap(os.open('a/f', O_RDWR), 3)");
+    mapper.check("pages[:]", "b'Abc'");
+    site.cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
+    // The commit outlives the writer, and the page's write-back waits for it.
+    writer.blocks_in("os.fsync(f)");
+    writer.process.signal(Signal::KILL);
+    writer.process.exit().await;
+    mapper.blocks_in("pages[1] = ord('B'); pages.flush()");
+    mapper.process.signal(Signal::KILL);
+    mapper.process.exit().await;
+}
+
+#[tokio::test]
 async fn a_full_cache_disk_loses_no_acknowledged_data() {
     if !available("root", "test $(id -u) = 0") {
         return;

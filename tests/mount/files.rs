@@ -40,6 +40,23 @@ async fn an_unlinked_file_stays_usable_until_it_is_closed() {
 }
 
 #[tokio::test]
+async fn a_directory_has_a_link_for_each_subdirectory() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = site.two_mounts().await;
+    assert_eq!(site.shell("mkdir -p a/d/{e,f} a/g; touch a/d/file; stat -c %h a/d a/g a/d/file"), "4\n2\n1");
+    assert_eq!(site.shell("mv a/d/e a/g; rmdir a/d/f; stat -c %h a/d a/g b/d b/g"), "2\n3\n2\n3");
+}
+
+#[tokio::test]
+async fn an_open_reader_sees_appends_to_its_cached_page() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mount = site.mount("a", &[]).await;
+    let program = site.program();
+    program.run("w = os.open('a/f', O_CREAT | O_WRONLY | O_APPEND); r = os.open('a/f', O_RDONLY)");
+    program.check("[os.write(w, byte) and os.read(r, 9) for byte in (b'a', b'b', b'c')]", "[b'a', b'b', b'c']");
+}
+
+#[tokio::test]
 async fn holes_read_as_zeros_and_take_no_space() {
     let Some(site) = Site::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;

@@ -8,6 +8,7 @@
 mod bad_input;
 mod crashes;
 mod files;
+mod large_writes;
 mod locks;
 mod program;
 mod sharing;

@@ -109,3 +109,41 @@ async fn a_replaced_or_deleted_file_is_stale_and_the_unsaved_data_is_kept() {
     assert!(a.log().contains("a.cache"), "the log says where the data is");
     assert_eq!(site.shell("test ! -e b/deleted; cat a/renamed a/uploaded"), "theirstheirs");
 }
+
+#[tokio::test]
+async fn deleting_the_current_version_through_s3_brings_back_the_previous_one() {
+    let Some(site) = Site::start(&["curl"]).await else { return };
+    let _mount = site.mount("a", &[]).await;
+    let key = site.post("/keys", serde_json::json!({"name": "s3", "permission": "write", "manage": true})).await;
+    let (key, s3_url) = (["access_key", "secret_key"].map(|half| key[half].as_str().unwrap()), site.cluster.s3_url(0));
+    let key = key.join(":");
+    let contents = site.shell(&format!(
+        r#"s3() {{ curl -fsS -u '{key}' --aws-sigv4 aws:amz:us-east-1:s3 -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' {s3_url}/team"$@"; }}
+        newest() {{ s3 /f -I | tr -d '\r' | sed -n 's/^x-amz-version-id: //p'; }}
+        echo '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>' >on; s3 '?versioning=' -T on
+        echo first >f; s3 /f -T f; echo second >f; s3 /f -T f; cat a/f
+        s3 "/f?versionId=$(newest)" -X DELETE; cat a/f
+        echo patched >>a/f; cat a/f
+        s3 "/f?versionId=$(newest)" -X DELETE; cat a/f"#
+    ));
+    assert_eq!(contents, "second\nfirst\nfirst\npatched\nfirst");
+}
+
+#[tokio::test]
+async fn concurrent_opens_all_see_the_last_close_of_another_mount() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = site.two_mounts().await;
+    let program = site.program();
+    program.run(
+        "from concurrent.futures import ThreadPoolExecutor; size = 32 << 20; Path('b/f').write_bytes(bytes(size))",
+    );
+    program.check(
+        "def last(_): f = os.open('a/f', O_RDONLY); byte = os.pread(f, 1, size - 1); os.close(f); return byte[0]",
+        "ok",
+    );
+    for round in 1..=5 {
+        program.run("Path('a/f').read_bytes(); f = os.open('b/f', O_WRONLY)");
+        program.run(&format!("os.pwrite(f, bytes([{round}]), size - 1); os.close(f)"));
+        program.check("set(ThreadPoolExecutor(8).map(last, range(8)))", &format!("{{{round}}}"));
+    }
+}

@@ -5,8 +5,10 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use ringmaster_platform::task;
 use ringmaster_protocol::fs::{DRAFT_SECS, Edit};
 use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::Volume;
 use crate::notices::Cached;
@@ -23,9 +25,12 @@ const PARALLEL_FILES: usize = 16;
 impl Volume {
     /// Never returns.
     pub(crate) async fn maintain(self: Arc<Self>) {
+        // A task of its own, because saving the data of a failed commit blocks this one.
+        let volume = self.clone();
+        let _renewal =
+            AbortOnDropHandle::new(task::spawn(async move { volume.lease.keep_alive(&volume.remote).await }));
         tokio::join!(
             self.follow_feed(),
-            self.lease.keep_alive(&self.remote),
             self.repeat(TICK, |ino| self.write_back_if_due(ino)),
             self.repeat(DRAFT_RENEWAL, |ino| self.renew_draft(ino)),
         );

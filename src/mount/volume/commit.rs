@@ -8,16 +8,16 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use fuser::Errno;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use ringmaster_platform::task;
 use ringmaster_protocol::fs::{Edit, Inode, Patch};
 use tokio::sync::SemaphorePermit;
 
 use super::Volume;
 use crate::Result;
-use crate::dirty::Dirty;
+use crate::dirty::{Dirty, Edits};
+use crate::early::EarlyUpload;
 use crate::notices::Cached;
 use crate::open_file::State;
-use crate::remote::{by_id, stale_if_missing};
+use crate::uploader::{Draft, discard_draft};
 
 /// After this many drafts have lost to other writers, a commit gives up atomicity in order to finish.
 const DRAFT_ATTEMPTS: usize = 3;
@@ -46,15 +46,16 @@ impl Volume {
     }
 
     async fn upload(&self, state: &mut State) -> Result<()> {
+        let early = state.dirty.as_mut().and_then(Dirty::take_early).filter(|_| state.draft.is_none());
         let Some(dirty) = &state.dirty else { return Ok(()) };
         if let Some(draft) = state.draft {
-            let staged = self.stage(draft, dirty).await;
+            let staged = self.stage(draft, dirty, dirty.edits(None)).await;
             state.base.version += 1;
             staged?;
             (state.base, state.dirty) = (state.attributes(), None);
             state.publish();
         } else {
-            let inode = self.send_all(state, dirty).await?;
+            let inode = self.send_all(state, dirty, early).await?;
             state.dirty = None;
             self.patched(state, &inode);
         }
@@ -69,35 +70,28 @@ impl Volume {
         self.adopt(state, self.changed(inode));
     }
 
-    async fn send_all(&self, state: &State, dirty: &Dirty) -> Result<Inode> {
-        let (file_id, (first, rest)) = (state.base.file_id, dirty.edits());
-        let patch = |edit| Patch { set: dirty.set, ..guarded(state, edit, dirty.writer) };
+    async fn send_all(&self, state: &State, dirty: &Dirty, early: Option<EarlyUpload>) -> Result<Inode> {
+        if let Some(early) = early {
+            let edits = dirty.edits(Some(&early));
+            if let Ok(draft) = early.finish().await
+                && let Some(inode) = self.commit_draft(state, dirty, draft, edits).await?
+            {
+                return Ok(inode);
+            }
+        }
+        let (file_id, (first, rest)) = (state.base.file_id, dirty.edits(None));
         let empty = dirty.truncate == Some(0);
         let attempts = if empty { REWRITE_ATTEMPTS } else { DRAFT_ATTEMPTS };
         for _ in 0..if rest.is_empty() { 0 } else { attempts } {
-            let draft = self
-                .remote
-                .call(|it| async move { it.open_draft(file_id, empty).await })
-                .await
-                .map_err(stale_if_missing)?
-                .id;
-            let attempt = async {
-                self.stage(draft, dirty).await?;
-                self.send(file_id, &Patch { draft: Some(draft), ..patch(Edit::default()) }, None).await
-            };
-            match attempt.await.inspect_err(|_| self.discard_draft(draft)) {
-                Err(errno) if errno == Errno::ESTALE => {}
-                result => return result,
-            }
-            // Only a concurrent patch or a lost draft is worth another attempt.
-            self.fetch(state.ino).await?;
-            if let lease @ Some(_) = state.lease() {
-                self.remote.call(|it| async move { it.renew_lease(lease).await }).await?;
+            let draft = self.uploader.open_draft(file_id, empty).await?;
+            if let Some(inode) = self.commit_draft(state, dirty, draft, dirty.edits(None)).await? {
+                return Ok(inode);
             }
         }
         if empty && !rest.is_empty() {
             return Err(Errno::EIO);
         }
+        let patch = |edit| Patch { set: dirty.set, ..guarded(state, edit, dirty.writer) };
         let mut inode = self.send(file_id, &patch(first), Some(dirty)).await?;
         for edit in rest {
             inode = self.send(file_id, &patch(edit), Some(dirty)).await?;
@@ -105,29 +99,44 @@ impl Volume {
         Ok(inode)
     }
 
-    async fn stage(&self, draft: u64, dirty: &Dirty) -> Result<()> {
-        let (first, rest) = dirty.edits();
+    /// Completes a draft and commits it. `None` after a concurrent patch or a lost draft, which are worth another attempt.
+    async fn commit_draft(&self, state: &State, dirty: &Dirty, draft: Draft, edits: Edits) -> Result<Option<Inode>> {
+        let patch = Patch { draft: Some(draft.id), set: dirty.set, ..guarded(state, Edit::default(), dirty.writer) };
+        let attempt = async {
+            self.stage(draft.id, dirty, edits).await?;
+            self.send(state.base.file_id, &patch, None).await
+        };
+        match attempt.await {
+            Err(errno) if errno == Errno::ESTALE => drop(draft),
+            result => return result.inspect(|_| draft.committed()).map(Some),
+        }
+        self.fetch(state.ino).await?;
+        if let lease @ Some(_) = state.lease() {
+            self.remote.call(|it| async move { it.renew_lease(lease).await }).await?;
+        }
+        Ok(None)
+    }
+
+    async fn stage(&self, draft: u64, dirty: &Dirty, (first, rest): Edits) -> Result<()> {
         let send = |edit| async move { self.send_to_draft(draft, &edit, Some(dirty)).await.map(drop) };
         send(first).await?;
         stream::iter(rest).map(send).buffer_unordered(PARALLEL_PATCHES).try_collect().await
     }
 
     pub(super) async fn send(&self, file_id: u64, patch: &Patch, dirty: Option<&Dirty>) -> Result<Inode> {
-        let (body, _memory) = &self.body(&patch.edit, dirty).await?;
-        let sent = self.remote.call(|it| async move { it.patch(&by_id(file_id), patch, body.clone()).await }).await;
-        sent.inspect(|_| self.progress.note()).map_err(stale_if_missing)
+        let (body, _memory) = self.body(&patch.edit, dirty).await?;
+        self.uploader.patch(file_id, patch, &body).await
     }
 
     /// Returns the size of the draft.
     pub(super) async fn send_to_draft(&self, draft: u64, edit: &Edit, dirty: Option<&Dirty>) -> Result<u64> {
-        let (body, _memory) = &self.body(edit, dirty).await?;
-        let sent = self.remote.call(|it| async move { it.patch_draft(draft, edit, body.clone()).await }).await;
-        Ok(sent.inspect(|_| self.progress.note()).map_err(stale_if_missing)?.size)
+        let (body, _memory) = self.body(edit, dirty).await?;
+        self.uploader.patch_draft(draft, edit, &body).await
     }
 
     async fn body(&self, edit: &Edit, dirty: Option<&Dirty>) -> Result<(Bytes, Option<SemaphorePermit<'_>>)> {
         let Some(dirty) = dirty else { return Ok((Bytes::new(), None)) };
-        let memory = self.uploads.acquire_many(dirty.body_size(edit) as u32).await.ok();
+        let memory = self.uploader.reserve(dirty.body_size(edit)).await;
         Ok((dirty.body(edit)?, memory))
     }
 
@@ -145,10 +154,8 @@ impl Volume {
         Ok(())
     }
 
-    /// Does not wait: a draft that cannot be closed expires.
     pub(super) fn discard_draft(&self, draft: u64) {
-        let directory = self.remote.directory.clone();
-        task::spawn(async move { directory.close_draft(draft).await.ok() });
+        discard_draft(self.remote.directory.clone(), draft);
     }
 
     /// Fails the open descriptors of a file whose locks were lost.

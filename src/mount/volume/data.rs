@@ -14,6 +14,7 @@ use crate::blocks::Fetched;
 use crate::cache::Content;
 use crate::calls::Call;
 use crate::dirty::{Change, Dirty};
+use crate::notices::Cached;
 use crate::open_file::{Descriptor, State};
 use crate::ranges::overlap;
 use crate::{Result, locked};
@@ -86,19 +87,32 @@ impl Volume {
         flags: i32,
     ) -> Result<()> {
         let descriptor = self.descriptor(handle)?;
-        let state = &mut *descriptor.file.state.write().await;
-        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
-            self.drop_privileges(state).await?;
+        if how.contains(WriteFlags::FUSE_WRITE_CACHE) {
+            call.mapper.get_or_init(|| descriptor.opener);
+            // The kernel keeps the page and takes it to be clean, so it is recorded even if the call is abandoned.
+            let state = &mut *descriptor.file.state.write().await;
+            return self.change(&Call::default(), &descriptor, state, Change::Write(offset, data)).await;
         }
-        if flags & libc::O_APPEND == 0 || how.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            return self.change(call, &descriptor, state, Change::Write(offset, data)).await;
+        let mut state = descriptor.file.state.write().await;
+        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+            self.drop_privileges(&mut state).await?;
+        }
+        if flags & libc::O_APPEND == 0 {
+            return self.change(call, &descriptor, &mut state, Change::Write(offset, data)).await;
         }
         if offset != state.attributes().size {
             state.paged_version = 0;
         }
-        self.change(call, &descriptor, state, Change::Append(data)).await?;
+        self.change(call, &descriptor, &mut state, Change::Append(data)).await?;
         // Appends bypass the page cache, so the kernel does not follow them with `fsync`.
-        if flags & libc::O_DSYNC == 0 { Ok(()) } else { self.commit(state).await }
+        if flags & libc::O_DSYNC != 0 {
+            self.commit(&mut state).await?;
+        }
+        let ino = state.ino;
+        drop(state);
+        // Not every kernel drops the last page, whose padding would then be read in place of the appended bytes.
+        self.notices.invalidate([Cached::Tail { ino, offset }]).await.ok();
+        Ok(())
     }
 
     /// Clears the set-ID bits, in the cases that the kernel leaves to the file system.
@@ -175,6 +189,9 @@ impl Volume {
         }
         let now = Some(self.now_ns());
         (dirty.writer, dirty.set.mtime_ns, dirty.set.ctime_ns) = (writer, now, now);
+        if let (Change::Write(offset, _), None) = (change, state.draft) {
+            dirty.upload_early(&self.uploader, state.base.file_id, offset);
+        }
         state.publish();
         Ok(())
     }

@@ -11,7 +11,6 @@ use crate::attributes::Attributes;
 use crate::calls::Call;
 use crate::dirty::Change;
 use crate::inodes::Place;
-use crate::notices::Cached;
 use crate::open_file::{Descriptor, OpenFile};
 use crate::{Result, locked};
 
@@ -29,10 +28,8 @@ impl Volume {
         if writes(flags) && !attributes.writable {
             return Err(Errno::EACCES);
         }
-        let opened = self.attach(ino, attributes, flags, self.random_id()).await?;
-        if !opened.flags.contains(FopenFlags::FOPEN_KEEP_CACHE) {
-            self.notices.invalidate([Cached::Version { ino, version: attributes.version, force: true }]).await.ok();
-        }
+        let opened = self.attach(call, ino, attributes, flags, self.random_id()).await?;
+        self.drop_outdated_pages(&*self.descriptor(opened.handle)?).await;
         let truncated =
             if flags & libc::O_TRUNC == 0 { Ok(()) } else { self.truncate(call, opened.handle, is_root).await };
         self.deliver(opened, truncated.and(call.check())).await
@@ -63,7 +60,8 @@ impl Volume {
             Err(errno) if errno == Errno::EEXIST && flags & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
             entry => entry?,
         };
-        let opened = self.attach(entry.ino, entry.attributes, flags, writer).await?;
+        self.inodes().node(entry.ino)?.paged_version = entry.attributes.version;
+        let opened = self.attach(call, entry.ino, entry.attributes, flags, writer).await?;
         Ok((entry, self.deliver(opened, call.check()).await?))
     }
 
@@ -75,7 +73,14 @@ impl Volume {
         outcome.map(|()| opened)
     }
 
-    async fn attach(&self, ino: u64, attributes: Attributes, open_flags: i32, writer: u64) -> Result<Opened> {
+    async fn attach(
+        &self,
+        call: &Call,
+        ino: u64,
+        attributes: Attributes,
+        open_flags: i32,
+        writer: u64,
+    ) -> Result<Opened> {
         let file = {
             let mut files = locked(&self.files);
             if !attributes.linked && !files.contains_key(&ino) {
@@ -95,9 +100,14 @@ impl Volume {
         flags.set(FopenFlags::FOPEN_KEEP_CACHE, state.paged_version == state.base.version);
         // The page cache would split an append at a page boundary, and store it at an offset that is only a guess.
         flags.set(FopenFlags::FOPEN_DIRECT_IO, open_flags & libc::O_APPEND != 0);
-        state.paged_version = state.base.version;
         let (handle, writer) = (self.new_handle(), writes(open_flags).then_some(writer));
-        let descriptor = Descriptor { file: file.clone(), writer, failures: state.failures, streak: Mutex::default() };
+        let descriptor = Descriptor {
+            file: file.clone(),
+            opener: call.pid,
+            writer,
+            failures: state.failures,
+            streak: Mutex::default(),
+        };
         locked(&self.descriptors).insert(handle, Arc::new(descriptor));
         Ok(Opened { handle, flags })
     }

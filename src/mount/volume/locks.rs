@@ -93,7 +93,8 @@ impl Volume {
         Ok(())
     }
 
-    async fn drop_outdated_pages(&self, descriptor: &Descriptor) {
+    /// The pages count as current only afterwards, so a concurrent `open` also waits.
+    pub(super) async fn drop_outdated_pages(&self, descriptor: &Descriptor) {
         let state = descriptor.file.state.read().await;
         let State { ino, base, paged_version, failures, .. } = *state;
         drop(state);

@@ -34,8 +34,9 @@ impl Volume {
         let ((file_id, origin), asked) = (self.inodes().identity(ino)?, Instant::now());
         let inode =
             self.remote.call(|it| async move { it.inode(&by_id(file_id)).await }).await.map_err(stale_if_missing)?;
-        let attributes = self.inodes().learn(Attributes::new(&inode, asked));
-        if attributes.origin == origin { Ok((attributes, inode.name)) } else { Err(Errno::ESTALE) }
+        let (mut inodes, response) = (self.inodes(), Attributes::new(&inode, asked));
+        let (is_reverted, attributes) = (inodes.detach_if_reverted(&response), inodes.learn(response));
+        if attributes.origin == origin && !is_reverted { Ok((attributes, inode.name)) } else { Err(Errno::ESTALE) }
     }
 
     /// The committed attributes, at most a second old.
@@ -85,6 +86,7 @@ impl Volume {
 
     /// Describes a name to the kernel, which holds a reference until it forgets the inode.
     pub(super) fn enter(&self, parent: u64, name: &str, attributes: Attributes) -> Entry {
+        self.inodes().detach_if_reverted(&attributes);
         let newest = Attributes { as_of: attributes.as_of, ..self.inodes().learn(attributes) };
         let ino = self.inodes().reference(Place::new(parent, name), newest);
         self.notices.grant(Cached::Name { parent, name: name.to_owned(), is_directory: newest.is_directory() });

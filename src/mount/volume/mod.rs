@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use fuser::{Errno, FileAttr, FopenFlags};
-use tokio::sync::{RwLock, Semaphore};
+use tokio::sync::RwLock;
 use tokio::time::Instant;
 
 pub(crate) use self::listing::Listed;
@@ -29,12 +29,12 @@ use crate::attributes::Attributes;
 use crate::blocks::Blocks;
 use crate::cache::Cache;
 use crate::calls::Progress;
-use crate::dirty::PATCH_BYTES;
 use crate::inodes::{Inodes, Place};
 use crate::lease::Lease;
 use crate::notices::Notices;
 use crate::open_file::{Descriptor, OpenFile};
 use crate::remote::Remote;
+use crate::uploader::Uploader;
 use crate::{Result, locked};
 
 /// Enough that unrelated names rarely share one.
@@ -73,8 +73,7 @@ pub(crate) struct Volume {
     /// By the hash of a name. A file is not opened while it loses its name, so an open one always gets its draft.
     /// Each holds the time of the last unlink or rename that took it.
     gates: Vec<RwLock<Option<Instant>>>,
-    /// One permit per byte of the patches in memory.
-    uploads: Semaphore,
+    uploader: Uploader,
     last_handle: AtomicU64,
     failed_commits: AtomicU64,
     is_stopping: AtomicBool,
@@ -82,10 +81,11 @@ pub(crate) struct Volume {
 
 impl Volume {
     pub(crate) fn new(remote: Remote, cache: Cache, root: &Attributes) -> Self {
-        let (remote, cache) = (Arc::new(remote), Arc::new(cache));
+        let (remote, cache, progress) = (Arc::new(remote), Arc::new(cache), Arc::<Progress>::default());
         Self {
             notices: Notices::default(),
-            progress: Arc::default(),
+            uploader: Uploader::new(remote.clone(), progress.clone()),
+            progress,
             blocks: Blocks::new(remote.clone(), cache.clone()),
             remote,
             cache,
@@ -95,7 +95,6 @@ impl Volume {
             descriptors: Mutex::default(),
             listings: Mutex::default(),
             gates: (0..GATES).map(|_| RwLock::default()).collect(),
-            uploads: Semaphore::new(4 * PATCH_BYTES as usize),
             last_handle: AtomicU64::new(0),
             failed_commits: AtomicU64::new(0),
             is_stopping: AtomicBool::new(false),

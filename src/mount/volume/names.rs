@@ -16,7 +16,7 @@ use crate::attributes::{Attributes, SET_GID};
 use crate::inodes::Place;
 use crate::notices::Cached;
 use crate::open_file::OpenFile;
-use crate::remote::stale_if_missing;
+use crate::remote::{by_id, stale_if_missing};
 
 pub(crate) struct NewEntry {
     pub parent: u64,
@@ -183,6 +183,13 @@ impl Volume {
             draft => draft?,
         };
         let changed = request.await.inspect_err(|_| self.discard_draft(draft.id))?;
+        // Another client may have moved the victim since it was looked up. It then still has a name, and needs its commits.
+        if changed.inode.file_id != file_id
+            && self.remote.call(|it| async move { it.inode(&by_id(file_id)).await }).await.err() != Some(Errno::ENOENT)
+        {
+            self.discard_draft(draft.id);
+            return Ok(changed);
+        }
         state.draft = Some(draft.id);
         (state.base.size, state.base.linked, state.base.posix.ctime_ns) = (draft.size, false, self.now_ns());
         state.publish();

@@ -1,0 +1,74 @@
+//! Sends patches within a memory limit, and opens and discards drafts.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ringmaster_client::Directory;
+use ringmaster_platform::task;
+use ringmaster_protocol::fs::{Edit, Inode, Patch};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::Result;
+use crate::calls::Progress;
+use crate::dirty::PATCH_BYTES;
+use crate::remote::{Remote, by_id, stale_if_missing};
+
+#[derive(Clone)]
+pub(crate) struct Uploader {
+    remote: Arc<Remote>,
+    progress: Arc<Progress>,
+    /// One permit per byte of the patches in memory.
+    memory: Arc<Semaphore>,
+}
+
+/// A draft that is discarded when this is dropped, unless it was committed.
+pub(crate) struct Draft {
+    pub id: u64,
+    directory: Option<Directory>,
+}
+
+impl Draft {
+    pub(crate) fn committed(mut self) {
+        self.directory = None;
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        if let Some(directory) = self.directory.take() {
+            discard_draft(directory, self.id);
+        }
+    }
+}
+
+/// Does not wait: a draft that cannot be closed expires.
+pub(crate) fn discard_draft(directory: Directory, id: u64) {
+    task::spawn(async move { directory.close_draft(id).await.ok() });
+}
+
+impl Uploader {
+    pub(crate) fn new(remote: Arc<Remote>, progress: Arc<Progress>) -> Self {
+        Self { remote, progress, memory: Semaphore::new(4 * PATCH_BYTES as usize).into() }
+    }
+
+    /// Waits until a body of at most [`PATCH_BYTES`] may be loaded.
+    pub(crate) async fn reserve(&self, bytes: u64) -> Option<SemaphorePermit<'_>> {
+        self.memory.acquire_many(bytes as u32).await.ok()
+    }
+
+    pub(crate) async fn open_draft(&self, file_id: u64, empty: bool) -> Result<Draft> {
+        let opened = self.remote.call(|it| async move { it.open_draft(file_id, empty).await }).await;
+        Ok(Draft { id: opened.map_err(stale_if_missing)?.id, directory: Some(self.remote.directory.clone()) })
+    }
+
+    pub(crate) async fn patch(&self, file_id: u64, patch: &Patch, body: &Bytes) -> Result<Inode> {
+        let sent = self.remote.call(|it| async move { it.patch(&by_id(file_id), patch, body.clone()).await }).await;
+        sent.inspect(|_| self.progress.note()).map_err(stale_if_missing)
+    }
+
+    /// Returns the size of the draft.
+    pub(crate) async fn patch_draft(&self, draft: u64, edit: &Edit, body: &Bytes) -> Result<u64> {
+        let sent = self.remote.call(|it| async move { it.patch_draft(draft, edit, body.clone()).await }).await;
+        Ok(sent.inspect(|_| self.progress.note()).map_err(stale_if_missing)?.size)
+    }
+}
