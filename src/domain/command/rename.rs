@@ -38,7 +38,10 @@ impl Act for Rename {
             && let Found::Entry(there) = rules::look(change.store, self.user, &to)?
         {
             if there.entry.file_id == id {
-                return Ok(Outcome::Inode { inode: Box::new(source.entry.inode(change.store, source.access)?), parents: Vec::new() });
+                return Ok(Outcome::Inode {
+                    inode: Box::new(source.entry.inode(change.store, source.access)?),
+                    parents: Vec::new(),
+                });
             }
             let detail = "a file and a directory cannot replace each other: delete the destination first";
             require(there.entry.is_directory() == is_directory, RejectionKind::AlreadyExists, detail)?;
@@ -57,7 +60,8 @@ impl Act for Rename {
         let mut moved = rules::reach(change.store, self.user, &FileRef::Path(to))?;
         let base = source.entry.posix();
         change.set_posix(&mut moved.entry, base, &PosixChange { ctime: self.time, ..PosixChange::default() })?;
-        let parents = parents.iter().map(|(parent, access)| parent.inode(change.store, *access)).collect::<Result<_, _>>()?;
+        let parents =
+            parents.iter().map(|(parent, access)| parent.inode(change.store, *access)).collect::<Result<_, _>>()?;
         Ok(Outcome::Inode { inode: Box::new(moved.entry.inode(change.store, moved.access)?), parents })
     }
 }

@@ -30,7 +30,8 @@ impl Act for SetInode {
         change.end_void_lock(&reached.entry)?;
         let base = reached.entry.posix();
         // A version under object lock keeps its own time. Only mounts then show the new one.
-        if reached.entry.file().is_some_and(|file| rules::check_destroy(&file.current, change.clocks(), false).is_ok()) {
+        if reached.entry.file().is_some_and(|file| rules::check_destroy(&file.current, change.clocks(), false).is_ok())
+        {
             reached.entry.set_version_mtime(self.set.mtime);
         }
         change.set_posix(&mut reached.entry, base, &self.set)?;
