@@ -14,7 +14,7 @@ use ringmaster_platform::task;
 use ringmaster_protocol::fs::Edit;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::DropGuard;
 
 use crate::Result;
 use crate::dirty::PATCH_BYTES;
@@ -40,15 +40,21 @@ pub(crate) struct EarlyUpload {
 
 impl EarlyUpload {
     pub(crate) fn start(uploader: Uploader, file_id: u64, is_rewrite: bool, spool: File) -> Self {
-        let ((queue, mut ranges), stop, spool) = (mpsc::unbounded_channel(), CancellationToken::new(), Arc::new(spool));
-        let guard = stop.clone().drop_guard();
+        let ((queue, mut ranges), (stop, running)) = (mpsc::unbounded_channel(), uploader.register_early());
+        let (guard, spool) = (stop.clone().drop_guard(), Arc::new(spool));
         let task = task::spawn(async move {
+            let _running = running;
             let draft = uploader.open_draft(file_id, is_rewrite).await?;
             let patches = stream::poll_fn(|context| ranges.poll_recv(context))
                 .map(|range| send(&uploader, draft.id, spool.clone(), range))
                 .buffer_unordered(PARALLEL_PATCHES);
-            stop.run_until_cancelled(patches.try_collect::<()>()).await.ok_or(Errno::ECANCELED)??;
-            Ok(draft)
+            match stop.run_until_cancelled(patches.try_collect()).await.unwrap_or(Err(Errno::ECANCELED)) {
+                Ok(()) => Ok(draft),
+                Err(errno) => {
+                    uploader.close_draft(draft).await;
+                    Err(errno)
+                }
+            }
         });
         Self { is_rewrite, sent: Ranges::default(), end: 0, _stop: guard, queue, task }
     }

@@ -48,6 +48,8 @@ struct Known {
     is_valid: bool,
     /// When this version was first received.
     since: Instant,
+    /// The file has returned to an earlier version. Responses from before this time may have the deleted one.
+    reverted_at: Option<Instant>,
 }
 
 pub(crate) struct Inodes {
@@ -163,12 +165,16 @@ impl Inodes {
 
     /// Caches attributes unless newer ones are known, and returns the newest.
     pub(crate) fn learn(&mut self, attributes: Attributes) -> Attributes {
-        let since = match self.attributes.peek(&attributes.file_id) {
-            Some(known) if !attributes.is_newer_than(&known.attributes) => return known.attributes,
+        let known = self.attributes.peek(&attributes.file_id);
+        let reverted_at = known.and_then(|known| known.reverted_at);
+        let since = match known {
+            Some(known) if !attributes.is_newer_than(&known.attributes) || Some(attributes.as_of) < reverted_at => {
+                return known.attributes;
+            }
             Some(known) if known.attributes.version == attributes.version => known.since,
             _ => Instant::now(),
         };
-        self.attributes.insert(attributes.file_id, Known { attributes, is_valid: true, since });
+        self.attributes.insert(attributes.file_id, Known { attributes, is_valid: true, since, reverted_at });
         attributes
     }
 
@@ -178,7 +184,9 @@ impl Inodes {
         let known = self.attributes.peek(&response.file_id);
         let is_reverted = known.is_some_and(|it| response.version < it.attributes.version && response.as_of > it.since);
         if is_reverted {
-            self.attributes.remove(&response.file_id);
+            let (since, reverted_at) = (Instant::now(), Some(response.as_of));
+            self.attributes
+                .insert(response.file_id, Known { attributes: *response, is_valid: true, since, reverted_at });
             self.detach(response.file_id);
         }
         is_reverted
@@ -244,10 +252,11 @@ mod tests {
     #[test]
     fn only_a_later_query_shows_that_a_version_was_deleted() {
         let (mut inodes, late) = (Inodes::new(&file(5, 0)), file(7, 1));
-        let ino = inodes.reference(Place::new(ROOT, "a"), file(7, 2));
+        let deleted = file(7, 2);
+        let ino = inodes.reference(Place::new(ROOT, "a"), deleted);
         assert!(!inodes.detach_if_reverted(&late));
         let later = Attributes { as_of: Instant::now() + Duration::from_millis(1), ..late };
         assert!(inodes.detach_if_reverted(&later));
-        assert_eq!((inodes.identity(ino), inodes.learn(later).version), (Err(Errno::ESTALE), 1));
+        assert_eq!((inodes.identity(ino), inodes.learn(deleted).version), (Err(Errno::ESTALE), 1));
     }
 }

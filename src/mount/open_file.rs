@@ -100,6 +100,8 @@ pub(crate) struct Descriptor {
     pub file: Arc<OpenFile>,
     /// The process id.
     pub opener: u32,
+    /// Its reads and writes bypass the page cache. `fcntl` can add `O_APPEND` later, but does not change this.
+    pub is_direct: bool,
     /// See `Patch::writer`. `None` if it is open only for reading.
     pub writer: Option<u64>,
     /// [`State::failures`] when it was opened.

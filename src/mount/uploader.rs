@@ -1,17 +1,20 @@
 //! Sends patches within a memory limit, and opens and discards drafts.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use ringmaster_client::Directory;
 use ringmaster_platform::task;
 use ringmaster_protocol::fs::{Edit, Inode, Patch};
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use crate::Result;
 use crate::calls::Progress;
 use crate::dirty::PATCH_BYTES;
 use crate::remote::{Remote, by_id, stale_if_missing};
+use crate::{Result, locked};
 
 #[derive(Clone)]
 pub(crate) struct Uploader {
@@ -19,6 +22,8 @@ pub(crate) struct Uploader {
     progress: Arc<Progress>,
     /// One permit per byte of the patches in memory.
     memory: Arc<Semaphore>,
+    /// Stops the early uploads, and waits for them.
+    early: Arc<Mutex<(CancellationToken, TaskTracker)>>,
 }
 
 /// A draft that is discarded when this is dropped, unless it was committed.
@@ -48,7 +53,30 @@ pub(crate) fn discard_draft(directory: Directory, id: u64) {
 
 impl Uploader {
     pub(crate) fn new(remote: Arc<Remote>, progress: Arc<Progress>) -> Self {
-        Self { remote, progress, memory: Semaphore::new(4 * PATCH_BYTES as usize).into() }
+        Self { remote, progress, memory: Semaphore::new(4 * PATCH_BYTES as usize).into(), early: Arc::default() }
+    }
+
+    /// The signal for an early upload to stop, and a token that it holds until its draft is complete or closed.
+    pub(crate) fn register_early(&self) -> (CancellationToken, TaskTrackerToken) {
+        let (stop, running) = &*locked(&self.early);
+        (stop.child_token(), running.token())
+    }
+
+    /// Frees the quota that the drafts of early uploads take. Returns whether there were any.
+    pub(crate) async fn stop_early_uploads(&self) -> bool {
+        let (stop, running) = std::mem::take(&mut *locked(&self.early));
+        let had_any = !running.is_empty();
+        stop.cancel();
+        running.close();
+        running.wait().await;
+        had_any
+    }
+
+    /// Unlike dropping the draft, this waits, so that the next draft has its quota.
+    pub(crate) async fn close_draft(&self, mut draft: Draft) {
+        if let Some(directory) = draft.directory.take() {
+            self.remote.closed.run_until_cancelled(directory.close_draft(draft.id)).await;
+        }
     }
 
     /// Waits until a body of at most [`PATCH_BYTES`] may be loaded.

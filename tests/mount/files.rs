@@ -54,6 +54,9 @@ async fn an_open_reader_sees_appends_to_its_cached_page() {
     let program = site.program();
     program.run("w = os.open('a/f', O_CREAT | O_WRONLY | O_APPEND); r = os.open('a/f', O_RDONLY)");
     program.check("[os.write(w, byte) and os.read(r, 9) for byte in (b'a', b'b', b'c')]", "[b'a', b'b', b'c']");
+    program.run("w = os.open('a/g', O_CREAT | O_WRONLY); fcntl.fcntl(w, F_SETFL, O_APPEND); os.write(w, b'a')");
+    program.run("r = os.open('a/g', O_RDONLY); os.read(r, 9); os.write(w, b'b')");
+    program.check("os.read(r, 9)", "b'b'");
 }
 
 #[tokio::test]

@@ -1,9 +1,10 @@
 //! Writes that are long enough to be uploaded before their commit.
 
 use ringmaster_harness::{files_below, until};
+use serde_json::json;
 
 use crate::program::Program;
-use crate::site::Site;
+use crate::site::{REMOTE, Site};
 
 /// Defines `data`, which fills two patches and part of a third.
 fn writer(site: &Site) -> Program {
@@ -66,4 +67,18 @@ async fn another_writers_patch_survives_an_early_upload() {
     until_uploaded(&site).await;
     program.run("g = os.open('b/f', O_WRONLY); os.write(g, b'head'); os.close(g); os.close(f)");
     program.check("Path('b/f').read_bytes() == b'head' + data", "True");
+}
+
+#[tokio::test]
+async fn an_early_upload_does_not_take_the_quota_that_another_commit_needs() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = site.two_mounts().await;
+    site.post("/retention", json!({"path": REMOTE, "versions_keep": 0, "trash_ms": 0})).await;
+    let program = writer(&site);
+    program.run("[Path(path).touch() or os.truncate(path, len(data)) for path in ('a/f', 'a/g')]");
+    site.post("/admin/quota", json!({"username": "admin", "max_bytes": 80 << 20})).await;
+    program.run("f, g = [os.open(path, O_WRONLY | O_TRUNC) for path in ('a/f', 'a/g')]; os.write(g, data)");
+    until_uploaded(&site).await;
+    program.run("os.write(f, data); os.close(f); os.close(g)");
+    program.check("Path('b/f').read_bytes() == Path('b/g').read_bytes() == data", "True");
 }

@@ -1,6 +1,6 @@
 //! Commits the changes of an open file: as one patch if they fit, otherwise through a draft.
 //!
-//! A commit that has failed is never sent again, because it may have taken effect. Its data is kept for the user instead.
+//! A commit whose outcome is unknown is never sent again, because it may have taken effect. Its data is kept for the user instead.
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
@@ -55,7 +55,11 @@ impl Volume {
             (state.base, state.dirty) = (state.attributes(), None);
             state.publish();
         } else {
-            let inode = self.send_all(state, dirty, early).await?;
+            let mut sent = self.send_all(state, dirty, early).await;
+            if sent.as_ref().err() == Some(&Errno::EDQUOT) && self.uploader.stop_early_uploads().await {
+                sent = self.send_all(state, dirty, None).await;
+            }
+            let inode = sent?;
             state.dirty = None;
             self.patched(state, &inode);
         }
@@ -107,7 +111,11 @@ impl Volume {
             self.send(state.base.file_id, &patch, None).await
         };
         match attempt.await {
-            Err(errno) if errno == Errno::ESTALE => drop(draft),
+            Err(errno) if errno == Errno::ESTALE => self.uploader.close_draft(draft).await,
+            Err(errno) if errno == Errno::EDQUOT => {
+                self.uploader.close_draft(draft).await;
+                return Err(errno);
+            }
             result => return result.inspect(|_| draft.committed()).map(Some),
         }
         self.fetch(state.ino).await?;

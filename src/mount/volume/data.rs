@@ -110,8 +110,11 @@ impl Volume {
         }
         let ino = state.ino;
         drop(state);
-        // Not every kernel drops the last page, whose padding would then be read in place of the appended bytes.
-        self.notices.invalidate([Cached::Tail { ino, offset }]).await.ok();
+        // Not every kernel drops the last page, whose padding would then be read in place of the appended bytes. A write
+        // through the page cache updates that page, and keeps it locked until the reply.
+        if descriptor.is_direct {
+            self.notices.invalidate([Cached::Tail { ino, offset }]).await.ok();
+        }
         Ok(())
     }
 

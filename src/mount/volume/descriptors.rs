@@ -104,6 +104,7 @@ impl Volume {
         let descriptor = Descriptor {
             file: file.clone(),
             opener: call.pid,
+            is_direct: flags.contains(FopenFlags::FOPEN_DIRECT_IO),
             writer,
             failures: state.failures,
             streak: Mutex::default(),

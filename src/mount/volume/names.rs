@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::{Entry, Volume, gate_of};
 use crate::Result;
 use crate::attributes::{Attributes, SET_GID};
+use crate::dirty::Dirty;
 use crate::inodes::Place;
 use crate::notices::Cached;
 use crate::open_file::OpenFile;
@@ -191,6 +192,7 @@ impl Volume {
             return Ok(changed);
         }
         state.draft = Some(draft.id);
+        drop(state.dirty.as_mut().and_then(Dirty::take_early));
         (state.base.size, state.base.linked, state.base.posix.ctime_ns) = (draft.size, false, self.now_ns());
         state.publish();
         self.inodes().remove(state.base);
