@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use ringmaster::client::{Directory, ReadOptions, Source, UpdateOptions, WriteOptions, etag};
 use ringmaster::protocol::api::FileName;
 use ringmaster_harness::{Cluster, Process, Setup, noise, this_release, until};
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 
@@ -134,6 +134,16 @@ async fn transfer_leadership(cluster: &Cluster, index: usize) {
     .await;
 }
 
+/// Calls of a mount at the first node: a query, the feed, a change and a patch.
+async fn mount_calls(cluster: &Cluster) -> [(u16, Value); 4] {
+    [
+        cluster.get(0, "/fs/inode?path=/").await,
+        cluster.get(0, "/changes?path=/").await,
+        cluster.insist(&cluster.admin, 0, "/fs/lease", &json!({})).await,
+        cluster.insist(&cluster.admin, 0, "/patch?path=/patched&append=true", &json!("x")).await,
+    ]
+}
+
 /// A cluster of `release` that has not been started, and its binary.
 fn prepare(release: &Release, setup: &Setup) -> (Cluster, PathBuf) {
     let built = output(Command::new(repository().join("scripts/lib/build-release")).arg(&release.commit));
@@ -182,6 +192,7 @@ async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
         cluster.open().await;
         let policy = json!({"extent_bytes": EXTENT_BYTES});
         assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
+        assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/patched", b"old ").await.0, 201);
         let load = Load::start(&cluster);
         load.make_progress("the start").await;
 
@@ -206,6 +217,11 @@ async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
             cluster.wait_ready_after("its upgrade").await;
             transfer_leadership(&cluster, index).await;
             load.make_progress(&format!("the upgrade of node {}", index + 1)).await;
+            if index == 0 {
+                for (status, problem) in mount_calls(&cluster).await {
+                    assert!(status == 400 && problem.to_string().contains("upgrade"), "{status}: {problem}");
+                }
+            }
         }
 
         let directory = cluster.client();
@@ -222,5 +238,7 @@ async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
         check.args(["--url", cluster.url(0), "cluster", "check"]).env("RINGMASTER_TOKEN", &cluster.admin.token);
         assert!(output(&mut check).contains("all nodes agree"));
         assert_eq!(cluster.get(0, "/safe-mode").await.1["on"], false);
+        assert_eq!(mount_calls(&cluster).await.map(|(status, _)| status), [200; 4]);
+        assert_eq!(cluster.read(&cluster.admin, 0, "/patched").await.expect("it is readable"), &br#"old "x""#[..]);
     }
 }
