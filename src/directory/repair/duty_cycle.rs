@@ -21,6 +21,8 @@ const SLOW_STEP: Duration = Duration::from_millis(20);
 const SLOW_FOR: Duration = Duration::from_secs(30);
 /// The shortest cycle of a slow disk. A step takes about five operations, so this is a sixth of a disk with 150 a second.
 const SLOW_CYCLE: Duration = Duration::from_millis(200);
+/// The same after a step of several packed copies. At [`SLOW_CYCLE`], these delay more than 1 % of users' writes on such a disk.
+const SLOW_BATCH_CYCLE: Duration = LONGEST_CYCLE;
 
 /// The steps on one disk. A step consists of parts that begin at the same instant.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +31,8 @@ pub(super) struct DutyCycle {
     began: Instant,
     /// The total size of its parts that have not ended, in the caller's unit.
     running: u64,
+    /// It has more than one part.
+    is_batch: bool,
     slowest: Duration,
     /// When `slowest` was last updated.
     measured: Instant,
@@ -38,13 +42,14 @@ pub(super) struct DutyCycle {
 
 impl DutyCycle {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { began: now, running: 0, slowest: Duration::ZERO, measured: now, slow_until: now }
+        Self { began: now, running: 0, is_batch: false, slowest: Duration::ZERO, measured: now, slow_until: now }
     }
 
     /// When the next step may begin. The end of the running step can bring this forward.
     pub(super) fn next_step(&self) -> Instant {
         let cycle = if self.running > 0 { LONGEST_CYCLE } else { LONGEST_CYCLE.min(self.slowest * CYCLE) };
-        (self.began + cycle).max(self.slow_until.min(self.began + SLOW_CYCLE))
+        let slow_cycle = if self.is_batch { SLOW_BATCH_CYCLE } else { SLOW_CYCLE };
+        (self.began + cycle).max(self.slow_until.min(self.began + slow_cycle))
     }
 
     /// The size of the step that begins at this instant, if one does. More parts can join it.
@@ -58,7 +63,7 @@ impl DutyCycle {
             self.measure(now);
             self.running = 0;
         }
-        self.began = now;
+        (self.began, self.is_batch) = (now, self.running > 0);
         self.running += size;
     }
 
@@ -126,6 +131,18 @@ mod tests {
             duty.begin(1, began);
             duty.end(1, began, began + takes * MS);
             assert_eq!(duty.next_step() - began, expected * MS, "at {at} s");
+        }
+    }
+
+    #[test]
+    fn a_batch_rests_longer_only_on_a_slow_disk() {
+        for (takes, expected) in [(2, 6), (30, 1000)] {
+            let start = Instant::now();
+            let mut duty = DutyCycle::new(start);
+            (0..2).for_each(|_| duty.begin(1, start));
+            (0..2).for_each(|_| duty.end(1, start, start + takes * MS));
+            assert_eq!(duty.next_step() - start, expected * MS);
+            assert_eq!(cycle(&mut duty, 2 * MS) == SLOW_CYCLE, takes == 30, "a single copy follows");
         }
     }
 

@@ -189,10 +189,12 @@ async fn throughput(limits: &Limits, size: u64, takes: Duration) -> (usize, usiz
 
 #[tokio::test(start_paused = true)]
 async fn beside_users_small_copies_run_in_steps_for_at_most_a_third_of_the_time() {
-    for (size, step) in [(4096, 32), (MAX_COPY_BYTES, 8), (MAX_COPY_BYTES + 1, 1), (SMALL_BYTES, 1)] {
+    for (size, step, steps) in
+        [(4096, 32, 10), (MAX_COPY_BYTES, 8, 10), (MAX_COPY_BYTES + 1, 1, 50), (SMALL_BYTES, 1, 50)]
+    {
         let (at_once, copies) = throughput(&yielding(), size, SOON).await;
         assert_eq!(at_once, step, "copies of {size} bytes");
-        assert!((49..=50).contains(&copies.div_ceil(step)), "{copies} copies of {size} bytes");
+        assert!((steps - 1..=steps).contains(&copies.div_ceil(step)), "{copies} copies of {size} bytes");
     }
 }
 
