@@ -14,10 +14,8 @@ use tokio::time::Instant;
 use crate::cache::Cache;
 use crate::early::EarlyUpload;
 use crate::ranges::{Ranges, indexes, overlap};
-use crate::uploader::Uploader;
+use crate::uploader::{PATCH_BYTES, Uploader};
 
-/// The largest body of a patch. It is held in memory until the response arrives.
-pub(crate) const PATCH_BYTES: u64 = 16 << 20;
 /// Bounds the memory for one file's ranges, and the patches of one commit.
 const MAX_RANGES: usize = 16_384;
 

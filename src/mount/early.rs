@@ -17,9 +17,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::DropGuard;
 
 use crate::Result;
-use crate::dirty::PATCH_BYTES;
 use crate::ranges::Ranges;
-use crate::uploader::{Draft, Uploader};
+use crate::uploader::{Draft, PATCH_BYTES, Uploader};
 
 /// Leaves the memory of one patch to the commits of other files.
 const PARALLEL_PATCHES: usize = 3;

@@ -12,9 +12,11 @@ use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::calls::Progress;
-use crate::dirty::PATCH_BYTES;
 use crate::remote::{Remote, by_id, stale_if_missing};
 use crate::{Result, locked};
+
+/// The largest body of a patch. It is held in memory until the response arrives.
+pub(crate) const PATCH_BYTES: u64 = 16 << 20;
 
 #[derive(Clone)]
 pub(crate) struct Uploader {
