@@ -1,9 +1,8 @@
 //! The POSIX view of an entry.
 
 use super::{Entry, EntryKind};
-use crate::posix::{Inode, InodeKind, Nanos, Posix};
-use crate::response::Access;
-use crate::{Fault, ReadStore, Version, tables};
+use crate::Version;
+use crate::posix::{InodeKind, Nanos, Posix};
 
 /// The set-user-ID and set-group-ID bits.
 const SET_ID: u32 = 0o6000;
@@ -43,20 +42,6 @@ impl Entry {
     pub(crate) fn has_valid_posix(&self) -> bool {
         self.posix.as_ref().is_none_or(|posix| {
             (posix.kind == InodeKind::Directory) == self.is_directory() && posix.mode.is_none_or(|mode| mode <= 0o7777)
-        })
-    }
-
-    pub(crate) fn inode(&self, store: &dyn ReadStore, access: Access) -> Result<Inode, Fault> {
-        let subdirectories = self.is_directory().then(|| tables::number_of_subdirectories(store, self.file_id));
-        Ok(Inode {
-            file_id: self.file_id,
-            name: self.name.clone(),
-            posix: self.posix(),
-            size: self.file().map_or(0, |file| file.current.size),
-            origin: self.file().map_or(Version(0), |file| file.current.origin()),
-            writable: access >= Access::Write,
-            has_properties: self.properties.is_some(),
-            subdirectories: subdirectories.transpose()?.flatten(),
         })
     }
 }

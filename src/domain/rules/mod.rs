@@ -13,6 +13,7 @@ mod groups;
 mod history;
 mod hold;
 mod identity_claims;
+mod inode;
 mod lifecycle;
 pub(crate) mod limits;
 mod object_lock;
