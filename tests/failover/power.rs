@@ -1,6 +1,7 @@
 //! The power of all machines fails at once: whatever was acknowledged is there when it is back, index and bytes.
 
 use crate::disks::Disks;
+use crate::signals::freeze;
 use crate::work::{Work, from_environment};
 use ringmaster_harness::{Cluster, Setup, noise, until};
 
@@ -42,6 +43,8 @@ async fn cut_again_and_again(setup: Setup) {
             work.goes_on().await;
         }
         work.mark();
+        // A machine without power sends nothing. A process that outlived its disk would report its errors to clients.
+        cluster.nodes.iter().chain(&cluster.servers).for_each(freeze);
         disks.cut(&all);
         cluster.kill_all();
         for disk in &all {

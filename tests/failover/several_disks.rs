@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use crate::disks::Disks;
+use crate::signals::freeze;
 use crate::work::Work;
 use ringmaster_harness::{Cluster, Process, Setup, noise, until};
 use ringmaster_testkit::skip::skip;
@@ -57,10 +58,14 @@ async fn standings(cluster: &Cluster, folders: &[PathBuf]) -> Vec<[Value; 2]> {
     join_all(folders.iter().map(standing)).await
 }
 
+fn content(number: u64) -> Vec<u8> {
+    noise(number, if number.is_multiple_of(4) { 300_000 } else { 2_000 })
+}
+
 /// Small and large files, all at once.
 async fn write(cluster: &Cluster, numbers: std::ops::Range<u64>) {
     let write = async |number: u64| {
-        let bytes = noise(number, if number.is_multiple_of(4) { 300_000 } else { 2_000 });
+        let bytes = content(number);
         let (status, said) = cluster.insist_put(&cluster.admin, 0, &format!("/write?path=/{number}"), &bytes).await;
         assert!(matches!(status, 200 | 201), "{said}");
     };
@@ -111,6 +116,8 @@ async fn machines_with_several_disks_lose_power_and_nothing_acknowledged() {
         work.goes_on().await;
         work.mark();
         let hit: Vec<usize> = (2 * machines.start..2 * machines.end).collect();
+        // A machine without power sends nothing. A server that outlived its disks would report their errors to clients.
+        cluster.servers[machines.clone()].iter().for_each(freeze);
         disks.cut(&hit);
         cluster.servers[machines.clone()].iter_mut().for_each(Process::kill);
         for disk in &hit {
@@ -131,6 +138,28 @@ async fn machines_with_several_disks_lose_power_and_nothing_acknowledged() {
     let report = work.end(&cluster).await;
     assert_eq!(report.violations, Vec::<String>::new(), "what was acknowledged is gone");
     report.expect_clean();
+    drop(cluster); // Before its disks.
+}
+
+/// The servers outlive their disks, so they take every copy that is read for a damaged one.
+#[tokio::test(flavor = "multi_thread")]
+async fn files_return_after_all_their_disks_failed_under_running_servers() {
+    let Some(mut disks) = Disks::make(4, 1024) else { return };
+    let setup = Setup::new(1, 2).with("RINGMASTER__REPLICATION__INTERVAL", "2s");
+    let (mut cluster, _) = start(&setup, |_| (0..4).map(|disk| disks.data(disk)).collect()).await;
+    write(&cluster, 0..16).await;
+    let read_all = async |cluster: &Cluster| {
+        join_all((0..16).map(async |number| cluster.read(&cluster.admin, 0, &format!("/{number}")).await)).await
+    };
+    disks.cut(&[0, 1, 2, 3]);
+    assert!(read_all(&cluster).await.iter().any(Result::is_err));
+
+    cluster.servers.iter_mut().for_each(Process::kill);
+    (0..4).for_each(|disk| disks.remount(disk));
+    cluster.servers.iter_mut().for_each(Process::start);
+    let expected: Vec<_> = (0..16).map(|number| Ok(content(number))).collect();
+    until("every file is readable", async || read_all(&cluster).await == expected).await;
+    until("every file is on both machines", async || every_file_is_on_two_machines(&cluster).await).await;
     drop(cluster); // Before its disks.
 }
 
