@@ -8,7 +8,7 @@ use crate::tables::{self, Counter, Ending, MAX_LEASES};
 use crate::{Outcome, RejectionKind, UserId, rules};
 
 record! {
-    /// Renews a lease, or opens one if none is named.
+    /// Renews a lease, or opens one if none is named. A lease with a lock that its user could not take now is left to expire.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RenewLease as "renewal of a lease" {
         pub user: UserId = 1,
@@ -26,6 +26,11 @@ impl Act for RenewLease {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let (id, files) = if let Some(id) = self.lease {
             let lease = rules::own_lease(change.store, self.user, id)?;
+            for file in &lease.files {
+                let detail = "you have lost access to a locked file, so the lease ends: lock the other files again";
+                let is_allowed = rules::may_keep_locks(change.store, self.user, id, *file)?;
+                require(is_allowed, RejectionKind::VersionConflict, detail)?;
+            }
             tables::delete_expiry(change.store, lease.expires_at, &Ending::Lease(self.user, id))?;
             (id, lease.files)
         } else {

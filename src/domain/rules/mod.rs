@@ -72,7 +72,7 @@ pub(crate) use object_lock::{
 pub(crate) use parts::{check_list, check_listed, check_open_for, check_part_number, gone, known_parts, other_list};
 pub use patches::slices_digest;
 pub(crate) use patches::{
-    acting_key, check_edit, child_path, is_valid_node, own_draft, own_lease, still_shared, tree_owner,
+    acting_key, check_edit, child_path, is_valid_node, may_keep_locks, own_draft, own_lease, still_shared, tree_owner,
 };
 pub(crate) use properties::{check_properties, check_property_name, check_property_sum};
 pub(crate) use quota::{check_room, room};

@@ -3,13 +3,13 @@
 use sha2::Digest as _;
 
 use super::limits::check_size;
-use super::reach::{Reached, caller, not_found, reach_id};
+use super::reach::{Reached, caller, locate, not_found, reach_id};
 use crate::posix::{ChildRef, Edit, MAX_PATCH_BYTES, MAX_PATCH_RANGES};
 use crate::record::Record as _;
 use crate::rows::{Draft, Layout, Lease, MAX_LEVEL, MAX_SLICES, Slice, Slices};
-use crate::stop::{Stop, reject, require};
+use crate::stop::{Stop, reject, require, settle};
 use crate::terms::PathRef;
-use crate::{AccessKey, Fault, FilePath, ReadStore, RejectionKind, Sha256, UserId, path, tables};
+use crate::{AccessKey, Fault, FileId, FilePath, ReadStore, RejectionKind, Sha256, UserId, path, tables};
 
 /// Checks an edit of a content of `size` bytes, apart from its data, and returns the new size.
 pub(crate) fn check_edit(edit: &Edit, size: u64) -> Result<u64, Stop> {
@@ -86,6 +86,15 @@ pub(crate) fn own_lease(store: &dyn ReadStore, user: UserId, id: u64) -> Result<
     let lease = tables::lease(store, user, id)?.filter(|lease| lease.key == acting_key(store));
     let detail = "the lease has ended and its locks were released: open the file and lock it again";
     lease.ok_or_else(|| reject(RejectionKind::VersionConflict, detail))
+}
+
+/// Whether a user still has the access that a lease's locks on a file require. Locks on a deleted file block nobody.
+pub(crate) fn may_keep_locks(store: &dyn ReadStore, user: UserId, lease: u64, file: FileId) -> Result<bool, Fault> {
+    match settle(reach_id(store, user, file))? {
+        Ok(reached) if reached.may_write() => Ok(true),
+        Ok(_) => Ok(!tables::range_locks(store, file)?.iter().any(|lock| lock.lease == lease && lock.exclusive)),
+        Err(_) => Ok(settle(locate(store, file))?.is_err()),
+    }
 }
 
 /// The directory of a name, and the name's present path.

@@ -204,6 +204,12 @@ pub(crate) fn reach_id(store: &dyn ReadStore, user: UserId, id: FileId) -> Resul
 
 /// The same for an account that nobody need act as.
 pub(crate) fn trace(store: &dyn ReadStore, user: UserId, id: FileId) -> Result<Reached, Stop> {
+    let (entry, path, above) = locate(store, id)?;
+    judge(store, user, entry, path, above)
+}
+
+/// An entry that is not deleted, its path, and its directories, the nearest first. Checks no access.
+pub(super) fn locate(store: &dyn ReadStore, id: FileId) -> Result<(Entry, FilePath, Vec<FileId>), Stop> {
     let entry = tables::entry(store, id)?.filter(|entry| !entry.deleted).ok_or_else(not_found)?;
     let mut above = Vec::new();
     let mut names = Vec::new();
@@ -222,7 +228,7 @@ pub(crate) fn trace(store: &dyn ReadStore, user: UserId, id: FileId) -> Result<R
     }
     names.reverse();
     let path = FilePath::from_components(names).ok_or_else(|| astray(format!("the path of entry {id} is too long")))?;
-    judge(store, user, entry, path, above)
+    Ok((entry, path, above))
 }
 
 /// Decides what the user may do with an entry. `above` lists its directories, the nearest first.

@@ -72,6 +72,36 @@ fn an_expired_lease_frees_its_locks_and_fences_its_patches() {
 }
 
 #[test]
+fn a_lease_is_not_renewed_once_its_locks_exceed_its_users_access() {
+    let share = |permission| command::Share { user: ADA, file: file("/b"), with: "bob".to_owned(), permission };
+    let unshare = command::Unshare { user: ADA, file: file("/b"), with: "bob".to_owned() };
+    // `None` deletes the file's folder.
+    let changes: [(Option<Command>, bool, bool); 5] = [
+        (Some(unshare.into()), false, false),
+        (Some(command::Move::new(ADA, file("/b/f"), at("/private")).into()), false, false),
+        (Some(share(Permission::Read).into()), true, false),
+        (Some(share(Permission::Read).into()), false, true),
+        (None, true, true),
+    ];
+    for (change, exclusive, is_renewed) in changes {
+        let mut cluster = with_file();
+        cluster.step(share(Permission::Write));
+        let (file_id, lease) = (cluster.inode("/b/f").file_id, new_lease(&mut cluster, BOB));
+        let lock = RangeLock { lease, holder: 1, flock: true, start: 0, end: u64::MAX, exclusive, pid: 1 };
+        cluster.step(command::SetRangeLock { user: BOB, file_id, lock, unlock: false });
+        match change.clone() {
+            Some(change) => cluster.must(change),
+            None => cluster.delete("/b").expect("it is deleted"),
+        };
+        cluster.pass_time(LEASE_MS / 2);
+        let refusal = cluster.run(command::RenewLease { user: BOB, lease: Some(lease) }.into()).err();
+        assert_eq!(refusal.map(|it| it.kind), (!is_renewed).then_some(RejectionKind::VersionConflict), "{change:?}");
+        cluster.pass_time(LEASE_MS / 2);
+        assert_eq!(cluster.number_of_rows(Table::RangeLocks) > 0, is_renewed, "{change:?}");
+    }
+}
+
+#[test]
 fn leases_and_drafts_are_limited_per_user() {
     let mut cluster = with_file();
     for (open, limit) in
