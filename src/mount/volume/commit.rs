@@ -55,11 +55,7 @@ impl Volume {
             (state.base, state.dirty) = (state.attributes(), None);
             state.publish();
         } else {
-            let mut sent = self.send_all(state, dirty, early).await;
-            if sent.as_ref().err() == Some(&Errno::EDQUOT) && self.uploader.stop_early_uploads().await {
-                sent = self.send_all(state, dirty, None).await;
-            }
-            let inode = sent?;
+            let inode = self.send_all(state, dirty, early).await?;
             state.dirty = None;
             self.patched(state, &inode);
         }
@@ -74,33 +70,57 @@ impl Volume {
         self.adopt(state, self.changed(inode));
     }
 
-    async fn send_all(&self, state: &State, dirty: &Dirty, early: Option<EarlyUpload>) -> Result<Inode> {
+    async fn send_all(&self, state: &State, dirty: &Dirty, mut early: Option<EarlyUpload>) -> Result<Inode> {
+        if let Some(inode) = self.with_quota(|| self.send_through_draft(state, dirty, early.take())).await? {
+            return Ok(inode);
+        }
+        let send = |edit| async move {
+            let patch = Patch { set: dirty.set, ..guarded(state, edit, dirty.writer) };
+            self.with_quota(|| self.send(state.base.file_id, &patch, Some(dirty))).await
+        };
+        let (first, rest) = dirty.edits(None);
+        let mut inode = send(first).await?;
+        for edit in rest {
+            inode = send(edit).await?;
+        }
+        Ok(inode)
+    }
+
+    /// Repeats a step once if early uploads may have taken its quota. A step that is refused must have changed nothing.
+    async fn with_quota<T, F: Future<Output = Result<T>>>(&self, mut step: impl FnMut() -> F) -> Result<T> {
+        let result = step().await;
+        if result.as_ref().err() == Some(&Errno::EDQUOT) && self.uploader.stop_early_uploads().await {
+            return step().await;
+        }
+        result
+    }
+
+    /// `None` if the changes have to be sent directly: they fit into one patch, or other writers were faster every time.
+    async fn send_through_draft(
+        &self,
+        state: &State,
+        dirty: &Dirty,
+        early: Option<EarlyUpload>,
+    ) -> Result<Option<Inode>> {
         if let Some(early) = early {
             let edits = dirty.edits(Some(&early));
             if let Ok(draft) = early.finish().await
                 && let Some(inode) = self.commit_draft(state, dirty, draft, edits).await?
             {
-                return Ok(inode);
+                return Ok(Some(inode));
             }
         }
-        let (file_id, (first, rest)) = (state.base.file_id, dirty.edits(None));
+        if dirty.edits(None).1.is_empty() {
+            return Ok(None);
+        }
         let empty = dirty.truncate == Some(0);
-        let attempts = if empty { REWRITE_ATTEMPTS } else { DRAFT_ATTEMPTS };
-        for _ in 0..if rest.is_empty() { 0 } else { attempts } {
-            let draft = self.uploader.open_draft(file_id, empty).await?;
+        for _ in 0..if empty { REWRITE_ATTEMPTS } else { DRAFT_ATTEMPTS } {
+            let draft = self.uploader.open_draft(state.base.file_id, empty).await?;
             if let Some(inode) = self.commit_draft(state, dirty, draft, dirty.edits(None)).await? {
-                return Ok(inode);
+                return Ok(Some(inode));
             }
         }
-        if empty && !rest.is_empty() {
-            return Err(Errno::EIO);
-        }
-        let patch = |edit| Patch { set: dirty.set, ..guarded(state, edit, dirty.writer) };
-        let mut inode = self.send(file_id, &patch(first), Some(dirty)).await?;
-        for edit in rest {
-            inode = self.send(file_id, &patch(edit), Some(dirty)).await?;
-        }
-        Ok(inode)
+        if empty { Err(Errno::EIO) } else { Ok(None) }
     }
 
     /// Completes a draft and commits it. `None` after a concurrent patch or a lost draft, which are worth another attempt.
