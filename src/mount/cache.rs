@@ -90,6 +90,11 @@ impl Cache {
         Ok(path)
     }
 
+    /// 0 if it is unknown.
+    pub(crate) fn free_disk_bytes(&self) -> u64 {
+        rustix::fs::statvfs(self.folder.path()).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
     pub(crate) fn dirty_bytes(&self) -> u64 {
         self.dirty.load(Relaxed)
     }

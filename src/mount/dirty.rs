@@ -2,18 +2,17 @@
 
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use ringmaster_protocol::fs::{Edit, MAX_PATCH_RANGES, PosixChange};
-use tempfile::NamedTempFile;
 use tokio::time::Instant;
 
 use crate::cache::Cache;
 use crate::early::EarlyUpload;
 use crate::ranges::{Ranges, indexes, overlap};
+use crate::spool::Spool;
 use crate::uploader::{PATCH_BYTES, Uploader};
 
 /// Bounds the memory for one file's ranges, and the patches of one commit.
@@ -43,8 +42,8 @@ pub(crate) struct Dirty {
     written: Ranges,
     extend: u64,
     appended: u64,
-    /// A sparse file with either the written bytes at their offsets or the appended bytes at its start.
-    spool: Option<NamedTempFile>,
+    /// Either the written bytes at their offsets, or the appended bytes from offset 0.
+    spool: Spool,
     /// Bytes counted against the cache.
     charged: u64,
     early: Option<EarlyUpload>,
@@ -62,7 +61,7 @@ impl Dirty {
             written: Ranges::default(),
             extend: 0,
             appended: 0,
-            spool: None,
+            spool: Spool::default(),
             charged: 0,
             early: None,
             set: PosixChange::default(),
@@ -92,14 +91,14 @@ impl Dirty {
             Change::Write(offset, data) => {
                 let (range, before) = (offset..offset + data.len() as u64, self.written.bytes());
                 self.early.iter_mut().for_each(|early| early.sent.remove(&range));
-                self.store(offset, data)?;
+                self.spool.write(&self.cache, offset, data)?;
                 self.extend = self.extend.max(range.end);
                 self.holes.remove(&range);
                 self.written.insert(range);
                 self.charge(self.written.bytes() - before);
             }
             Change::Append(data) => {
-                self.store(self.appended, data)?;
+                self.spool.write(&self.cache, self.appended, data)?;
                 self.appended += data.len() as u64;
                 self.charge(data.len() as u64);
             }
@@ -127,7 +126,7 @@ impl Dirty {
             return;
         }
         if self.early.is_none()
-            && let Some(Ok(spool)) = self.spool.as_ref().map(|spool| spool.as_file().try_clone())
+            && let Ok(spool) = self.spool.file(&self.cache).and_then(|spool| spool.as_file().try_clone())
         {
             self.early = Some(EarlyUpload::start(uploader.clone(), file_id, self.truncate.is_some(), spool));
         }
@@ -141,19 +140,6 @@ impl Dirty {
     fn charge(&mut self, bytes: u64) {
         self.charged += bytes;
         self.cache.add_dirty(bytes);
-    }
-
-    fn store(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let spool = match &mut self.spool {
-            Some(spool) => spool,
-            none => none.insert(self.cache.new_spool()?),
-        };
-        disk_io(data.len(), || spool.as_file().write_all_at(data, offset))
-    }
-
-    fn load(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        let spool = self.spool.as_ref().ok_or(io::ErrorKind::NotFound)?;
-        disk_io(buffer.len(), || spool.as_file().read_exact_at(buffer, offset))
     }
 
     /// The start of `range` that has to be read from the committed version.
@@ -170,12 +156,12 @@ impl Dirty {
             buffer[indexes(&overlap(&hole, range), range.start)].fill(0);
         }
         for part in self.written.overlapping(range).map(|written| overlap(&written, range)) {
-            self.load(part.start, &mut buffer[indexes(&part, range.start)])?;
+            self.spool.read(part.start, &mut buffer[indexes(&part, range.start)])?;
         }
         let tail = self.size(base) - self.appended..self.size(base);
         let part = overlap(&tail, range);
         if !part.is_empty() {
-            self.load(part.start - tail.start, &mut buffer[indexes(&part, range.start)])?;
+            self.spool.read(part.start - tail.start, &mut buffer[indexes(&part, range.start)])?;
         }
         Ok(buffer.into())
     }
@@ -216,7 +202,7 @@ impl Dirty {
         let (mut body, mut filled) = (vec![0; self.body_size(edit) as usize], 0);
         for range in self.sources(edit) {
             let length = (range.end - range.start) as usize;
-            self.load(range.start, &mut body[filled..filled + length])?;
+            self.spool.read(range.start, &mut body[filled..filled + length])?;
             filled += length;
         }
         Ok(body.into())
@@ -234,7 +220,8 @@ impl Dirty {
             "append": self.appended,
         });
         let name = format!("{file_id}-{unique:016x}");
-        self.spool.take().map(|spool| self.cache.keep(spool, &name, &description.to_string())).transpose()
+        let spool = std::mem::take(&mut self.spool).into_file(&self.cache)?;
+        spool.map(|spool| self.cache.keep(spool, &name, &description.to_string())).transpose()
     }
 }
 
@@ -242,11 +229,6 @@ impl Drop for Dirty {
     fn drop(&mut self) {
         self.cache.remove_dirty(self.charged);
     }
-}
-
-/// Small transfers end in the page cache sooner than the runtime can move its other tasks to another thread.
-fn disk_io<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
-    if bytes <= 256 << 10 { work() } else { tokio::task::block_in_place(work) }
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ mod ranges;
 mod remote;
 mod replies;
 mod session;
+mod spool;
 mod uploader;
 mod volume;
 

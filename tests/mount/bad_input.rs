@@ -110,6 +110,7 @@ async fn a_full_cache_disk_loses_no_acknowledged_data() {
     let _mounts = site.two_mounts().await;
     let program = site.program();
     program.check("Path('a.cache/filler').write_bytes(bytes(2 << 20))", "ENOSPC");
+    program.check("Path('a/small').write_text('could not be saved')", "ENOSPC");
     program.run("data = os.urandom(40 << 20); Path('b/f').write_bytes(data)");
     program.check("Path('a/f').read_bytes() == data", "True");
     match program.eval("_ = Path('a/g').write_bytes(data)").as_str() {
