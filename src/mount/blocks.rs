@@ -17,15 +17,20 @@ use crate::ranges::{indexes, overlap};
 use crate::remote::{Remote, stale_if_missing};
 use crate::{Result, locked};
 
-const BLOCK: u64 = 2 << 20;
+/// Each block costs a request. Larger ones gain little, and waste more on short reads.
+const BLOCK: u64 = 4 << 20;
 /// 64 MiB.
-const BLOCKS_IN_MEMORY: usize = 32;
+const BLOCKS_IN_MEMORY: usize = 16;
 /// Blocks ahead of one reader; all readers together may have twice as many in flight.
-const READ_AHEAD: usize = 6;
+const READ_AHEAD: usize = 3;
 /// Whole blocks are fetched after this many sequential bytes, and for files up to this size.
 const SEQUENTIAL: u64 = 256 << 10;
 /// Blocks that may wait for the cache disk. Further ones are not cached, so a slow disk does not slow reads.
 const PENDING_STORES: usize = 4;
+/// Blocks of large files that readers may wait for at once. Further readers get only the range that they asked for.
+const AWAITED_BLOCKS: usize = 8;
+/// Downloads that are remembered: up to 64 GiB.
+const REMEMBERED_BLOCKS: usize = 16_384;
 
 #[derive(Clone)]
 pub(crate) struct Fetched {
@@ -57,6 +62,8 @@ pub(crate) struct Blocks {
     remote: Arc<Remote>,
     cache: Arc<Cache>,
     recent: Mutex<VecDeque<(BlockKey, Fetch)>>,
+    downloaded: Mutex<quick_cache::unsync::Cache<BlockKey, ()>>,
+    awaited: Semaphore,
     read_ahead: Arc<Semaphore>,
     stores: Arc<Semaphore>,
 }
@@ -64,7 +71,9 @@ pub(crate) struct Blocks {
 impl Blocks {
     pub(crate) fn new(remote: Arc<Remote>, cache: Arc<Cache>) -> Arc<Self> {
         let (read_ahead, stores) = (Semaphore::new(2 * READ_AHEAD).into(), Semaphore::new(PENDING_STORES).into());
-        Arc::new(Self { remote, cache, recent: Mutex::default(), read_ahead, stores })
+        let downloaded = Mutex::new(quick_cache::unsync::Cache::new(REMEMBERED_BLOCKS));
+        let awaited = Semaphore::new(AWAITED_BLOCKS);
+        Arc::new(Self { remote, cache, recent: Mutex::default(), downloaded, awaited, read_ahead, stores })
     }
 
     /// Reads a non-empty range within the `size` bytes of a content.
@@ -76,14 +85,15 @@ impl Blocks {
         streak: u64,
     ) -> Result<Fetched> {
         let numbers = range.start / BLOCK..range.end.div_ceil(BLOCK);
-        for number in (numbers.end..size.div_ceil(BLOCK)).take(READ_AHEAD.min((streak / (BLOCK / 2)) as usize)) {
-            self.prefetch((content, number));
+        // Once per block, or many readers would keep evicting and downloading each other's read-ahead.
+        if range.contains(&extent(numbers.end - 1).start) {
+            for number in (numbers.end..size.div_ceil(BLOCK)).take(READ_AHEAD.min((streak / (BLOCK / 2)) as usize)) {
+                self.prefetch((content, number));
+            }
         }
         let mut parts = Vec::new();
         for number in numbers {
-            let part = self
-                .part((content, number), overlap(&range, &extent(number)), size <= SEQUENTIAL || streak >= SEQUENTIAL)
-                .await?;
+            let part = self.part((content, number), overlap(&range, &extent(number)), size, streak).await?;
             if !part.is_exact {
                 return download(&self.remote, content, &range).await;
             }
@@ -92,17 +102,23 @@ impl Blocks {
         Ok(Fetched { bytes: if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() }, is_exact: true })
     }
 
-    async fn part(&self, key: BlockKey, range: Range<u64>, whole_block: bool) -> Result<Fetched> {
+    async fn part(&self, key: BlockKey, range: Range<u64>, size: u64, streak: u64) -> Result<Fetched> {
         let within = indexes(&range, key.1 * BLOCK);
+        let mut permit = None;
         if !self.is_recent(key) {
             if let Some(bytes) = self.load(key, within.clone()).await {
                 return Ok(Fetched { bytes, is_exact: true });
             }
-            if !whole_block {
+            // A block that was evicted while it was being read would be evicted again.
+            if size > SEQUENTIAL && streak >= SEQUENTIAL && (within.start == 0 || !self.was_downloaded(key)) {
+                permit = self.awaited.try_acquire().ok();
+            }
+            if size > SEQUENTIAL && permit.is_none() {
                 return download(&self.remote, key.0, &range).await;
             }
         }
         let Fetched { bytes, is_exact } = self.finish(key, self.fetch(key)).await?;
+        drop(permit);
         Ok(Fetched { bytes: bytes.slice(within.start.min(bytes.len())..within.end.min(bytes.len())), is_exact })
     }
 
@@ -138,15 +154,26 @@ impl Blocks {
         fetch.await.inspect_err(|_| locked(&self.recent).retain(|(other, _)| *other != key))
     }
 
+    fn was_downloaded(&self, key: BlockKey) -> bool {
+        locked(&self.downloaded).peek(&key).is_some()
+    }
+
     fn fetch(&self, key: BlockKey) -> Fetch {
         let mut recent = locked(&self.recent);
         if let Some((_, fetch)) = recent.iter().find(|(other, _)| *other == key) {
             return fetch.clone();
         }
+        // Most large files are read once, and storing them would slow the read and evict everything else. A reader with this
+        // share of the memory also keeps its read-ahead there until it is needed.
+        let is_near = |other: &BlockKey| other.0 == key.0 && other.1.abs_diff(key.1) <= BLOCKS_IN_MEMORY as u64;
+        let is_stream = recent.iter().filter(|(other, _)| is_near(other)).count() >= BLOCKS_IN_MEMORY / 2;
+        let is_worth_storing = !is_stream || self.was_downloaded(key);
+        locked(&self.downloaded).insert(key, ());
         let (remote, cache, stores) = (self.remote.clone(), self.cache.clone(), self.stores.clone());
         let fetch = async move {
             let fetched = download(&remote, key.0, &extent(key.1)).await?;
             if fetched.is_exact
+                && is_worth_storing
                 && let Ok(permit) = stores.try_acquire_owned()
             {
                 let bytes = fetched.bytes.clone();

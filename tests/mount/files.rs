@@ -89,3 +89,24 @@ async fn extended_attributes_links_and_special_files_reach_another_mount() {
     program.run("os.removexattr('b/f', 'user.text')");
     program.check("os.getxattr('b/f', 'user.text')", "ENODATA");
 }
+
+#[tokio::test]
+async fn a_large_file_enters_the_disk_cache_only_when_it_is_read_again() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = site.two_mounts().await;
+    site.shell("head -c 128M /dev/urandom | tee local >a/f");
+    let cached_mib_after_read = || -> u64 {
+        let read = "dd if=b/f iflag=nocache count=0 status=none; cmp local b/f";
+        site.shell(&format!("{read}; du -sm --apparent-size b.cache | cut -f 1")).trim().parse().expect("a number")
+    };
+    assert!(cached_mib_after_read() <= 33);
+    ringmaster_harness::until("later blocks are cached", async || cached_mib_after_read() > 33).await;
+}
+
+#[tokio::test]
+async fn more_readers_than_blocks_in_memory_get_the_right_bytes() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = [site.mount("a", &[]).await, site.mount("b", &["--cache-size", "1MiB"]).await];
+    site.shell("head -c 120M /dev/urandom | tee local >a/f");
+    site.shell("seq 0 6 114 | xargs -P 20 -I @ cmp --ignore-initial=@M --bytes=6M local b/f");
+}
