@@ -110,7 +110,8 @@ impl Blocks {
                 return Ok(Fetched { bytes, is_exact: true });
             }
             // A block that was evicted while it was being read would be evicted again.
-            if size > SEQUENTIAL && streak >= SEQUENTIAL && (within.start == 0 || !self.was_downloaded(key)) {
+            let is_first_need = within.start == 0 || streak < SEQUENTIAL + within.len() as u64;
+            if size > SEQUENTIAL && streak >= SEQUENTIAL && (is_first_need || !self.was_downloaded(key)) {
                 permit = self.awaited.try_acquire().ok();
             }
             if size > SEQUENTIAL && permit.is_none() {

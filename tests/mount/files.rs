@@ -110,3 +110,17 @@ async fn more_readers_than_blocks_in_memory_get_the_right_bytes() {
     site.shell("head -c 120M /dev/urandom | tee local >a/f");
     site.shell("seq 0 6 114 | xargs -P 20 -I @ cmp --ignore-initial=@M --bytes=6M local b/f");
 }
+
+#[tokio::test]
+async fn the_first_block_of_a_file_is_cached_again_after_its_eviction() {
+    let Some(site) = Site::start(&[]).await else { return };
+    let _mounts = [site.mount("a", &[]).await, site.mount("b", &["--cache-size", "16MiB"]).await];
+    site.shell("head -c 3M /dev/urandom >a/f; for n in $(seq 20); do head -c 2M /dev/urandom >a/other$n; done");
+    let is_cached_after_reading = |files: &str| {
+        site.shell(&format!("for f in {files}; do dd if=$f iflag=nocache count=0 status=none; cksum $f; done"));
+        !site.shell("find b.cache -ignore_readdir_race -size 3072k").trim().is_empty()
+    };
+    ringmaster_harness::until("the block is cached", async || is_cached_after_reading("b/f")).await;
+    ringmaster_harness::until("the block is evicted", async || !is_cached_after_reading("b/other*")).await;
+    ringmaster_harness::until("the block is cached again", async || is_cached_after_reading("b/f")).await;
+}
