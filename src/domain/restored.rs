@@ -16,7 +16,7 @@ use super::rows::{
     FileVersion, Grant, GrantRow, Group, Layout, NO_PARENT, Notifications, Number, OldVersion, ProgramKey, PropertyRow,
     PublicAccessBlock, PublishedName, Retention, Span, Trashed, Usage, User,
 };
-use super::stop::{Stop, reject};
+use super::stop::{Stop, reject, require};
 use super::tables::{self, keys};
 use super::terms::Policy;
 use super::{
@@ -170,14 +170,26 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
     })
 }
 
-/// The schema that a readable row needs. Releases of an older schema cannot read it, so a cluster that may still have such
-/// nodes must refuse it.
-pub(crate) fn schema_of(table: Table, key: &[u8], value: &[u8]) -> Result<Schema, Fault> {
+/// Refuses a row that needs a later schema than the cluster's, because some nodes may be unable to read it.
+pub(crate) fn check_schema(store: &dyn ReadStore, table: Table, key: &[u8], value: &[u8]) -> Result<(), Stop> {
+    let schema = schema_of(table, key, value).map_err(unreadable)?;
+    let detail = "the backup is from a newer release: upgrade all directory nodes first";
+    require(tables::schema(store)? >= Some(schema), RejectionKind::InvalidRequest, detail)
+}
+
+/// Reads the row that accompanies a restored content.
+pub(crate) fn content_row(store: &dyn ReadStore, row: &[u8]) -> Result<Content, Stop> {
+    check_schema(store, Table::Contents, &[], row)?;
+    Content::from_bytes(row).map_err(unreadable)
+}
+
+fn schema_of(table: Table, key: &[u8], value: &[u8]) -> Result<Schema, Fault> {
     fn needs<R: Record>(value: &[u8]) -> Result<Schema, Fault> {
         record::read::<R>(R::message_of(value)?).map(|(_, schema)| schema)
     }
     match table {
         Table::Contents => needs::<Content>(value),
+        Table::Usage => needs::<Usage>(value),
         Table::Entries => needs::<Entry>(value),
         Table::Versions => needs::<OldVersion>(value),
         Table::AccessKeys => needs::<ProgramKey>(value),

@@ -311,7 +311,14 @@ impl Converter<'_> {
             placement_rev: content.placement_rev,
             owed: repair.map(|(copies, _)| copies.into()),
         });
-        let content = new::Content { made_for: file, refs: 1, state: new::ContentState::Sealed, layout, part_of: None };
+        let content = new::Content {
+            made_for: file,
+            refs: 1,
+            state: new::ContentState::Sealed,
+            layout,
+            part_of: None,
+            counted: None,
+        };
         self.set(Table::Contents, &key, &content.to_bytes())
     }
 

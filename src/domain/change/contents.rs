@@ -26,7 +26,14 @@ impl Change<'_> {
         let taken = tables::content(self.store, id)?.is_some();
         require(!taken, RejectionKind::StaleReceipt, "content with this id already exists: use a new blob id")?;
         self.enlist(id.start(), &extent)?;
-        let content = Content { made_for, refs: 1, state: ContentState::Sealed, layout: Layout::One(extent), part_of };
+        let content = Content {
+            made_for,
+            refs: 1,
+            state: ContentState::Sealed,
+            layout: Layout::One(extent),
+            part_of,
+            counted: None,
+        };
         Ok(tables::put_content(self.store, id, &content)?)
     }
 
@@ -51,10 +58,11 @@ impl Change<'_> {
         content.refs = content.refs.saturating_sub(1);
         let mut rows = 1;
         if content.refs == 0 {
+            rows += self.uncount_patch_bytes(&mut content)?;
             if let Layout::One(extent) = &content.layout {
                 self.release(id.start(), extent)?;
                 tables::delete_content(self.store, id)?;
-                return Ok(1 + rows_of(extent));
+                return Ok(rows + rows_of(extent));
             }
             if matches!(&content.layout, Layout::Slices(root) if root.size == 0 && root.slices.is_empty()) {
                 return tables::delete_content(self.store, id).map(|()| rows);

@@ -14,6 +14,7 @@ mod locks;
 mod machines;
 mod markers;
 mod parts;
+mod patch_bytes;
 mod patches;
 mod properties;
 mod removals;

@@ -35,6 +35,7 @@ impl Change<'_> {
             state: ContentState::Open,
             layout: Layout::Pieces(pieces),
             part_of: None,
+            counted: None,
         };
         tables::put_content(self.store, id, &content)
     }

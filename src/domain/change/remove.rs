@@ -10,9 +10,8 @@ use crate::{Fault, FilePath, rules, tables};
 const ROWS: u32 = 2;
 /// Four of a lock at the most, and when it ends.
 const ROWS_OF_LOCK: u32 = 5;
-/// Those of an older version at most: two of an older one, its content, a repair, and for each of five copies placement, garbage and
-/// server.
-const MAX_ROWS_OF_VERSION: u32 = 2 + 1 + 1 + 5 * 3;
+/// The most rows of an old version: two of its own, its content, a usage, a repair, and three for each of five copies.
+const MAX_ROWS_OF_VERSION: u32 = 2 + 1 + 1 + 1 + 5 * 3;
 /// Older versions that go at once.
 pub(crate) const MAX_VERSIONS_AT_ONCE: usize = 8;
 

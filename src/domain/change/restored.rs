@@ -107,7 +107,7 @@ impl Change<'_> {
         }
         restore.contents = restore.contents.saturating_add(1);
         restore.unnamed = restore.unnamed.saturating_add(1);
-        Ok(tables::put_content(self.store, id, &Content { refs: 0, ..content })?)
+        Ok(tables::put_content(self.store, id, &Content { refs: 0, counted: None, ..content })?)
     }
 
     /// A version has come that names a content, which came before. What had no digest because it came in parts has one now:

@@ -11,7 +11,7 @@ use crate::rows::{Content, ContentState, Dead, Layout, MAX_LEVEL, MAX_SLICES, Sl
 use crate::stop::{Stop, astray, require};
 use crate::tables::{self, Counter};
 use crate::terms::NewExtent;
-use crate::{ClusterTime, ContentId, Fault, FileId, ReadStore, RejectionKind, Sha256, rules};
+use crate::{ClusterTime, ContentId, Fault, FileId, ReadStore, RejectionKind, Sha256, UserId, rules};
 
 /// The top bits of a node's id. Ids rise, so in the table every node follows its children.
 const NODE_IDS: u128 = 0xffff << 112;
@@ -105,7 +105,13 @@ fn split(mut children: Vec<Child>) -> Vec<Child> {
 
 impl Change<'_> {
     /// The content that results from an edit of `base`, or of an empty content.
-    pub(crate) fn edit_content(&mut self, base: Option<ContentId>, edit: &Edit, file: FileId) -> Result<Built, Stop> {
+    pub(crate) fn edit_content(
+        &mut self,
+        base: Option<ContentId>,
+        edit: &Edit,
+        file: FileId,
+        owner: UserId,
+    ) -> Result<Built, Stop> {
         let Slices { size, mut level, slices } = match base {
             Some(id) => tables::as_tree(id, tables::known_content(self.store, id)?),
             None => Slices { size: 0, level: 1, slices: Vec::new() },
@@ -133,7 +139,7 @@ impl Change<'_> {
             children = children.pop().map_or(Ok(Vec::new()), |only| only.open(self.store, level))?;
         }
         require(level <= MAX_LEVEL, RejectionKind::TooManyRequests, "the file is too fragmented: write it again")?;
-        let built = self.put_root(children, level, size, file)?;
+        let built = self.put_root(children, level, size, file, owner)?;
         data.map(|id| self.drop_content(id)).transpose()?;
         Ok(built)
     }
@@ -150,7 +156,14 @@ impl Change<'_> {
         Ok(Some(ContentId::of(*blob_id)))
     }
 
-    fn put_root(&mut self, children: Vec<Child>, level: u32, size: u64, file: FileId) -> Result<Built, Stop> {
+    fn put_root(
+        &mut self,
+        children: Vec<Child>,
+        level: u32,
+        size: u64,
+        file: FileId,
+        owner: UserId,
+    ) -> Result<Built, Stop> {
         // A file that was written in one piece needs no tree.
         if let [Child::Stored(Slice { length, content_id, .. })] = children[..]
             && length == size
@@ -159,7 +172,7 @@ impl Change<'_> {
             return Ok(Built { content_id, size, sha256: self.name_content(content_id)?.sha256() });
         }
         let mut last_id = NODE_IDS | u128::from(Counter::File.take(self.store)?) << 32;
-        let content_id = self.put_node(children, level, size, file, &mut last_id)?;
+        let content_id = self.put_node(children, level, size, file, owner, &mut last_id)?;
         Ok(Built { content_id, size, sha256: (size == 0).then(|| rules::slices_digest(&[])) })
     }
 
@@ -169,15 +182,22 @@ impl Change<'_> {
         level: u32,
         size: u64,
         made_for: FileId,
+        owner: UserId,
         last_id: &mut u128,
     ) -> Result<ContentId, Stop> {
         let mut slices = Vec::with_capacity(children.len());
         for child in children {
             let (offset, end) = (child.start(), child.end());
             slices.push(match child {
-                Child::Stored(slice) => self.name_content(slice.content_id).map(|_| slice)?,
+                Child::Stored(slice) => {
+                    let source = self.name_content(slice.content_id)?;
+                    if level == 1 && slice.length < source.size() {
+                        self.count_patch_bytes(slice.content_id, source, owner)?;
+                    }
+                    slice
+                }
                 Child::Copied(below) => {
-                    let content_id = self.put_node(below, level - 1, 0, made_for, last_id)?;
+                    let content_id = self.put_node(below, level - 1, 0, made_for, owner, last_id)?;
                     Slice { offset, length: end.saturating_sub(offset), content_id, from: 0 }
                 }
             });
@@ -188,7 +208,7 @@ impl Change<'_> {
             return Err(astray(format!("the new content {id} already exists")));
         }
         let layout = Layout::Slices(Slices { size, level, slices });
-        let content = Content { made_for, refs: 1, state: ContentState::Sealed, layout, part_of: None };
+        let content = Content { made_for, refs: 1, state: ContentState::Sealed, layout, part_of: None, counted: None };
         tables::put_content(self.store, id, &content)?;
         Ok(id)
     }
@@ -204,7 +224,7 @@ impl Change<'_> {
     ) -> Result<usize, Fault> {
         tables::delete_content(self.store, id)?;
         let mut used = 1;
-        for Slice { content_id: id, .. } in &node.slices {
+        for slice @ Slice { content_id: id, .. } in &node.slices {
             let lower = if node.level > 1 { tables::content(self.store, *id)? } else { None };
             used += match lower.filter(|lower| lower.refs == 1) {
                 Some(Content { layout: Layout::Slices(lower), .. }) if used < rows => {
@@ -216,7 +236,7 @@ impl Change<'_> {
                     2
                 }
                 // Data lingers again, because a version may have referred to it directly until a moment ago.
-                None => self.drop_content(*id)?,
+                None => self.drop_slice(slice)?,
             };
         }
         Ok(used)

@@ -27,6 +27,7 @@ impl Change<'_> {
             state: ContentState::Open,
             layout: Layout::Many(run),
             part_of: None,
+            counted: None,
         };
         tables::put_content(self.store, id, &content)
     }

@@ -25,12 +25,16 @@ type Held = BTreeMap<ServerId, Named>;
 pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fault> {
     let (mut held, mut refs) = (Held::new(), Refs::default());
     let (mut dead_contents, mut listed) = (Refs::default(), Refs::default());
+    let mut patch_bytes = BTreeMap::new();
     let restoring = tables::restore(report.store)?.is_some_and(|restore| !restore.done);
     report.each(Table::Contents, |report, store, key, value| {
         let id = keys::read_content(key)?;
         let content = Content::from_bytes(value)?;
         refs.add(id, content.refs);
         dead_contents.add(id, u64::from(content.is_dead()));
+        if let Some(counted) = content.counted {
+            *patch_bytes.entry(counted.user).or_default() += i128::from(content.size());
+        }
         let dead = content.refs == 0;
         let open = content.state == ContentState::Open;
         let shaped = !open || (content.refs == 1 && !matches!(content.layout, Layout::One(_)));
@@ -76,6 +80,7 @@ pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fa
             Layout::Pieces(pieces) => parts::check_pieces(report, store, id, (&content, pieces)),
         }
     })?;
+    super::mounts::patch_bytes(report, patch_bytes)?;
     report.expect("refs_add_up", refs == named, || {
         "the reference counts of contents are wrong: restore from a backup, or report a bug".to_owned()
     });

@@ -1,9 +1,11 @@
 //! Drafts, leases, advisory locks and feeds.
 
+use std::collections::BTreeMap;
+
 use super::Report;
 use super::refs::Refs;
 use crate::record::Record;
-use crate::rows::{Draft, Event, Feed, Lease, Notifications, PatchedFile, RangeLocks};
+use crate::rows::{Draft, Event, Feed, Lease, Notifications, PatchedFile, RangeLocks, Usage};
 use crate::tables::{self, Ending, keys};
 use crate::{ClusterTime, ContentId, Fault, ReadStore, Table, UserId};
 
@@ -24,6 +26,21 @@ pub(super) fn check(report: &mut Report<'_>, refs: &mut Refs) -> Result<(), Faul
     })?;
     leases(report)?;
     feeds(report)
+}
+
+/// `sums` has the sizes of the contents that count for each user. The removal of an account discards its count.
+pub(super) fn patch_bytes(report: &mut Report<'_>, mut sums: BTreeMap<UserId, i128>) -> Result<(), Fault> {
+    report.each(Table::Usage, |_, _, key, value| {
+        let user = UserId(keys::read_u64(key, Table::Usage)?);
+        *sums.entry(user).or_default() -= i128::from(Usage::from_bytes(value)?.patch_bytes);
+        Ok(())
+    })?;
+    for (user, missing) in sums.into_iter().filter(|(_, missing)| *missing != 0) {
+        let has_row = |table| report.store.get(table, &keys::user(user)).map(|row| row.is_some());
+        let is_removed = !has_row(Table::Users)? || has_row(Table::Removals)?;
+        report.expect("patch_bytes_add_up", is_removed, || format!("the count of user {user} is off by {missing}"));
+    }
+    Ok(())
 }
 
 fn ends(store: &dyn ReadStore, at: ClusterTime, ending: &Ending) -> Result<bool, Fault> {

@@ -2,7 +2,7 @@ use super::{Act, Schema};
 use crate::attributes::{Attributes, joined};
 use crate::change::{Change, upload_outcome};
 use crate::record::declare::record;
-use crate::rows::{Content, Run, Upload};
+use crate::rows::{Run, Upload};
 use crate::rules::{Found, Reached};
 use crate::stop::{Stop, reject, require};
 use crate::terms::Purpose;
@@ -90,7 +90,7 @@ impl BeginUpload {
                 // It may be the first that comes.
                 let restore = change.admit_backup(backup)?;
                 tables::put_restore(change.store, &restore)?;
-                restored::check_content(&content(row)?)
+                restored::check_content(&restored::content_row(change.store, row)?)
             }
             _ if change.is_restoring()? => Err(reject(RejectionKind::Restoring, restored::RESTORING)),
             purpose => allow(change, self.user, purpose, self.length.unwrap_or(0)),
@@ -188,9 +188,4 @@ fn check_room(
     let mut usage = tables::usage(change.store, owner)?;
     usage.bytes = usage.bytes.saturating_sub(goes);
     rules::check_room(&usage, &change.policy, bytes, files)
-}
-
-pub(super) fn content(row: &[u8]) -> Result<Content, Stop> {
-    use crate::record::Record as _;
-    Content::from_bytes(row).map_err(restored::unreadable)
 }

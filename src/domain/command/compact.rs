@@ -41,11 +41,13 @@ impl Act for Compact {
             return Err(stale());
         }
         let edit = Edit { writes: vec![write], data: Some(self.data.clone()), ..Edit::default() };
-        let built = change.edit_content(Some(old), &edit, self.file_id)?;
-        let stored = tables::extent(change.store, ContentId::of(self.data.blob_id).start())?;
+        let built = change.edit_content(Some(old), &edit, self.file_id, entry.owner)?;
+        let blob = ContentId::of(self.data.blob_id);
+        let stored = tables::extent(change.store, blob.start())?;
         if stored.is_none_or(|extent| extent.owed.is_some()) {
             return Err(reject(RejectionKind::StaleState, "the compacted data is not fully replicated"));
         }
+        change.count_patch_bytes(blob, tables::known_content(change.store, blob)?, entry.owner)?;
         change.drop_content(old)?;
         (file.current.content_id, file.current.sha256) = (built.content_id, built.sha256.or(file.current.sha256));
         tables::put_entry(change.store, &entry)?;

@@ -1,4 +1,3 @@
-use super::begin_upload::content;
 use super::{Act, Schema};
 use crate::attributes::{Attributes, joined};
 use crate::change::Change;
@@ -128,6 +127,7 @@ impl FinishUpload {
             state: ContentState::Sealed,
             layout: Layout::Pieces(pieces),
             part_of: None,
+            counted: None,
         })
     }
 
@@ -223,7 +223,7 @@ impl Taken<'_> {
     /// What names it comes later.
     fn restore(self, change: &mut Change<'_>, backup: &Sha256, row: &[u8]) -> Result<Outcome, Stop> {
         let mut restore = change.admit_backup(backup)?;
-        let row = content(row)?;
+        let row = restored::content_row(change.store, row)?;
         restored::check_content(&row)?;
         require(
             row.size() == self.sealed.size() && row.sha256().is_none_or(|digest| self.sealed.sha256() == Some(digest)),

@@ -52,7 +52,7 @@ impl Act for MakeInode {
         } else {
             rules::check_content_type(&self.content_type)?;
             let edit = Edit { append: size, data: self.data.clone(), max_size: size, ..Edit::default() };
-            let Built { content_id, size, sha256 } = change.edit_content(None, &edit, self.at.parent)?;
+            let Built { content_id, size, sha256 } = change.edit_content(None, &edit, self.at.parent, spot.owner)?;
             let first = |version| FileVersion {
                 content_id,
                 size,

@@ -36,7 +36,7 @@ impl Act for OpenDraft {
             entry.file().ok_or_else(|| reject(RejectionKind::InvalidRequest, "this is a directory, not a file"))?;
         rules::check_precondition(entry, self.precondition.as_ref())?;
         let (base, content_id, size) = if self.empty {
-            (None, change.edit_content(None, &Edit::default(), entry.file_id)?.content_id, 0)
+            (None, change.edit_content(None, &Edit::default(), entry.file_id, entry.owner)?.content_id, 0)
         } else {
             change.name_content(file.current.content_id)?;
             (Some(file.current.version), file.current.content_id, file.current.size)

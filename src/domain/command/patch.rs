@@ -50,7 +50,8 @@ impl Act for Patch {
             Some(draft) => (draft.content_id, draft.shared, draft.shared_end),
             None => (current.content_id, current.size, current.size),
         };
-        let built = change.edit_content(Some(base), &self.edit, id)?;
+        let built = change.edit_content(Some(base), &self.edit, id, reached.entry.owner)?;
+        change.check_patch_bytes(reached.entry.owner, built.size)?;
         self.draft.map(|draft| change.end_draft(self.user, draft)).transpose()?;
         let (shared, _) = rules::still_shared(&self.edit, shared, shared_end);
         change.patch_version((self.user, self.writer), &mut reached, built, shared)?;

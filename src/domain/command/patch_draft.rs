@@ -31,7 +31,8 @@ impl Act for PatchDraft {
         }
         let held = draft.size.saturating_sub(draft.shared);
         if self.edit != (Edit { max_size: self.edit.max_size, ..Edit::default() }) {
-            let built = change.edit_content(Some(draft.content_id), &self.edit, draft.file_id)?;
+            let built = change.edit_content(Some(draft.content_id), &self.edit, draft.file_id, draft.owner)?;
+            change.check_patch_bytes(draft.owner, built.size)?;
             change.drop_content(draft.content_id)?;
             (draft.content_id, draft.size) = (built.content_id, built.size);
             (draft.shared, draft.shared_end) = rules::still_shared(&self.edit, draft.shared, draft.shared_end);

@@ -41,9 +41,7 @@ impl Act for Restore {
         require(bounded, RejectionKind::InvalidRequest, "too many rows in one request: send at most 200")?;
         for row in &self.rows {
             let piece = restored::piece(row.table, &row.key, &row.value).map_err(restored::unreadable)?;
-            let schema = restored::schema_of(row.table, &row.key, &row.value).map_err(restored::unreadable)?;
-            let detail = "the backup is from a newer release: upgrade all directory nodes first";
-            require(tables::schema(change.store)? >= Some(schema), RejectionKind::InvalidRequest, detail)?;
+            restored::check_schema(change.store, row.table, &row.key, &row.value)?;
             put(change, piece, self.taken_at, &mut restore)?;
         }
         tables::put_restore(change.store, &restore)?;

@@ -1,8 +1,6 @@
 use super::{Act, Schema};
 use crate::change::Change;
-use crate::record::Record;
 use crate::record::declare::record;
-use crate::rows::Content;
 use crate::stop::{Stop, require};
 use crate::terms::NewContent;
 use crate::{ContentId, FileId, Outcome, RejectionKind, Sha256, restored, rules, tables};
@@ -29,7 +27,7 @@ impl Act for RestoreContent {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let (id, new) = (self.content_id, &self.content);
-        let row = Content::from_bytes(&self.row).map_err(restored::unreadable)?;
+        let row = restored::content_row(change.store, &self.row)?;
         // Before the question whether the backup is still let in: a repeated proposal must hear what the first did.
         if tables::content(change.store, id)?.is_some() {
             let extent = tables::extent(change.store, id.start())?;

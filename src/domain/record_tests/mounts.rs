@@ -58,7 +58,7 @@ fn patches(golden: &mut Golden) {
     let layout = Layout::Slices(Slices { size: 9, level: 1, slices: vec![SLICE] });
     golden.add(
         "row.content.slices",
-        &Content { made_for: file_id, refs: 2, state: ContentState::Sealed, layout, part_of: None },
+        &Content { made_for: file_id, refs: 2, state: ContentState::Sealed, layout, part_of: None, counted: None },
     );
     let lineage = Some(Lineage { origin: Version(1), writer: 2 });
     golden.add("row.version.patched", &FileVersion { lineage, shared: 10, ..versions::version() });

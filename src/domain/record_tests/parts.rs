@@ -15,6 +15,7 @@ pub(super) fn rows(golden: &mut Golden) {
         state: ContentState::Sealed,
         layout: Layout::Pieces(pieces),
         part_of: None,
+        counted: None,
     };
     golden.add("row.content.pieces", &content);
     let begun = Content { layout: Layout::Pieces(Pieces::default()), state: ContentState::Open, ..content.clone() };

@@ -48,6 +48,7 @@ pub(super) fn rows(golden: &mut Golden) {
         state: ContentState::Open,
         layout: Layout::Many(run),
         part_of: None,
+        counted: None,
     };
     golden.add("row.content.open", &open(Run { size: 128, sha256: None, extents: 2 }));
     golden.add("row.content.begun", &open(Run { size: 0, sha256: None, extents: 0 }));
@@ -61,7 +62,10 @@ pub(super) fn rows(golden: &mut Golden) {
     };
     golden.add("row.operation.content.extents", &kept);
     golden.add("row.policy.extents", &Policy { part_min_bytes: 0, ..Policy::default() });
-    golden.add("row.usage.uploads", &Usage { bytes: 7, files: 1, max_bytes: None, max_files: None, uploads: 300 });
+    golden.add(
+        "row.usage.uploads",
+        &Usage { bytes: 7, files: 1, max_bytes: None, max_files: None, uploads: 300, patch_bytes: 0 },
+    );
 }
 
 pub(super) fn commands(golden: &mut Golden) {

@@ -18,7 +18,7 @@ pub(super) fn extent() -> Extent {
 }
 
 fn content(layout: Layout) -> Content {
-    Content { made_for: FileId(12), refs: 2, state: ContentState::Sealed, layout, part_of: None }
+    Content { made_for: FileId(12), refs: 2, state: ContentState::Sealed, layout, part_of: None, counted: None }
 }
 
 pub(super) fn version() -> FileVersion {
@@ -65,8 +65,17 @@ pub(super) fn rows(golden: &mut Golden) {
         wall_until: WallTime(3),
     };
     golden.add("row.trash", &trashed);
-    golden.add("row.usage", &Usage { bytes: 7, files: 1, max_bytes: None, max_files: None, uploads: 0 });
-    golden.add("row.usage.quota", &Usage { bytes: 7, files: 1, max_bytes: Some(0), max_files: Some(5), uploads: 0 });
+    golden
+        .add("row.usage", &Usage { bytes: 7, files: 1, max_bytes: None, max_files: None, uploads: 0, patch_bytes: 0 });
+    golden.add("row.usage.patches", &Usage { patch_bytes: 9, ..Usage::default() });
+    golden.add(
+        "row.content.counted",
+        &Content { counted: Some(crate::rows::Counted { user: UserId(3), reasons: 2 }), ..content(Layout::Many(run)) },
+    );
+    golden.add(
+        "row.usage.quota",
+        &Usage { bytes: 7, files: 1, max_bytes: Some(0), max_files: Some(5), uploads: 0, patch_bytes: 0 },
+    );
 }
 
 pub(super) fn commands(golden: &mut Golden) {

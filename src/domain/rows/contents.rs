@@ -3,7 +3,7 @@
 
 use super::{BlobId, ContentId, FileId, Pieces, Replica, Sha256, Slices};
 use crate::record::declare::{choice, numbered, record};
-use crate::{CopyId, ExtentAt};
+use crate::{CopyId, ExtentAt, Schema, UserId};
 
 record! {
     /// An immutable run of bytes.
@@ -17,6 +17,17 @@ record! {
         pub layout: Layout = choice,
         /// The upload, and so the content, of which it is a part: nothing else ever names it.
         pub part_of: Option<ContentId> = 7,
+        pub counted: Option<Counted> = 9 since Schema::SECOND,
+    }
+}
+
+record! {
+    /// A live content counts in a user's `Usage::patch_bytes`.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub struct Counted as "count of a content" {
+        pub user: UserId = 1,
+        /// The slices that use only part of it, plus one if compaction wrote it.
+        pub reasons: u64 = 2,
     }
 }
 

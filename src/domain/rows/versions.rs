@@ -184,5 +184,7 @@ record! {
         pub max_files: Option<u64> = 4,
         /// Uploads that the user has begun and that have not come to their end. Their bytes count in `bytes`.
         pub uploads: u64 = 5,
+        /// The size of the stored contents that patches have split or compaction has written. `bytes` may count far less for them.
+        pub patch_bytes: u64 = 6 since Schema::SECOND,
     }
 }

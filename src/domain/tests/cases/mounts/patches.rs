@@ -2,11 +2,11 @@
 
 use ringmaster_domain::posix::DRAFT_MS;
 use ringmaster_domain::rows::{DefaultLock, ObjectLockMode, ObjectLockSettings};
-use ringmaster_domain::terms::Replace;
-use ringmaster_domain::{Sha256, Version};
+use ringmaster_domain::terms::{Purpose, Replace};
+use ringmaster_domain::{ReadStore, Sha256, Version};
 
 use super::*;
-use crate::cases::backup;
+use crate::cases::{backup, uploads};
 
 fn write(cluster: &mut Cluster, writer: u64, offset: u64, length: u64) -> Result<(), RejectionKind> {
     let patch = command::Patch { writer, ..patch("/b/f", cluster.overwrite(offset, length)) };
@@ -52,6 +52,84 @@ fn the_quota_limits_patches_and_drafts() {
     });
     cluster.step(first);
     assert_eq!(cluster.refusal_of(second), RejectionKind::QuotaExceeded);
+}
+
+fn truncation(path: &str, size: u64) -> command::Patch {
+    patch(path, Edit { truncate: Some(size), ..no_edit() })
+}
+
+#[test]
+fn data_that_truncated_files_keep_is_limited_until_it_is_deleted() {
+    let mut cluster = with_bucket(ADA, vec![SUSPENDED]);
+    cluster.step(command::SetQuota { user: ADA, max_bytes: Some(11 << 30), max_files: None });
+    // The limit is 108 GiB.
+    for path in (0..10).map(|number| format!("/b/{number}")) {
+        cluster.put_object(&path, 10 << 30);
+        cluster.step(truncation(&path, 1));
+    }
+    assert_eq!(cluster.usage_of(ADA).0, 10);
+    cluster.put_object("/b/f", 10 << 30);
+    let cut = truncation("/b/f", 1);
+    let draft = cluster.handle(open_draft("/b/f", false));
+    let cut_draft = command::PatchDraft { user: ADA, draft, edit: cut.edit.clone() };
+    assert_eq!([cluster.refusal_of(cut.clone()), cluster.refusal_of(cut_draft)], [RejectionKind::QuotaExceeded; 2]);
+    cluster.step(truncation("/b/0", 0));
+    cluster.pass_time(DAY);
+    cluster.step(cut);
+
+    cluster.step(command::SetQuota { user: ADA, max_bytes: Some(100), max_files: None });
+    assert_eq!(write(&mut cluster, 0, 1, 1), Err(RejectionKind::QuotaExceeded));
+    cluster.step(truncation("/b/1", 0));
+    cluster.step(command::SetQuota { user: ADA, max_bytes: Some(0), max_files: None });
+    assert_eq!(write(&mut cluster, 0, 1, 1), Ok(()));
+    cluster.sound();
+}
+
+#[test]
+fn a_source_stops_counting_when_its_last_slice_is_gone() {
+    let mut cluster = with_file();
+    let source = cluster.current_content("/b/f").expect("a file").content_id;
+    let is_counted = |cluster: &Cluster| {
+        query::content(&cluster.store, source).expect("no fault").expect("the file keeps it").counted.is_some()
+    };
+    let (draft, edit) = (cluster.handle(open_draft("/b/f", false)), cluster.overwrite(10, 1));
+    cluster.step(command::PatchDraft { user: ADA, draft, edit });
+    assert!(is_counted(&cluster));
+    cluster.step(command::CloseDraft { user: ADA, draft });
+    cluster.pass_time(DAY);
+    assert!(!is_counted(&cluster));
+}
+
+#[test]
+fn counted_rows_are_not_restored_under_the_first_schema() {
+    let (mut old, mut new, backup) = (with_file(), backup::new_cluster(), Sha256([5; 32]));
+    let content_id = old.current_content("/b/f").expect("a file").content_id;
+    assert_eq!(write(&mut old, 0, 10, 1), Ok(()));
+    let usage = backup::rows_of(&old.store).0.into_iter().filter(|row| row.table == Table::Usage).collect();
+    let row = old.store.get(Table::Contents, &content_id.0.to_be_bytes()).expect("no fault").expect("a row");
+    let commands: [Command; 3] = [
+        backup::restore(backup, usage, &old),
+        uploads::begin(content_id, Purpose::Restore { backup, row: row.clone() }).into(),
+        command::RestoreContent { backup, content_id, row, content: new.content() }.into(),
+    ];
+    for command in commands {
+        let detail = new.run(command).expect_err("it is refused").detail;
+        assert!(detail.contains("newer release"), "{detail}");
+    }
+}
+
+#[test]
+fn copies_that_compaction_leaves_in_old_versions_are_limited() {
+    let mut cluster = with_bucket(ADA, vec![ENABLED]);
+    cluster.step(command::SetQuota { user: ADA, max_bytes: Some(65 << 20), max_files: None });
+    cluster.put_object("/b/f", 64 << 20);
+    let refused = (0..1100).find(|_| {
+        let compaction = cluster.compaction("/b/f", &(0..64 << 20));
+        cluster.must(compaction.into());
+        write(&mut cluster, 0, 64 << 20, 1) == Err(RejectionKind::QuotaExceeded)
+    });
+    assert_eq!(refused, Some(1024 + 4));
+    cluster.sound();
 }
 
 #[test]

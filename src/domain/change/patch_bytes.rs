@@ -1,0 +1,69 @@
+//! Limits the disk space that patched files keep beyond their owner's usage.
+//!
+//! One slice keeps its whole source, and an old version keeps the data that compaction has copied. Neither shows in the usage, so
+//! such contents are counted separately. The count does not follow a copy to another user, a handover or a restore.
+
+use super::Change;
+use crate::rows::{Content, Counted, Slice};
+use crate::stop::{Stop, require};
+use crate::{ContentId, Fault, RejectionKind, UserId, tables};
+
+/// Room for a file that fills the quota, its compacted form, and the partly overwritten blobs between the two.
+const QUOTA_FACTOR: u64 = 4;
+/// Replaced data counts until its tree has lingered, so even a small file that is written quickly needs much room.
+const ALLOWANCE: u64 = 64 << 30;
+
+impl Change<'_> {
+    /// Adds a reason to count a live content. The first one makes it count for `owner`.
+    pub(crate) fn count_patch_bytes(
+        &mut self,
+        id: ContentId,
+        mut content: Content,
+        owner: UserId,
+    ) -> Result<(), Fault> {
+        if let Some(counted) = &mut content.counted {
+            counted.reasons = counted.reasons.saturating_add(1);
+        } else {
+            let user = self.payer(owner)?;
+            let mut usage = tables::usage(self.store, user)?;
+            usage.patch_bytes = usage.patch_bytes.saturating_add(content.size());
+            tables::put_usage(self.store, user, &usage)?;
+            content.counted = Some(Counted { user, reasons: 1 });
+        }
+        tables::put_content(self.store, id, &content)
+    }
+
+    /// Releases a slice's reference to its source, and returns the rows written.
+    pub(super) fn drop_slice(&mut self, slice: &Slice) -> Result<usize, Fault> {
+        let mut rows = 0;
+        if let Some(mut source) = tables::content(self.store, slice.content_id)?
+            && slice.length < source.size()
+            && let Some(counted) = &mut source.counted
+        {
+            counted.reasons = counted.reasons.saturating_sub(1);
+            if counted.reasons == 0 {
+                rows = self.uncount_patch_bytes(&mut source)?;
+            }
+            tables::put_content(self.store, slice.content_id, &source)?;
+        }
+        Ok(rows + self.drop_content(slice.content_id)?)
+    }
+
+    /// Returns the rows written. The caller writes or deletes the content's row.
+    pub(super) fn uncount_patch_bytes(&mut self, content: &mut Content) -> Result<usize, Fault> {
+        let Some(Counted { user, .. }) = content.counted.take() else { return Ok(0) };
+        let mut usage = tables::usage(self.store, user)?;
+        usage.patch_bytes = usage.patch_bytes.saturating_sub(content.size());
+        tables::put_usage(self.store, user, &usage).map(|()| 1)
+    }
+
+    /// Refuses a patch above the limit, unless it empties the file. Even one without data can cause a compaction.
+    pub(crate) fn check_patch_bytes(&self, owner: UserId, new_size: u64) -> Result<(), Stop> {
+        let usage = tables::usage(self.store, self.payer(owner)?)?;
+        let quota = usage.max_bytes.unwrap_or(self.policy.quota_bytes);
+        let limit = quota.saturating_mul(QUOTA_FACTOR).saturating_add(ALLOWANCE);
+        let detail = "the owner's patched files keep too much replaced data: delete their old versions, empty the trash and \
+             wait 15 minutes, or ask an admin for a larger quota";
+        require(quota == 0 || new_size == 0 || usage.patch_bytes <= limit, RejectionKind::QuotaExceeded, detail)
+    }
+}
