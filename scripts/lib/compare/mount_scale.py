@@ -14,6 +14,7 @@ from mounts import copy, create_tree, list_tree, mounted
 from systems import BUCKET, Ringmaster, connect, send
 
 BLOCK = 4096
+READ_ROUNDS = 3
 NOISE = os.urandom(BLOCK)
 
 
@@ -26,11 +27,11 @@ def content(blocks: list[int]) -> Iterator[bytes]:
         yield b"".join(map(block, blocks[first : first + 256]))
 
 
-def upload(system: Ringmaster, blocks: list[int]) -> None:
+def upload(system: Ringmaster, name: str, blocks: list[int]) -> None:
     """Stores the file in one request, so that it is not patched."""
     with connect(system.s3_url) as connection:
         headers = {"Content-Length": str(len(blocks) * BLOCK)}
-        connection.request("PUT", system.target("s3", "PUT", "file"), content(blocks), headers)
+        connection.request("PUT", system.target("s3", "PUT", name), content(blocks), headers)
         if (status := connection.getresponse().status) != 200:
             raise Failure(f"the upload failed with status {status}")
 
@@ -57,13 +58,20 @@ def stored_mib(system: Ringmaster) -> float:
     return sizes[-1] / MIB
 
 
-def cold_read_rate(system: Ringmaster, size: int) -> float:
-    rates = []
-    for _ in range(3 if size <= 1024 * MIB else 1):
-        system.servers.evict()
-        with mounted(system) as point:
-            rates.append(copy(point / "file", None, size).rate)
-    return median(rates)
+def compare_cold_reads(system: Ringmaster, blocks: list[int]) -> None:
+    """Reads the patched file and an unpatched copy in turns, because the machine's speed drifts."""
+    upload(system, "whole", blocks)
+    names, ratios = ["file", "whole"], []
+    for _ in range(READ_ROUNDS):
+        rates = {}
+        for name in names:
+            system.servers.evict()
+            with mounted(system) as point:
+                rates[name] = copy(point / name, None, len(blocks) * BLOCK).rate
+        print(f"  {rates['file']:.0f} MiB/s, written whole {rates['whole']:.0f} MiB/s")
+        ratios.append(rates["whole"] / rates["file"])
+        names.reverse()
+    print(f"cold read: median ratio of times {median(ratios):.2f}")
 
 
 def write_patches(path: Path, blocks: list[int], writes: int, append: bool) -> None:
@@ -90,8 +98,8 @@ def patches(system: Ringmaster, writes: int, size: int, append: bool) -> None:
     system.call("/retention", {"path": f"/{BUCKET}", "versions_keep": 0, "trash_ms": 0})
     system.call("/admin/policy", {"garbage_linger_ms": 2000})
     blocks = list(range(size // BLOCK))
-    upload(system, blocks)
-    whole_mib, whole_rate = stored_mib(system), cold_read_rate(system, size)
+    upload(system, "file", blocks)
+    whole_mib = stored_mib(system)
     if append:
         system.delete("file")
 
@@ -111,8 +119,7 @@ def patches(system: Ringmaster, writes: int, size: int, append: bool) -> None:
     physical = (system.servers.bytes_written_to_disk() - before) / writes / 1024
     print(f"written per patch, with compaction: {logical:.0f} KiB of content, {physical:.0f} KiB to all disks")
     print(f"file servers' disk use: {mib:.1f} MiB, written whole {whole_mib:.1f} MiB; ratio {mib / whole_mib:.2f}")
-    rate = cold_read_rate(system, size)
-    print(f"cold read: {rate:.0f} MiB/s, written whole {whole_rate:.0f} MiB/s; ratio of times {whole_rate / rate:.2f}")
+    compare_cold_reads(system, blocks)
     with mounted(system) as point, (point / "file").open("rb") as file:
         if any(file.read(len(expected)) != expected for expected in content(blocks)) or file.read(1):
             raise Failure("the patched file has the wrong content")
