@@ -49,7 +49,7 @@ fn names_follow_the_posix_rules() {
 }
 
 #[test]
-fn subdirectories_are_counted_every_api() {
+fn subdirectories_are_counted_for_every_api() {
     let mut cluster = with_file();
     let counts = |outcome| match outcome {
         Outcome::Inode { parents, .. } => parents.iter().map(|parent| parent.subdirectories).collect::<Vec<_>>(),
