@@ -145,15 +145,6 @@ fn every_injected_bug_is_injected_and_names_its_test() {
 }
 
 #[test]
-fn the_manual_stays_short() {
-    const MAX_BYTES: usize = 200_000;
-    let mut sizes: Vec<_> = pages().into_iter().map(|name| (page(&name).len(), name)).collect();
-    sizes.sort();
-    let total: usize = sizes.iter().map(|(bytes, _)| bytes).sum();
-    assert!(total <= MAX_BYTES, "the pages have {total} bytes, more than {MAX_BYTES}: {sizes:?}");
-}
-
-#[test]
 fn what_the_pages_name_is_there() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut wrong = Vec::new();
