@@ -29,6 +29,7 @@ pub mod query;
 #[cfg(test)]
 mod record_tests;
 pub mod recovery;
+pub mod redundancy;
 pub mod response;
 pub mod restored;
 mod row_cache;

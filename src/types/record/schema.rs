@@ -14,13 +14,15 @@ impl Schema {
     pub const FIRST: Self = Self(1);
     /// Adds safe mode, the quarantine of orphans, replica checks and `min_copies`.
     pub const SECOND: Self = Self(2);
+    /// Adds the rules of redundancy for machines and zones, write-offs, and id floors after a rollback.
+    pub const THIRD: Self = Self(3);
     /// The newest that this program knows.
-    pub const NEWEST: Self = if cfg!(feature = "next-schema") { Self(3) } else { Self::SECOND };
+    pub const NEWEST: Self = if cfg!(feature = "next-schema") { Self(4) } else { Self::THIRD };
 
     /// The schema of the `next-schema` example.
     #[cfg(feature = "next-schema")]
     #[doc(hidden)]
-    pub const EXAMPLE: Self = Self(3);
+    pub const EXAMPLE: Self = Self(4);
 
     /// The one after it.
     #[must_use]
