@@ -14,7 +14,8 @@ use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, Invent
 use ringmaster_protocol::join::{JoinAnswer, JoinRequest};
 use ringmaster_protocol::problem::Problem;
 use ringmaster_protocol::registration::{
-    DISK_HEADER, HeartbeatAnswer, HeartbeatRequest, MACHINE_HEADER, MAX_DISK_BYTES, RegisterAnswer, RegisterRequest,
+    DISK_HEADER, HeartbeatAnswer, HeartbeatRequest, LOAD_HEADER, MACHINE_HEADER, MAX_DISK_BYTES, RegisterAnswer,
+    RegisterRequest,
 };
 use ringmaster_trust::{Credentials, Expected, Members, SendError};
 use ringmaster_types::{ClusterId, Generation, PublicKey};
@@ -50,6 +51,8 @@ pub(super) struct Calls {
     machine: String,
     /// Sent with every call; see [`DISK_HEADER`].
     disk: String,
+    /// Sent with heartbeats; see [`LOAD_HEADER`].
+    load: Option<u8>,
     /// `None` for a client that only asks for certificates.
     guard: Option<Arc<GenerationGuard>>,
 }
@@ -62,6 +65,7 @@ impl Calls {
             credentials,
             machine: String::new(),
             disk: String::new(),
+            load: None,
             guard: None,
         }
     }
@@ -128,7 +132,13 @@ impl Calls {
         self.post(format!("{node}/join"), request, REGISTER_TIMEOUT).await
     }
 
-    pub(super) async fn heartbeat(&self, node: &str, beat: &HeartbeatRequest) -> Result<HeartbeatAnswer, CallError> {
+    pub(super) async fn heartbeat(
+        mut self,
+        node: &str,
+        beat: &HeartbeatRequest,
+        load: u8,
+    ) -> Result<HeartbeatAnswer, CallError> {
+        self.load = Some(load);
         self.post(format!("{node}/heartbeat"), beat, HEARTBEAT_TIMEOUT).await
     }
 
@@ -150,7 +160,10 @@ impl Calls {
         let client = client.map_err(|error| CallError::Unreachable(format!("{error:#}")))?;
         let sent = self.stamp();
         let request = client.post(url).header(MACHINE_HEADER, &self.machine).header(DISK_HEADER, &self.disk);
-        let request = request.json(body).timeout(timeout);
+        let mut request = request.json(body).timeout(timeout);
+        if let Some(load) = self.load {
+            request = request.header(LOAD_HEADER, load.to_string());
+        }
         let request = sent.headers().fold(request, |request, (name, value)| request.header(name, value));
         let response = request.send().await.map_err(|error| CallError::Unreachable(chain(&error)))?;
         let status = response.status();

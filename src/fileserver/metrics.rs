@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -13,6 +13,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
+use super::load::Load;
 use super::store::{Store, StoreError};
 use ringmaster_listener::Counts;
 use ringmaster_protocol::registration::ScrubPass;
@@ -48,8 +49,7 @@ pub(super) struct Metrics {
     pub(super) stored: Counter,
     pub(super) stored_bytes: Counter,
     pub(super) served_bytes: Counter,
-    pub(super) user_calls: Counter,
-    pub(super) user_bytes: Counter,
+    pub(super) load: Arc<Load>,
     pub(super) deleted: Counter,
     pub(super) refused_deletions: Counter,
     pub(super) damaged_positions: Counter,
@@ -99,9 +99,18 @@ impl Metrics {
         registry.register(
             "user_calls",
             "Read and write requests for users, excluding repairs",
-            self.user_calls.clone(),
+            self.load.user_calls.clone(),
         );
-        registry.register("user_bytes", "Bytes read and written for users, excluding repairs", self.user_bytes.clone());
+        registry.register(
+            "user_bytes",
+            "Bytes read and written for users, excluding repairs",
+            self.load.user_bytes.clone(),
+        );
+        registry.register(
+            "user_waits",
+            "Times that a transfer for users waited for the repair of last copies",
+            self.load.user_waits.clone(),
+        );
         registry.register("deleted", "Copies deleted", self.deleted.clone());
         registry.register(
             "refused_deletions",

@@ -108,15 +108,48 @@ async fn a_server_is_idle_without_users_however_much_it_repairs() {
     let idle = async || cluster.metric(0, "ringmaster_repair_idle_servers").await;
     until("both are idle", async || idle().await == 2).await;
     until("one that is read from is not", async || {
-        cluster.read(&cluster.admin, 0, "/1").await.expect("it is there");
+        read_heavily(&cluster, "/1").await;
         idle().await < 2
     })
     .await;
     until("both are idle again", async || idle().await == 2).await;
     let mut folders = 0..;
     until("none is idle while users change only metadata", async || {
-        admin_post(&cluster, "/mkdir", json!({"path": format!("/folder-{}", folders.next().expect("endless"))})).await;
+        let create = |number| admin_post(&cluster, "/mkdir", json!({"path": format!("/folder-{number}")}));
+        join_all(folders.by_ref().take(8).map(create)).await;
         idle().await == 0
     })
     .await;
+}
+
+async fn read_heavily(cluster: &Cluster, path: &str) {
+    for read in join_all((0..16).map(|_| cluster.read(&cluster.admin, 0, path))).await {
+        read.expect("no read fails");
+    }
+}
+
+/// The share that they leave is tested in `src/fileserver/load.rs`.
+#[tokio::test(flavor = "multi_thread")]
+async fn heavy_readers_wait_for_the_repair_of_last_copies() {
+    // Copies that share calls, and ones that have their own.
+    for size in [120_000, 200_000] {
+        // The cluster's bandwidth makes the repair last for many periods.
+        let setup = brisk(1, 3).with_short_grace_periods().with("RINGMASTER__REPLICATION__BANDWIDTH", "512KiB");
+        let mut cluster = Cluster::set_up(setup).await;
+        for number in 0..100 {
+            let call = format!("/write?path=/{number}");
+            assert_eq!(cluster.put(&cluster.admin, 0, &call, noise(number, size), &[]).await.0, 201);
+        }
+        let stored = join_all((0..3).map(|at| told(&cluster, at, "ringmaster_fileserver_stored_total"))).await;
+        let fullest = (0..3).max_by_key(|at| stored[*at]).expect("three servers");
+        cluster.servers[fullest].kill();
+        cluster.wait_state(fullest, "down").await;
+        until("a reader has waited", async || {
+            read_heavily(&cluster, "/1").await;
+            let waits =
+                [1, 2].map(|next| told(&cluster, (fullest + next) % 3, "ringmaster_fileserver_user_waits_total"));
+            join_all(waits).await.into_iter().any(|waits| waits > Some(0))
+        })
+        .await;
+    }
 }

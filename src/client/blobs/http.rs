@@ -24,7 +24,7 @@ use super::{BlobError, Blobs, Body, CopyOrder, OpenCopy, PutCopy, ServerAddress,
 use crate::request_id;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::REQUEST_ID;
-use ringmaster_protocol::batch::{BACKGROUND, BatchedCopy, MAX_COPY_BYTES, Part};
+use ringmaster_protocol::batch::{BACKGROUND, BatchedCopy, LAST_COPY, MAX_COPY_BYTES, Part};
 use ringmaster_protocol::blob::{CopyRequest, Digests, InventoryPage, InventoryQuery, Receipt, VerifyQuery};
 use ringmaster_protocol::capability::{Capability, Method};
 use ringmaster_protocol::generation::Stamp;
@@ -79,6 +79,7 @@ pub struct HttpBlobs {
     deletions: Batches<Deletion, ()>,
     /// Where no user waits: the turns of parts that are asked for by themselves.
     background: Option<Arc<Turns>>,
+    is_for_last_copies: bool,
     /// Of the request on whose behalf a call is made.
     request_id: Option<Arc<str>>,
 }
@@ -93,8 +94,8 @@ impl HttpBlobs {
         cluster_id: impl Fn() -> Option<ClusterId> + Send + Sync + 'static,
         clock: SharedClock,
     ) -> Self {
-        // For users, and in the background.
-        let pool = Pool::new(credentials.clone(), 2 * batches::CONNECTIONS);
+        // For users, in the background, and for last copies.
+        let pool = Pool::new(credentials.clone(), 3 * batches::CONNECTIONS);
         let transfers = Pool::new(credentials.clone(), MAX_IDLE_CONNECTIONS);
         let members = Members::new(credentials, |client| {
             client
@@ -116,6 +117,7 @@ impl HttpBlobs {
             gets: Batches::asking(),
             deletions: Batches::asking(),
             background: None,
+            is_for_last_copies: false,
             request_id: None,
         }
     }
@@ -137,6 +139,17 @@ impl HttpBlobs {
     pub fn in_background(&self) -> Self {
         let background = Some(Arc::default());
         Self { puts: Batches::bringing(), gets: Batches::asking(), background, ..self.clone() }
+    }
+
+    /// As [`Self::in_background`], for the repair of last copies, for which file servers reserve time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_last_copies(&self) -> Self {
+        Self { is_for_last_copies: true, ..self.in_background() }
+    }
+
+    fn priority_headers(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        self.background.is_some().then_some(BACKGROUND).into_iter().chain(self.is_for_last_copies.then_some(LAST_COPY))
     }
 
     /// As [`Blobs::get`], in a call of its own.
@@ -273,8 +286,8 @@ impl HttpBlobs {
             client.map_err(|error| BlobError::Unreachable { server_id: at.server_id, cause: format!("{error:#}") })?;
         let request = client.request(method, url).bearer_auth(capability);
         let mut request = self.generation_headers().fold(request, |request, (name, value)| request.header(name, value));
-        if self.background.is_some() {
-            request = request.header(BACKGROUND.0, BACKGROUND.1);
+        for (name, value) in self.priority_headers() {
+            request = request.header(name, value);
         }
         Ok(match self.request_id.clone().or_else(request_id::current) {
             Some(id) => request.header(REQUEST_ID, id.as_ref()),

@@ -1,13 +1,13 @@
 //! Many small results, few log entries: what comes while one is under way makes up the next.
 //!
-//! While repair yields to users, commits are spaced out, because each costs every directory node a sync.
+//! While repair yields to users, commits are spaced out, because each costs every directory node a sync. Last copies do not wait.
 
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::limits::Limits;
+use super::limits::{Limits, Urgency};
 use crate::node::App;
 use ringmaster_domain::terms::{MAX_REHOMES, NewHome};
 use ringmaster_domain::{Command, Outcome, Proposal, command};
@@ -25,7 +25,7 @@ pub(super) enum Committed {
     Unknown,
 }
 
-type Item = (NewHome, oneshot::Sender<Committed>);
+type Item = (NewHome, Urgency, oneshot::Sender<Committed>);
 
 /// Takes changes. The task that commits them ends when the last clone is dropped.
 #[derive(Clone)]
@@ -39,9 +39,9 @@ impl Committer {
         (Self { sender }, run(node, limits, receiver))
     }
 
-    pub(super) async fn commit(&self, change: NewHome) -> Committed {
+    pub(super) async fn commit(&self, change: NewHome, urgency: Urgency) -> Committed {
         let (reply, answer) = oneshot::channel();
-        if self.sender.send((change, reply)).await.is_err() {
+        if self.sender.send((change, urgency, reply)).await.is_err() {
             return Committed::Unknown;
         }
         answer.await.unwrap_or(Committed::Unknown)
@@ -53,12 +53,13 @@ async fn run(node: App, limits: Limits, mut receiver: mpsc::Receiver<Item>) {
     let mut rested = Instant::now();
     while receiver.recv_many(&mut batch, MAX_REHOMES).await > 0 {
         while batch.len() < MAX_REHOMES
+            && !batch.iter().any(|(_, urgency, _)| urgency.is_last_copy())
             && limits.yields_everywhere()
             && let Ok(Some(item)) = timeout_at(rested, receiver.recv()).await
         {
             batch.push(item);
         }
-        let (changes, replies): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
+        let (changes, replies): (Vec<_>, Vec<_>) = batch.drain(..).map(|(change, _, reply)| (change, reply)).unzip();
         let proposal = Proposal {
             operation: None,
             key: None,

@@ -2,7 +2,7 @@
 //!
 //! The rest follows from how long recent steps took, so a slow, throttled or busy disk gets less repair without any setting. It
 //! follows from the *slowest* of them, because a disk with an IOPS quota is fast until the quota is spent and then stalls everybody:
-//! an average would spend the quota again at once.
+//! an average would spend the quota again at once. Under a light load, only a part of the rest is taken.
 
 use std::time::Duration;
 
@@ -45,8 +45,15 @@ impl DutyCycle {
         Self { began: now, running: 0, is_batch: false, slowest: Duration::ZERO, measured: now, slow_until: now }
     }
 
-    /// When the next step may begin. The end of the running step can bring this forward.
-    pub(super) fn next_step(&self) -> Instant {
+    /// When the next step may begin if only `share` of the rest is taken, from 0 to 1. The end of the running step can bring this
+    /// forward.
+    pub(super) fn next_step_after(&self, share: f64) -> Instant {
+        let next = self.next_step();
+        if self.running > 0 { next } else { next - next.saturating_duration_since(self.measured).mul_f64(1.0 - share) }
+    }
+
+    /// The same after a full rest.
+    fn next_step(&self) -> Instant {
         let cycle = if self.running > 0 { LONGEST_CYCLE } else { LONGEST_CYCLE.min(self.slowest * CYCLE) };
         let slow_cycle = if self.is_batch { SLOW_BATCH_CYCLE } else { SLOW_CYCLE };
         (self.began + cycle).max(self.slow_until.min(self.began + slow_cycle))

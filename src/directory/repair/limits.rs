@@ -8,13 +8,14 @@
 //! instead it takes a lane at each server, which has a fixed part of the bandwidth, and small ones have the rest. So
 //! nothing large ever holds up what is small. Another way, with one bucket for all, had a file with one copy wait for an hour.
 //!
-//! Where one copy is left, or none, each server gives several times as much, because the next failure would cost the file.
-//!
-//! Unless `replication.server_bandwidth` fixes the rate, it also depends on users:
+//! If `replication.server_bandwidth` fixes the rate, last copies get several times as much. Otherwise the rate depends on the
+//! clients' load:
 //!
 //! - Idle servers share the cluster's bandwidth, so their disks set the pace.
-//! - On a server in use, repair *yields*. Small copies run in the steps of a [`DutyCycle`], since their cost is disk operations and
-//!   not bytes. Lanes get no extra bandwidth for last copies.
+//! - Last copies are repaired as if all servers were idle, because the next failure would lose them. The file servers also reserve
+//!   time for these calls.
+//! - Other work *yields* in proportion to the load. Its bandwidth shrinks, and small copies run in the steps of a [`DutyCycle`],
+//!   since their cost is disk operations and not bytes.
 //!
 //! A change affects the next places; those that are taken end with their extents.
 
@@ -29,6 +30,7 @@ use super::duty_cycle::DutyCycle;
 use crate::node::ReplicationSettings;
 use ringmaster_domain::ServerId;
 use ringmaster_protocol::batch::{MAX_COPIES, MAX_COPY_BYTES};
+use ringmaster_protocol::registration::IDLE_LOAD;
 
 /// What is larger takes a lane. It is the size of the smallest extent that a policy may ask for.
 pub(super) const SMALL_BYTES: u64 = 4 * 1024 * 1024;
@@ -44,6 +46,8 @@ const SLOTS_OF_A_STEP: u64 = SLOTS_OF_A_FAST_CALL;
 const SLOT_BYTES: u64 = MAX_COPY_BYTES / SLOTS_OF_A_CALL;
 /// So many times the bandwidth of a server is for files of which no more than one copy is left.
 const ENDANGERED: u64 = 4;
+/// The load, in percent, at which repair yields fully. Queues at a disk grow quickly once it is busy half of the time.
+const HEAVY_LOAD: u8 = 50;
 /// For so long ahead a bucket may be in debt. Without it each copy would wait for the one before.
 const AHEAD: Duration = Duration::from_millis(100);
 
@@ -71,9 +75,14 @@ impl Urgency {
         (self.is_move, self.counted)
     }
 
+    /// Whether this repairs an extent that one more failure would lose.
+    pub(super) const fn is_last_copy(self) -> bool {
+        self.counted <= 1 && !self.is_move
+    }
+
     /// How much more of a server it may take than others.
     const fn weight(self) -> u64 {
-        if self.counted <= 1 && !self.is_move { ENDANGERED } else { 1 }
+        if self.is_last_copy() { ENDANGERED } else { 1 }
     }
 }
 
@@ -94,7 +103,8 @@ struct Shared {
 struct State {
     cluster: Use,
     servers: BTreeMap<ServerId, Use>,
-    idle: BTreeSet<ServerId>,
+    /// The clients' load on each server, in percent.
+    loads: BTreeMap<ServerId, u8>,
     duty: BTreeMap<ServerId, DutyCycle>,
     waiting: BTreeMap<(Urgency, u64), Waiting>,
     /// The number of the last one who asked.
@@ -139,20 +149,20 @@ impl Limits {
     /// The limits, and the task that gives out places. It has no end of its own.
     pub(super) fn start(settings: ReplicationSettings) -> (Self, impl Future<Output = ()> + Send) {
         let cluster = Use::new(Instant::now());
-        let (servers, idle, duty, waiting) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
-        let state = State { cluster, servers, idle, duty, waiting, last: 0 };
+        let (servers, loads, duty, waiting) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let state = State { cluster, servers, loads, duty, waiting, last: 0 };
         let shared = Arc::new(Shared { settings, state: Mutex::new(state), changed: Notify::new() });
         (Self { shared: Arc::clone(&shared) }, give_out(shared))
     }
 
-    /// These servers need not be spared from now on.
-    pub(super) fn set_idle(&self, idle: BTreeSet<ServerId>) {
-        self.shared.lock().idle = idle;
+    /// Sets the clients' load in percent. A server that is left out counts as heavily loaded.
+    pub(super) fn set_loads(&self, loads: BTreeMap<ServerId, u8>) {
+        self.shared.lock().loads = loads;
     }
 
     /// Whether repair yields to users on every server.
     pub(super) fn yields_everywhere(&self) -> bool {
-        !self.shared.settings.limits_idle_servers && self.shared.lock().idle.is_empty()
+        !self.shared.settings.limits_idle_servers && self.shared.lock().loads.values().all(|load| *load > IDLE_LOAD)
     }
 
     /// Waits for a place at each of the servers: at all of them at once, so that two of these never wait for one another.
@@ -217,14 +227,19 @@ impl Shared {
             if waiting.tell.is_closed() {
                 continue;
             }
-            let (urgency, is_idle) = (waiting.urgency, waiting.servers.is_subset(&state.idle));
-            let (is_lane, yields) = (urgency.size > SMALL_BYTES, !is_idle && !self.settings.limits_idle_servers);
-            let weight =
-                if yields && is_lane { 1 } else { urgency.weight().max(if is_idle { idle_weight } else { 1 }) };
+            let (urgency, is_fixed) = (waiting.urgency, self.settings.limits_idle_servers);
+            let load = waiting.servers.iter().map(|id| state.load(*id)).max().unwrap_or(0);
+            let is_lane = urgency.size > SMALL_BYTES;
+            let yields = !is_fixed && !urgency.is_last_copy() && load > IDLE_LOAD;
+            let weight = urgency.weight().max(match (is_fixed, yields) {
+                (true, _) => 1,
+                (false, true) => idle_weight.min(u64::from(HEAVY_LOAD / load)),
+                (false, false) => idle_weight,
+            });
             let is_fast_call = (yields || weight > urgency.weight()) && urgency.size > MAX_COPY_BYTES;
             let slots = if is_fast_call { SLOTS_OF_A_FAST_CALL } else { waiting.slots };
             let stepping: Vec<_> = if yields && !is_lane {
-                waiting.servers.difference(&state.idle).copied().collect()
+                waiting.servers.iter().copied().filter(|id| state.load(*id) > IDLE_LOAD).collect()
             } else {
                 Vec::new()
             };
@@ -274,6 +289,11 @@ enum Room {
 }
 
 impl State {
+    /// At most [`HEAVY_LOAD`].
+    fn load(&self, id: ServerId) -> u8 {
+        self.loads.get(&id).map_or(HEAVY_LOAD, |load| HEAVY_LOAD.min(*load))
+    }
+
     /// So many times its bandwidth is a server's equal part of the cluster's, among those that have something to do.
     fn idle_weight(&self, settings: &ReplicationSettings) -> u64 {
         let working = self.servers.iter().filter(|(_, at)| at.lanes > 0 || at.slots > 0).map(|(id, _)| id);
@@ -299,9 +319,10 @@ impl State {
 
     /// When all these servers can begin a step, unless `slots` fit into one now.
     fn next_step(&self, servers: &[ServerId], slots: u64, now: Instant) -> Option<Instant> {
-        let cycles = servers.iter().filter_map(|id| self.duty.get(id));
-        let closed = cycles.filter(|duty| duty.beginning(now).is_none_or(|taken| taken + slots > SLOTS_OF_A_STEP));
-        closed.map(DutyCycle::next_step).max().filter(|at| *at > now)
+        let cycles = servers.iter().filter_map(|id| Some((self.duty.get(id)?, self.load(*id))));
+        let closed = cycles.filter(|(duty, _)| duty.beginning(now).is_none_or(|taken| taken + slots > SLOTS_OF_A_STEP));
+        let steps = closed.map(|(duty, load)| duty.next_step_after(f64::from(load) / f64::from(HEAVY_LOAD)));
+        steps.max().filter(|at| *at > now)
     }
 
     /// Takes a place, and says how fast it may be used.

@@ -1,14 +1,41 @@
-//! Whether users keep the Raft log busy. Any file server may share its disk with a directory node, so none is idle then.
+//! How busy users keep the Raft log. Any file server may share its disk with a directory node, so this load counts for all.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// As long as a file server waits after its own last user.
+/// Longer than the pauses of a person who works through a folder.
 const WINDOW: Duration = Duration::from_secs(5);
-/// Proposals within a window that make the log busy. A monitoring probe or a log shipper must not slow every repair in the cluster.
+/// Proposals within a window that make the log busy. A monitoring probe or a log shipper must not slow compaction.
 const BUSY: u64 = 10;
+/// The disk time of a proposal: one sync of a hard disk.
+const PROPOSAL_SECONDS: f64 = 0.01;
 
+/// A moving average of the disk time that users' proposals take, to which repair yields.
+#[derive(Debug)]
+pub(super) struct LogLoad {
+    /// From 0 to 1.
+    average: f64,
+    /// The time of the last sample, and the count of users' proposals then.
+    sample: (Instant, u64),
+}
+
+impl LogLoad {
+    pub(super) const fn new(count: u64, now: Instant) -> Self {
+        Self { average: 0.0, sample: (now, count) }
+    }
+
+    /// The load from 0 to 100. `count` is the total of users' proposals.
+    pub(super) fn percent(&mut self, count: u64, now: Instant) -> u8 {
+        let (sampled, before) = std::mem::replace(&mut self.sample, (now, count));
+        let kept = WINDOW.saturating_sub(now - sampled).as_secs_f64() * self.average;
+        let cost = kept + count.saturating_sub(before) as f64 * PROPOSAL_SECONDS;
+        self.average = (cost / WINDOW.max(now - sampled).as_secs_f64()).min(1.0);
+        (self.average * 100.0).round() as u8
+    }
+}
+
+/// Whether users are making changes at all, for work that can wait.
 #[derive(Debug)]
 pub(super) struct LogUse {
     /// The start of the current window, and the count of users' proposals then.
@@ -42,6 +69,19 @@ mod tests {
         let start = Instant::now();
         let mut log = LogUse::new(0, start);
         (0..30).filter(|second| log.is_busy(count(*second), start + Duration::from_secs(*second))).collect()
+    }
+
+    #[test]
+    fn the_load_follows_the_rate_of_proposals() {
+        let (mut count, mut now) = (0, Instant::now());
+        let mut log = LogLoad::new(count, now);
+        for (per_second, expected) in [(3, 3), (20, 20), (5_000, 100), (0, 0)] {
+            for _ in 0..30 {
+                (count, now) = (count + per_second, now + Duration::from_secs(1));
+                log.percent(count, now);
+            }
+            assert_eq!(log.percent(count, now), expected);
+        }
     }
 
     #[test]

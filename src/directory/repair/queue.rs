@@ -1,7 +1,8 @@
 //! Extents that wait for a worker, the most urgent first.
 //!
 //! Small and large ones wait apart and have workers of their own: however many large ones there are, they take neither the
-//! places in the queue nor the workers that small ones need.
+//! places in the queue nor the workers that small ones need. Likewise, last copies never wait for the workers of other extents, which
+//! may be yielding to clients for minutes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use ringmaster_domain::plan::OwedExtent;
 pub(super) const LENGTH: usize = 512;
 /// How much is in workers' hands, however few file servers there are: slots of small extents, and large extents.
 const LEAST_LOAD: [u64; 2] = [512, 8];
-/// The same however many there are. Eyeballed: the small ones have no more than 64 MiB in this node's memory.
+/// The same however many there are. Eyeballed: the small ones have no more than 64 MiB in this node's memory, or twice that
+/// while last copies overtake other work.
 const MOST_LOAD: [u64; 2] = [2048, 128];
 /// Small ones begin when so many slots are free, so that they share queries, calls and syncs. Eyeballed.
 const WAVE: u64 = 192;
@@ -22,9 +24,11 @@ const WAVE: u64 = 192;
 pub(super) struct Queue {
     /// Small ones, and large ones.
     waiting: [BTreeMap<(Urgency, ExtentAt), OwedExtent>; 2],
-    /// With what each adds to the load.
-    working: [BTreeMap<ExtentAt, u64>; 2],
+    /// With what each adds to the load, and whether it is a last copy.
+    working: [BTreeMap<ExtentAt, (u64, bool)>; 2],
     load: [u64; 2],
+    /// The part of `load` that is for last copies.
+    last_copy_load: [u64; 2],
     known: BTreeSet<ExtentAt>,
     /// Some did not fit in. They are found again in the next round.
     left_out: bool,
@@ -42,7 +46,10 @@ impl Queue {
     /// Takes in an extent that is not here yet. `must`, it is taken in however many there are.
     pub(super) fn add(&mut self, extent: OwedExtent, must: bool) {
         let waiting = &mut self.waiting[lane(&extent)];
-        if !must && waiting.len() >= LENGTH {
+        let overtakes = urgency(&extent).is_last_copy()
+            && waiting.last_key_value().is_some_and(|((last, _), _)| !last.is_last_copy());
+        let length = if overtakes { 2 * LENGTH } else { LENGTH };
+        if !must && waiting.len() >= length {
             self.left_out = true;
         } else if self.known.insert(extent.at) {
             waiting.insert((urgency(&extent).rank(), extent.at), extent);
@@ -65,26 +72,36 @@ impl Queue {
         for (lane, of_a_server) in [SLOTS, u64::from(streams)].into_iter().enumerate() {
             // Each copying is at two servers.
             let most = (servers as u64 * of_a_server / 2).clamp(LEAST_LOAD[lane], MOST_LOAD[lane]);
-            if lane == 0 && !overdue && self.load[lane] + WAVE.min(self.waiting[lane].len() as u64) > most {
+            if lane == 0 && !overdue && self.competing_load(lane) + WAVE.min(self.waiting[lane].len() as u64) > most {
                 continue;
             }
-            while self.load[lane] < most
+            while self.competing_load(lane) < most
                 && let Some(((_, at), extent)) = self.waiting[lane].pop_first()
             {
                 let load = if lane == 0 { urgency(&extent).slots() } else { 1 };
                 self.load[lane] += load;
-                self.working[lane].insert(at, load);
+                let is_last_copy = urgency(&extent).is_last_copy();
+                self.last_copy_load[lane] += if is_last_copy { load } else { 0 };
+                self.working[lane].insert(at, (load, is_last_copy));
                 taken.push(extent);
             }
         }
         taken
     }
 
+    /// The load that counts against the first extent that waits in a lane.
+    fn competing_load(&self, lane: usize) -> u64 {
+        let is_last_copy = self.waiting[lane].first_key_value().is_some_and(|((first, _), _)| first.is_last_copy());
+        if is_last_copy { self.last_copy_load[lane] } else { self.load[lane] }
+    }
+
     /// A worker is done with it.
     pub(super) fn done(&mut self, at: ExtentAt) {
         self.known.remove(&at);
-        for (working, load) in self.working.iter_mut().zip(&mut self.load) {
-            *load -= working.remove(&at).unwrap_or(0);
+        for (lane, working) in self.working.iter_mut().enumerate() {
+            let (load, is_last_copy) = working.remove(&at).unwrap_or_default();
+            self.load[lane] -= load;
+            self.last_copy_load[lane] -= if is_last_copy { load } else { 0 };
         }
     }
 
@@ -129,6 +146,19 @@ mod tests {
         }
         let order: Vec<_> = queue.take(4, 2, false).into_iter().map(|extent| extent.at).collect();
         assert_eq!(order, [4, 5, 3, 2, 1].map(|id| ContentId(id).start()), "tiny ones by id, and none twice");
+    }
+
+    #[test]
+    fn last_copies_get_all_their_workers_although_other_extents_fill_the_queue() {
+        for size in [1, SMALL_BYTES + 1] {
+            let mut queue = Queue::default();
+            let mut started = |ids: std::ops::Range<u128>, counted| {
+                ids.for_each(|id| queue.add(extent(id, counted, size), false));
+                queue.take(4, 2, false).len()
+            };
+            let workers = started(0..1_000, 2);
+            assert_eq!([started(1_000..2_000, 2), started(2_000..3_000, 1), started(3_000..4_000, 1)], [0, workers, 0]);
+        }
     }
 
     #[test]

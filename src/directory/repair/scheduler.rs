@@ -11,7 +11,7 @@ use super::assess::Assessor;
 use super::commit::Committer;
 use super::erase::erase;
 use super::limits::Limits;
-use super::log_use::LogUse;
+use super::log_use::LogLoad;
 use super::queue::{self, Queue};
 use super::walk::Walks;
 use super::worker::{Repaired, Worker};
@@ -24,6 +24,7 @@ use ringmaster_domain::plan::{Absence, Observed, OwedExtent, Plan, RoundPosition
 use ringmaster_domain::query::{self, Signal};
 use ringmaster_domain::rows::{Server, ServerState, SweepKind};
 use ringmaster_domain::{ClusterTime, Command, CopyAt, ExtentAt, Outcome, Proposal, ServerId};
+use ringmaster_protocol::registration::IDLE_LOAD;
 
 /// How many batches of one command are proposed before the loop turns to other things.
 const BATCHES_AT_ONCE: usize = 8;
@@ -85,7 +86,7 @@ pub(crate) struct RepairScheduler {
     recovering: BTreeMap<ServerId, Instant>,
     /// Servers that are down, and how far they are still waited for.
     absent: BTreeMap<ServerId, Absence>,
-    log_use: LogUse,
+    log_load: LogLoad,
 }
 
 impl RepairScheduler {
@@ -103,7 +104,7 @@ impl RepairScheduler {
         tasks.spawn(super::compaction::run(node.clone()).map(|()| Ended::Support));
         Self {
             worker: Worker { node: node.clone(), limits, looker, committer },
-            log_use: LogUse::new(node.handle().user_proposals(), Instant::now()),
+            log_load: LogLoad::new(node.handle().user_proposals(), Instant::now()),
             node,
             tasks,
             queue: Queue::default(),
@@ -215,7 +216,7 @@ impl RepairScheduler {
         }
         self.note_recoveries(&signal);
         self.note_pressure(&signal);
-        self.note_idleness(&signal);
+        self.note_load(&signal);
         // Time alone ends the waiting for a server that is down, or does not vouch for itself.
         let (patience, now) = (self.node.settings.patience, self.node.handle().cluster_time());
         let down = servers.iter().filter(|server| server.state == ServerState::Down);
@@ -263,14 +264,14 @@ impl RepairScheduler {
         self.pressed = pressed.filter(|id| self.node.servers.refusal(*id).is_none()).collect();
     }
 
-    fn note_idleness(&mut self, signal: &Signal) {
+    fn note_load(&mut self, signal: &Signal) {
         if !self.node.settings.replication.limits_idle_servers {
-            let is_idle = |id: &ServerId| self.node.servers.last(*id).is_some_and(|heartbeat| heartbeat.is_idle);
-            let is_log_idle = !self.log_use.is_busy(self.node.handle().user_proposals(), Instant::now());
-            let serving = signal.servers.iter().filter(|server| is_log_idle && server.state != ServerState::Down);
-            let idle: BTreeSet<_> = serving.map(|server| server.server_id).filter(is_idle).collect();
-            self.node.progress.idle_servers.set(idle.len() as i64);
-            self.worker.limits.set_idle(idle);
+            let of_log = self.log_load.percent(self.node.handle().user_proposals(), Instant::now());
+            let load = |id: ServerId| Some((id, self.node.servers.load(id)?.max(of_log)));
+            let serving = signal.servers.iter().filter(|server| server.state != ServerState::Down);
+            let loads: BTreeMap<_, _> = serving.filter_map(|server| load(server.server_id)).collect();
+            self.node.progress.idle_servers.set(loads.values().filter(|load| **load <= IDLE_LOAD).count() as i64);
+            self.worker.limits.set_loads(loads);
         }
     }
 

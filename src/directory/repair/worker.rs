@@ -12,7 +12,7 @@ use super::limits::{Limits, Place, Urgency};
 use crate::health::monitor::address;
 use crate::hooks::{Bug, RarePath, tuned, tuned_delay};
 use crate::node::App;
-use ringmaster_client::blobs::{BlobError, CopyOrder, ServerAddress, StoredCopy};
+use ringmaster_client::blobs::{BlobError, Blobs, CopyOrder, ServerAddress, StoredCopy};
 use ringmaster_domain::plan::{ClusterView, ExtentRepair, OwedExtent};
 use ringmaster_domain::terms::{NewHome, Receipt, Slot};
 use ringmaster_domain::{Command, CopyAt, CopyId, Proposal, ServerId, command};
@@ -104,7 +104,7 @@ impl Worker {
             return Ok(Repaired::Not);
         }
         let named: Vec<_> = change.slots.iter().filter_map(made_at).collect();
-        match self.committer.commit(change).await {
+        match self.committer.commit(change, urgency(&mend)).await {
             Committed::Done => {
                 if mend.is_move() { RarePath::ExtentMoved } else { RarePath::ExtentRepaired }.reached();
                 self.node.progress.mended.inc();
@@ -216,7 +216,8 @@ impl Worker {
         while missing > 0 {
             let Some(target) = targets.next() else { return Ok(false) };
             let Some(to) = scene.servers.get(&target).map(address) else { continue };
-            while let Some(source) = sources.iter().copied().find(|id| *id != target) {
+            let mut own_disk = mend.has_released_copy(target).then_some(target);
+            while let Some(source) = own_disk.take().or_else(|| sources.iter().copied().find(|id| *id != target)) {
                 let Some(from) = scene.servers.get(&source).map(address) else { break };
                 match self.copy_one(mend, &to, from, &found.wrong).await {
                     Ok(copy) => {
@@ -224,9 +225,13 @@ impl Worker {
                         let (server_id, copy_id) = (copy.server_id, copy.copy_id);
                         found.made.push(CopyAt { server_id, blob_id: mend.blob_id, copy_id });
                         found.read.push(source);
+                        if source == target {
+                            self.node.counters.adopted.inc();
+                        }
                         missing -= 1;
                         break;
                     }
+                    Err(error) if source == target => self.note(mend, "rebuilt from a released copy", &error),
                     Err(error) => {
                         self.note(mend, "copied", &error);
                         if blamed(&error) != source {
@@ -242,6 +247,12 @@ impl Worker {
         Ok(true)
     }
 
+    /// The client for copying. File servers reserve time for last copies, unless the operator has fixed the rate.
+    fn blobs(&self, mend: &ExtentRepair) -> &dyn Blobs {
+        let is_reserved = urgency(mend).is_last_copy() && !self.node.settings.replication.limits_idle_servers;
+        if is_reserved { &*self.node.last_copy_blobs } else { &*self.node.repair_blobs }
+    }
+
     async fn copy_one(
         &self,
         mend: &ExtentRepair,
@@ -252,7 +263,8 @@ impl Worker {
         // A bad copy, or one that is to be deleted, gives way to an order alone.
         let is_free = mend.listed_at(to.server_id).is_empty() && mend.copy_at(to.server_id).is_none();
         let is_batched = is_free && (1..=small_copy_bytes()).contains(&mend.size);
-        let servers = [to.server_id, source.server_id];
+        let mut servers = vec![to.server_id, source.server_id];
+        servers.dedup();
         let place = if is_batched {
             self.limits.place_in_batch(urgency(mend), &servers).await
         } else {
@@ -268,9 +280,9 @@ impl Worker {
             replaces: [mend.listed_at(to.server_id), wrong].concat(),
         };
         let mut copied = if is_batched {
-            self.carry(to, &order, &place).await
+            self.carry(mend, to, &order, &place).await
         } else {
-            in_time(to.server_id, mend.size, &place, self.node.blobs.copy(to, order.clone())).await
+            in_time(to.server_id, mend.size, &place, self.blobs(mend).copy(to, order.clone())).await
         };
         if let Err(BlobError::Refused { .. }) = copied
             && mend.copy_at(to.server_id).is_none()
@@ -279,7 +291,7 @@ impl Worker {
             // A copy that no record names: of an upload that lost this server, or of an earlier attempt whose commit was lost.
             // It is not taken over, since whoever made it may yet delete it under its id.
             order.replaces.push(there.copy_id);
-            copied = in_time(to.server_id, mend.size, &place, self.node.blobs.copy(to, order)).await;
+            copied = in_time(to.server_id, mend.size, &place, self.blobs(mend).copy(to, order)).await;
         }
         if copied.is_ok() {
             self.node.progress.copied(mend.size);
@@ -289,14 +301,20 @@ impl Worker {
 
     /// Small copies go through this node, where those for one server go together: an order for each would cost several times as
     /// much as its bytes.
-    async fn carry(&self, to: &ServerAddress, order: &CopyOrder, place: &Place) -> Result<StoredCopy, BlobError> {
+    async fn carry(
+        &self,
+        mend: &ExtentRepair,
+        to: &ServerAddress,
+        order: &CopyOrder,
+        place: &Place,
+    ) -> Result<StoredCopy, BlobError> {
         let CopyOrder { blob_id, copy_id, ref source, size, sha256, .. } = *order;
-        let read = async { self.node.repair_blobs.get(source, blob_id, Some(0..size)).await?.body.try_collect().await };
+        let read = async { self.blobs(mend).get(source, blob_id, Some(0..size)).await?.body.try_collect().await };
         let bytes: BytesMut = in_time(source.server_id, size, place, read).await?;
         if ringmaster_platform::hashing::sha256(&bytes) != sha256 {
             return Err(BlobError::Corrupt { server_id: source.server_id });
         }
-        let put = self.node.repair_blobs.put_small(to, BatchedCopy { blob_id, copy_id, bytes: bytes.freeze() });
+        let put = self.blobs(mend).put_small(to, BatchedCopy { blob_id, copy_id, bytes: bytes.freeze() });
         let copy = in_time(to.server_id, size, place, put).await?;
         // Of what reached its disk. It is nobody's copy, and goes with the next inventory.
         if copy.sha256 == sha256 { Ok(copy) } else { Err(BlobError::Corrupt { server_id: to.server_id }) }

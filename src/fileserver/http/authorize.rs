@@ -9,8 +9,9 @@ use axum::http::{HeaderMap, header};
 
 use super::Context;
 use super::error::Failure;
+use crate::load::Traffic;
 use crate::view::View;
-use ringmaster_protocol::batch::{BACKGROUND, REQUEST_IDS};
+use ringmaster_protocol::batch::{BACKGROUND, LAST_COPY, REQUEST_IDS};
 use ringmaster_protocol::capability::{Bearer, Capability, Demand, Method};
 use ringmaster_protocol::problem::Code;
 use ringmaster_trust::{Identity, Proven};
@@ -38,6 +39,16 @@ impl Caller {
     pub(super) fn is_for_user(&self) -> bool {
         matches!(self.proven, Some(Proven { identity: Identity::Directory(_), .. }))
             && self.headers.get(BACKGROUND.0).is_none_or(|value| value != BACKGROUND.1)
+    }
+
+    pub(super) fn traffic(&self) -> Traffic {
+        if self.is_for_user() {
+            Traffic::Client
+        } else if self.headers.contains_key(LAST_COPY.0) {
+            Traffic::LastCopyRepair
+        } else {
+            Traffic::Background
+        }
     }
 
     /// As whom it comes with a capability.

@@ -50,7 +50,8 @@ async fn store_all(context: &Context, caller: &Caller, body: &mut BodyDataStream
     let epoch = granted.epoch()?;
     let copies = batch::read(read_whole(body, MAX_BYTES, context.pause).await?).ok_or_else(no_batch)?;
     context.metrics.count_batch(copies.len());
-    copies.iter().map(|copy| &copy.bytes).for_each(context.count_for(caller));
+    let call = context.admit(caller).await;
+    call.count(copies.iter().map(|copy| copy.bytes.len()).sum());
     let (store, together) = (Arc::clone(&context.store), copies.clone());
     let packed = blocking_here(move || store.store_packed(&together)).await?;
     let outcomes = packed.into_iter().zip(copies).map(async |(packed, copy)| match packed {
@@ -85,7 +86,7 @@ pub(super) async fn read(State(context): State<Arc<Context>>, caller: Caller, bo
 async fn find_all(context: &Context, caller: &Caller, body: &mut BodyDataStream) -> Result<Bytes, Failure> {
     let granted = authorize(context, caller, Method::GetBatch, None).await?;
     let parts = batch::read_parts(&read_whole(body, MAX_BYTES, context.pause).await?).ok_or_else(no_batch)?;
-    let count = context.count_for(caller);
+    let call = context.admit(caller).await;
     let outcomes = read_parts(&context.store, parts, caller.is_for_user()).await;
     let (mut found, mut digests) = (Vec::with_capacity(outcomes.len()), Vec::with_capacity(outcomes.len()));
     let parts = outcomes.into_iter().zip(caller.request_ids()).map(|(outcome, request_id)| {
@@ -100,7 +101,7 @@ async fn find_all(context: &Context, caller: &Caller, body: &mut BodyDataStream)
     });
     let head =
         BatchRead { cluster_id: granted.cluster_id, server_id: granted.server_id, parts: parts.collect(), digests };
-    found.iter().for_each(count);
+    call.count(found.iter().map(Bytes::len).sum());
     batch::write_answer(&head, &found).map_err(|error| Failure::new(Code::Internal, error.to_string()))
 }
 

@@ -12,7 +12,7 @@ use axum::http::response::Builder;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 
 use super::Context;
 use super::authorize::{Caller, Granted, authorize};
@@ -52,7 +52,7 @@ pub(super) async fn put(
         let new = NewCopy { blob_id, copy_id, length, replaces: None };
         let terms = Terms { max_bytes: granted.max_bytes, sha256: None, stall: context.pause };
         let digests = OnceLock::new();
-        let data = data_of(&mut body, &digests).inspect_ok(context.count_for(&caller));
+        let data = context.admit(&caller).await.meter(data_of(&mut body, &digests));
         let digests = announces_digests(&caller.headers).then_some(&digests);
         let stored = take_in_hashed(Arc::clone(&context.store), new, terms, data, digests).await;
         if let Err(error @ IntakeError::WrongCrc { .. }) = &stored {
@@ -136,7 +136,7 @@ pub(super) async fn read(
 ) -> Result<Response, Failure> {
     let blob_id = parse_blob_id(&blob_id)?;
     let granted = authorize(&context, &caller, Method::Get, Some(blob_id)).await?;
-    let count = context.count_for(&caller);
+    let call = context.admit(&caller).await;
     let wanted = Wanted::parse(&caller.headers);
     let whole = wanted == Wanted::WHOLE;
     let opened =
@@ -157,7 +157,7 @@ pub(super) async fn read(
         answer = answer.status(StatusCode::PARTIAL_CONTENT).header(header::CONTENT_RANGE, part);
     }
     let served = context.metrics.served_bytes.clone();
-    let bytes = opened.into_stream().inspect_ok(count).inspect(move |piece| match piece {
+    let bytes = call.meter(opened.into_stream()).inspect(move |piece| match piece {
         Ok(piece) => {
             served.inc_by(piece.len() as u64);
         }

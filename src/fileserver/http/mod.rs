@@ -32,6 +32,7 @@ use self::authorize::Caller;
 use self::error::Failure;
 use super::generation::GenerationGuard;
 use super::joining::Joining;
+use super::load::MeteredCall;
 use super::log_position::PositionFile;
 use super::metrics::{Metrics, render};
 use super::scrub::Demand;
@@ -76,11 +77,9 @@ pub(super) struct Context {
 }
 
 impl Context {
-    /// Counts a call as it comes, and then its bytes, if it is for users.
-    fn count_for(&self, caller: &Caller) -> impl Fn(&Bytes) + use<> {
-        self.metrics.user_calls.inc_by(u64::from(caller.is_for_user()));
-        let counter = caller.is_for_user().then(|| self.metrics.user_bytes.clone());
-        move |bytes| _ = counter.as_ref().map(|counter| counter.inc_by(bytes.len() as u64))
+    /// Starts an authorized call that moves data, once it has its turn.
+    async fn admit(&self, caller: &Caller) -> MeteredCall {
+        self.metrics.load.admit(caller.traffic(), &self.clock).await
     }
 }
 

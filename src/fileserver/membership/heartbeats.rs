@@ -10,7 +10,7 @@ use super::{Event, Measured, Membership, held};
 use crate::calls::CallError;
 use crate::store::{HANGS, StoreError};
 use crate::transfer::blocking;
-use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest};
+use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, IDLE_LOAD};
 
 impl Membership {
     /// The free space is asked for where blocking is allowed: a disk that hangs must look like a dead server, not hang
@@ -57,6 +57,7 @@ impl Membership {
         self.measurable = true;
         self.view.send_if_modified(|view| std::mem::replace(&mut view.doubts, doubts) != doubts);
         let Some((_, server_id, epoch)) = self.own() else { return };
+        let load = self.metrics.load.percent();
         let request = Arc::new(HeartbeatRequest {
             uuid: self.about.uuid,
             server_id,
@@ -71,7 +72,7 @@ impl Membership {
             refusal: self.store.refusal().map(|why| why.as_ref().to_owned()),
             authorities: self.calls.authorities(),
             stops: self.stops,
-            is_idle: self.idleness.is_idle(self.metrics.user_calls.get() + self.metrics.user_bytes.get()),
+            is_idle: load <= IDLE_LOAD,
             servers_revision: self.servers_revision,
         });
         self.about.capacity = usage.capacity;
@@ -79,7 +80,7 @@ impl Membership {
             node.waiting = true;
             let (calls, url, request) = (self.calls.clone(), node.url.clone(), Arc::clone(&request));
             self.pending.push(Box::pin(async move {
-                let answer = calls.heartbeat(&url, &request).await;
+                let answer = calls.heartbeat(&url, &request, load).await;
                 Event::Beat { url, last: request.stops, answer }
             }));
         }

@@ -338,8 +338,8 @@ impl HttpBlobs {
         if let Some(first) = request_ids.split(',').find(|id| !id.is_empty()) {
             headers.insert(REQUEST_ID, value(first)?);
         }
-        if self.background.is_some() {
-            headers.insert(batch::BACKGROUND.0, HeaderValue::from_static(batch::BACKGROUND.1));
+        for (name, text) in self.priority_headers() {
+            headers.insert(name, HeaderValue::from_static(text));
         }
         let (to, address) = (Identity::FileServer(at.uuid), &at.url);
         let post = Post { to, address, path, headers, body, max_answer: batch::MAX_BYTES, timeout: ANSWER_TIMEOUT };

@@ -14,6 +14,13 @@ fn yielding() -> Limits {
     start(24 * MIB, 1024 * MIB, false)
 }
 
+/// With the defaults, and this load on servers 1 and 2.
+fn under_load(percent: u8) -> Limits {
+    let limits = yielding();
+    limits.set_loads([1, 2].map(|id| (ServerId(id), percent)).into());
+    limits
+}
+
 fn start(server: u64, cluster: u64, limits_idle_servers: bool) -> Limits {
     let settings = ReplicationSettings {
         interval: Duration::from_secs(30),
@@ -74,7 +81,7 @@ async fn what_is_in_danger_gets_more_and_leaves_others_their_part() {
 #[tokio::test(start_paused = true)]
 async fn servers_that_no_user_uses_share_the_bandwidth_of_the_cluster() {
     let limits = start(10 * MIB, 1000 * MIB, false);
-    limits.set_idle((1..=4).map(ServerId).collect());
+    limits.set_loads((1..=4).map(|id| (ServerId(id), 0)).collect());
     let lane = async |pair: [u64; 2]| limits.place(repair(2, 64 * MIB), &pair.map(ServerId)).await;
     assert_eq!(lane([1, 2]).await.bytes_per_second, 375 * MIB);
     assert!(lane([1, 5]).await.bytes_per_second < 4 * MIB, "one of the two is in use");
@@ -87,7 +94,7 @@ async fn servers_that_no_user_uses_share_the_bandwidth_of_the_cluster() {
     }
     assert_eq!(std::mem::take(&mut held).len(), 8, "few enough to leave lanes their part of a disk");
     assert!(copied(&limits, [1, 2], 900, MIB).await < Duration::from_secs(1));
-    limits.set_idle(BTreeSet::new());
+    limits.set_loads(BTreeMap::new());
     assert!((9..=10).contains(&copied(&limits, [1, 2], 100, MIB).await.as_secs()), "users are back");
 }
 
@@ -172,10 +179,10 @@ async fn who_gives_up_takes_no_place() {
 }
 
 /// How many of 300 waiting copies run at once, and how many begin in 10 seconds, if each takes `takes`.
-async fn throughput(limits: &Limits, size: u64, takes: Duration) -> (usize, usize) {
+async fn throughput(limits: &Limits, urgency: Urgency, takes: Duration) -> (usize, usize) {
     let begins = Mutex::new(Vec::new());
     let worker = async |_| loop {
-        let (urgency, pair) = (repair(1, size), [1, 2].map(ServerId));
+        let pair = [1, 2].map(ServerId);
         let _place = limits.place_in_batch(urgency, &pair).await;
         begins.lock().expect("no panic").push(Instant::now());
         tokio::time::sleep(takes).await;
@@ -192,7 +199,7 @@ async fn beside_users_small_copies_run_in_steps_for_at_most_a_third_of_the_time(
     for (size, step, steps) in
         [(4096, 32, 10), (MAX_COPY_BYTES, 8, 10), (MAX_COPY_BYTES + 1, 1, 50), (SMALL_BYTES, 1, 50)]
     {
-        let (at_once, copies) = throughput(&yielding(), size, SOON).await;
+        let (at_once, copies) = throughput(&yielding(), repair(2, size), SOON).await;
         assert_eq!(at_once, step, "copies of {size} bytes");
         assert!((steps - 1..=steps).contains(&copies.div_ceil(step)), "{copies} copies of {size} bytes");
     }
@@ -202,26 +209,26 @@ async fn beside_users_small_copies_run_in_steps_for_at_most_a_third_of_the_time(
 async fn idle_servers_and_a_configured_bandwidth_have_no_duty_cycle() {
     let idle = yielding();
     assert!(idle.yields_everywhere());
-    idle.set_idle([1, 2].map(ServerId).into());
+    idle.set_loads([1, 2].map(|id| (ServerId(id), IDLE_LOAD)).into());
     for limits in [idle, limits(1024 * MIB, 1024 * MIB)] {
         assert!(!limits.yields_everywhere());
-        assert!(throughput(&limits, MIB, SOON).await.1 > 1_500);
+        assert!(throughput(&limits, repair(2, MIB), SOON).await.1 > 1_500);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_step_begins_every_second_however_slow_the_disk_is() {
     for takes in [LONGEST_CYCLE / 2, 5 * LONGEST_CYCLE] {
-        assert_eq!(throughput(&yielding(), MIB, takes).await, (1, 10), "{takes:?}");
+        assert_eq!(throughput(&yielding(), repair(2, MIB), takes).await, (1, 10), "{takes:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn beside_users_large_last_copies_get_the_ordinary_lanes_and_no_steps() {
+async fn beside_users_large_copies_get_the_ordinary_lanes_and_no_steps() {
     let (limits, pair, begun) = (yielding(), [1, 2].map(ServerId), Instant::now());
-    let lanes = [limits.place(repair(1, 64 * MIB), &pair).await, limits.place(repair(1, 64 * MIB), &pair).await];
+    let lanes = [limits.place(repair(2, 64 * MIB), &pair).await, limits.place(repair(2, 64 * MIB), &pair).await];
     assert_eq!(lanes.each_ref().map(|lane| lane.bytes_per_second), [9 * MIB; 2]);
-    limits.place(repair(1, MIB), &pair).await;
+    limits.place(repair(2, MIB), &pair).await;
     assert_eq!(begun.elapsed(), Duration::ZERO);
 }
 
@@ -238,12 +245,36 @@ async fn moves_on_either_server_do_not_starve_a_repair() {
     };
     let repaired = async {
         tokio::time::sleep(10 * SOON).await;
-        tokio::time::timeout(LONGEST_CYCLE, limits.place(repair(1, MIB), &[1, 2].map(ServerId))).await.is_ok()
+        tokio::time::timeout(LONGEST_CYCLE, limits.place(repair(2, MIB), &[1, 2].map(ServerId))).await.is_ok()
     };
     // The rests of servers 1 and 2 never end at the same time.
     tokio::select! {
         () = moves([1, 3], Duration::ZERO) => {}
         () = moves([2, 4], SOON) => {}
         is_admitted = repaired => assert!(is_admitted),
+    }
+}
+
+async fn lane_speed(limits: &Limits, counted: usize) -> u64 {
+    limits.place(repair(counted, 8 * MIB), &[1, 2].map(ServerId)).await.bytes_per_second
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_copies_have_the_limits_of_idle_servers_under_any_load() {
+    for load in [IDLE_LOAD + 1, 100] {
+        for urgency in [repair(1, 4096), repair(1, 200 * 1024)] {
+            let idle = throughput(&under_load(0), urgency, 10 * SOON).await;
+            assert_eq!(throughput(&under_load(load), urgency, 10 * SOON).await, idle, "{urgency:?} at {load} %");
+        }
+        assert_eq!(lane_speed(&under_load(load), 1).await, lane_speed(&under_load(0), 1).await);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_repairs_yield_in_proportion_to_the_load() {
+    // A step takes 50 ms, and the full rest 150 ms.
+    for (load, steps, lane_mib) in [(10, 125, 45), (25, 80, 18), (50, 50, 9), (100, 50, 9)] {
+        assert_eq!(throughput(&under_load(load), repair(2, MIB), SOON).await, (1, steps), "at {load} %");
+        assert_eq!(lane_speed(&under_load(load), 2).await, lane_mib * MIB);
     }
 }
