@@ -72,7 +72,8 @@ impl Packs {
         let through = self.index.through();
         for segment in numbers.into_iter().filter(|segment| *segment < through) {
             let live = self.index.live(segment);
-            let is_wanted = live.length < worth_it || self.must_be_emptied(segment);
+            // Emptying a retained segment frees no space, and its unread part may replace the copies that would be moved.
+            let is_wanted = (live.length < worth_it || self.must_be_emptied(segment)) && !self.is_retained(segment);
             if live.copies > 0
                 && ((is_wanted && Some(segment) > unread) || self.is_released(segment))
                 && emptiest.is_none_or(|(_, least)| live.length < least.length)

@@ -42,8 +42,6 @@ pub(super) struct Findings {
     short: BTreeMap<u32, u64>,
     /// Released segments that still have live copies.
     releasing: BTreeSet<u32>,
-    /// Segments with recovered records, whose live copies are moved however many they are.
-    to_empty: BTreeSet<u32>,
     /// Whether no segment waits for its first examination. Until then, `retained` is incomplete.
     is_complete: bool,
 }
@@ -66,15 +64,20 @@ impl Packs {
 
     /// Whether the segment's live copies have to be moved even if that frees little space.
     pub(super) fn must_be_emptied(&self, segment: u32) -> bool {
-        self.findings().to_empty.contains(&segment)
+        self.index.recovery_end(segment).is_some()
+    }
+
+    pub(super) fn is_retained(&self, segment: u32) -> bool {
+        self.findings().retained.contains_key(&segment)
     }
 
     /// Whether a record that the index has not applied, such as a deletion, may follow the blob's copy. It would win once it
     /// is read.
     pub(in super::super) fn may_be_overruled(&self, blob_id: BlobId) -> Result<bool, StoreError> {
         let Some(row) = self.index.get(&self.segments, blob_id)? else { return Ok(false) };
-        let (segment, findings) = (row.place.segment, self.findings());
-        if findings.to_empty.contains(&segment) || findings.retained.range(segment..).next().is_some() {
+        let segment = row.place.segment;
+        let (is_recovered, findings) = (self.must_be_emptied(segment), self.findings());
+        if is_recovered || findings.retained.range(segment..).next().is_some() {
             return Ok(true);
         }
         if findings.is_complete && findings.due.is_empty() {
@@ -86,11 +89,10 @@ impl Packs {
 
     /// The newest segment that may hold records which the index lacks. Retained ones count only `with_retained`.
     pub(super) fn newest_unread(&self, numbers: &[u32], with_retained: bool) -> Option<u32> {
-        let is_retained = |segment: &u32| self.findings().retained.contains_key(segment);
         numbers
             .iter()
             .copied()
-            .rfind(|segment| if is_retained(segment) { with_retained } else { self.is_due(*segment) })
+            .rfind(|segment| if self.is_retained(*segment) { with_retained } else { self.is_due(*segment) })
     }
 
     /// Checks that every segment with live copies exists and is long enough. It reads no file.
@@ -155,7 +157,7 @@ impl Packs {
                 return *segment < self.index.through() && self.index.live(*segment).copies == 0;
             }
             self.is_counted_down(*segment)
-                && !self.findings().retained.contains_key(segment)
+                && !self.is_retained(*segment)
                 && self.examine(*segment)
                 && self.is_counted_down(*segment)
         };
@@ -270,11 +272,11 @@ impl Packs {
             let file = self.segments.open_one(segment)?.ok_or(StoreError::Missing)?;
             self.segments.sync(&file, segment)?;
             observe(|| FileReliedOn(self.segments.path(segment)));
-            records.chunks(records_per_write()).try_for_each(|records| self.index.take_in(&self.segments, records))?;
-            RarePath::RecordsRecovered.reached();
             // A later segment may record the deletion of a recovered copy. The directory can adopt that copy, and a rebuilt
             // index would lose it unless it is written again.
-            self.findings().to_empty.insert(segment);
+            self.index.begin_recovery(&self.segments, segment)?;
+            records.chunks(records_per_write()).try_for_each(|records| self.index.take_in(&self.segments, records))?;
+            RarePath::RecordsRecovered.reached();
             let file = self.segments.path(segment);
             tracing::warn!(file = %file.display(), records = records.len(), "records of a pack segment were recovered");
         }
@@ -285,6 +287,8 @@ impl Packs {
         let is_blank = coverage.length == 0 && state.length > step_bytes();
         let problem = if scan.has_read_errors {
             Some("the disk reports read errors")
+        } else if self.index.recovery_end(segment).is_some_and(|end| coverage.end < end) {
+            Some("it has fewer records than before it went missing")
         } else {
             ((is_damaged || is_blank) && !is_accepted).then_some("part of it holds no valid record")
         };
@@ -306,7 +310,7 @@ impl Packs {
                 continue;
             };
             let file = self.segments.path(segment);
-            let is_retained = self.findings().retained.contains_key(&segment);
+            let is_retained = self.is_retained(segment);
             if is_retained && self.index.live(segment).copies > 0 {
                 // Compaction moves the readable ones, and the directory replaces the others.
                 is_changed |= self.findings().releasing.insert(segment);
@@ -337,7 +341,6 @@ impl Packs {
             self.index.forget(&self.segments, *segment)?;
             self.stuck().remove(segment);
             self.findings().retained.remove(segment);
-            self.findings().to_empty.remove(segment);
         }
         Ok(())
     }

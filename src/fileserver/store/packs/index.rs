@@ -24,7 +24,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use self::database::{Access, Caching, Database, DatabaseError};
 pub(in super::super) use self::files::FileRow;
 pub(super) use self::rows::{Coverage, Live, Row};
-use self::rows::{Levels, THROUGH, counts_match_rows, decode, get, put_segment, segment_key, write};
+use self::rows::{
+    Levels, THROUGH, counts_match_rows, decode, get, put_recovery, put_segment, recovery_key, segment_key, write,
+};
 use super::super::{CopyRecord, StoreError, disk};
 use super::record::{Head, Place};
 use super::segments::Segments;
@@ -166,6 +168,24 @@ impl Index {
         });
     }
 
+    /// For a segment in recovery, the offset that its records reached before it went missing, or 0 if that is unknown.
+    ///
+    /// A segment is *in recovery* from when it is found missing, or its records are added out of order, until it is unlinked. The
+    /// index may then list copies that a later record has deleted. The mark is part of the index, so it lasts as long as those rows.
+    pub(super) fn recovery_end(&self, segment: u32) -> Option<u64> {
+        self.levels().recoveries.get(&segment).copied()
+    }
+
+    /// To be called before records of the segment are added out of order.
+    pub(super) fn begin_recovery(&self, segments: &Segments, segment: u32) -> Result<(), StoreError> {
+        self.ask(segments, |db| {
+            let end = self.recovery_end(segment).unwrap_or(0);
+            put_recovery(db, segment, end)?;
+            self.levels().recoveries.insert(segment, end);
+            Ok(())
+        })
+    }
+
     /// `None` if the index knows nothing about the segment, which does not mean that it is empty.
     pub(super) fn row_of(&self, segment: u32) -> Option<Live> {
         self.levels().live.get(&segment).copied()
@@ -205,8 +225,9 @@ impl Index {
     /// The segment was removed.
     pub(super) fn forget(&self, segments: &Segments, segment: u32) -> Result<(), StoreError> {
         self.ask(segments, |db| {
-            db.write(vec![(segment_key(segment), None)])?;
+            db.write(vec![(segment_key(segment), None), (recovery_key(segment), None)])?;
             self.levels().live.remove(&segment);
+            self.levels().recoveries.remove(&segment);
             Ok(())
         })
     }

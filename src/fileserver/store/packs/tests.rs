@@ -1,5 +1,6 @@
 mod examination;
 pub(super) mod faults;
+mod restored;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -6,6 +6,7 @@
 //! 16 times ff | 1 | segment 4   what of the segment is of use: copies 8 | their bytes 8 | bytes of their records 8,
 //!                               the row's format 1, then its `Coverage`: length 8 | last 8 | end 8 | stamp 8
 //! 16 times ff | 2 and 3         see `files`
+//! 16 times ff | 4 | segment 4   a segment in recovery: the row's format 1 | the offset that its records once reached 8
 //! ```
 //!
 //! A segment's row has its own format number, because an index holds rows of two releases after an upgrade was rolled back.
@@ -22,6 +23,8 @@ use ringmaster_types::BlobId;
 /// Behind all ids, as a longer key.
 pub(super) const THROUGH: [u8; 17] = marker(0);
 const SEGMENTS: [u8; 17] = marker(1);
+const RECOVERIES: [u8; 17] = marker(4);
+const RECOVERY_FORMAT: u8 = 1;
 /// The format of a segment's row that has a [`Coverage`].
 const WITH_COVERAGE: u8 = 2;
 
@@ -120,6 +123,8 @@ impl Live {
 pub(super) struct Levels {
     pub(super) through: Place,
     pub(super) live: BTreeMap<u32, Live>,
+    /// See [`super::Index::recovery_end`].
+    pub(super) recoveries: BTreeMap<u32, u64>,
     /// The bytes and the number of all copies.
     pub(super) totals: (u64, u64),
 }
@@ -139,7 +144,15 @@ impl Levels {
             Ok(())
         })?;
         let totals = live.values().fold((0, 0), |(bytes, copies), live| (bytes + live.bytes, copies + live.copies));
-        Ok(Self { through, live, totals })
+        let mut recoveries = BTreeMap::new();
+        db.scan(&RECOVERIES, &marker(5), Caching::Fill, &mut |key, value| {
+            let end = value.strip_prefix(&[RECOVERY_FORMAT]).and_then(<[u8]>::first_chunk::<8>);
+            if let Some(segment) = key.last_chunk::<4>() {
+                recoveries.insert(u32::from_be_bytes(*segment), end.map_or(0, |end| u64::from_be_bytes(*end)));
+            }
+            Ok(())
+        })?;
+        Ok(Self { through, live, recoveries, totals })
     }
 
     pub(super) fn change(&mut self, changed: Self) {
@@ -216,6 +229,14 @@ pub(super) fn segment_key(segment: u32) -> Vec<u8> {
     [&SEGMENTS[..], &segment.to_be_bytes()].concat()
 }
 
+pub(super) fn recovery_key(segment: u32) -> Vec<u8> {
+    [&RECOVERIES[..], &segment.to_be_bytes()].concat()
+}
+
+pub(super) fn put_recovery(db: &dyn Database, segment: u32, end: u64) -> Result<(), DatabaseError> {
+    db.write(vec![(recovery_key(segment), Some([&[RECOVERY_FORMAT][..], &end.to_be_bytes()].concat()))])
+}
+
 /// Whether the stored counts of all segments are those of the rows. It reads the whole index, as of one moment.
 pub(super) fn counts_match_rows(db: &dyn Database) -> Result<bool, DatabaseError> {
     let (mut counted, mut stored, mut is_malformed) = (BTreeMap::<u32, Live>::new(), BTreeMap::new(), false);
@@ -245,6 +266,10 @@ pub(super) fn put_segment(db: &dyn Database, segment: u32, live: Live) -> Result
 /// Each batch leaves the counts right and the coverage empty, so a segment that is put back is read again from its start, even
 /// if this was interrupted.
 pub(super) fn forget_rows(db: &dyn Database, levels: &Levels, gone: &BTreeSet<u32>) -> Result<u64, DatabaseError> {
+    for segment in gone {
+        let end = levels.of(*segment).coverage.map(|known| known.end);
+        put_recovery(db, *segment, end.max(levels.recoveries.get(segment).copied()).unwrap_or(0))?;
+    }
     let unseen = |segment: &u32| (*segment, Live { coverage: Some(Coverage::default()), ..levels.of(*segment) });
     let mut left: BTreeMap<u32, Live> = gone.iter().map(unseen).collect();
     let (mut batch, mut copies) = (Batch::new(), 0);
