@@ -1,32 +1,37 @@
-//! What a repair costs users, and how long a dead server's files take to be fully replicated again.
+//! How fast a dead file server's copies are repaired on an idle cluster, beside one light reader and beside saturating clients.
 //!
-//! `cargo bench --bench repair` starts three directory nodes and five file servers, writes files, and measures readers and writers
-//! for one turn. It then kills a file server and measures for another turn, or until the repair ends. The users then stop, and the
-//! repair finishes on an idle cluster. It fails if the p99 of reads or writes more than doubles, or if there is an election.
+//! For each file size, `cargo bench --bench repair` fills three directory nodes and five file servers and saves their folders. Each
+//! scenario starts from those folders and kills the same server, so all repair the same copies. The speed is measured from the
+//! first new copy until nine tenths are made. Requests are counted from before the kill.
+//!
+//! It fails if a request fails, if there is an election, or if last copies are repaired below a scenario's target. With more than
+//! two copies repair yields to clients, and it fails instead if the p99 of the saturating clients more than doubles.
 //!
 //! | variable | default | meaning |
 //! |---|---|---|
 //! | `BINARY` | this build | the `ringmaster` program to measure |
-//! | `FILES`, `BYTES` | 3000, 524288 | the stored files; a read takes at most 1 MiB of one |
-//! | `CLIENTS` | 4 | readers; 0 also starts with a cold page cache and times plain copies for comparison |
-//! | `WRITERS`, `WRITE_BYTES` | half of `CLIENTS`, 4096 | writers, and the size of their files |
-//! | `PAUSE_MS` | 0 | mean pause of each user between requests |
-//! | `TURN_MS` | 10000 | length of a turn |
-//! | `IOPS` | unlimited | operations a second of each file server's own disk, which three of them share with a directory node; each turn starts with a cold page cache; needs root |
-//! | `BANDWIDTH`, `SERVER_BANDWIDTH`, `STREAMS` | | the `replication` settings of these names |
+//! | `BYTES` | 4 KiB, 200 KiB and 8 MiB | the size of the stored files; a read takes at most 1 MiB of one |
+//! | `FILES` | what 30 seconds allow, up to 6 GiB | the number of stored files |
+//! | `CLIENTS` | 24 | saturating readers; 0 measures only the idle cluster, with a cold page cache |
+//! | `WRITERS`, `WRITE_BYTES` | a third of `CLIENTS`, 4096 | saturating writers, and the size of their files |
+//! | `PAUSE_MS` | 0 | mean pause of each of them between requests |
+//! | `TURN_MS` | 12000 | the longest measurement of a repair |
+//! | `IOPS` | unlimited | operations a second of each file server's own disk, which three of them share with a directory node; the page cache starts cold; needs root |
+//! | `COPIES`, `BANDWIDTH`, `SERVER_BANDWIDTH`, `STREAMS` | | the `replication` settings of these names |
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
 mod sizes;
 mod throttle;
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use ringmaster_harness::{Cluster, Process, Setup, files_below, noise, until};
 use rustix::fs::{Advice, fadvise};
 use sizes::number;
@@ -35,15 +40,46 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// Clients that write the stored files.
-const FILLERS: usize = 8;
 const MAX_READ_BYTES: u64 = 1 << 20;
-/// A file server counts as idle 5 seconds after its last user.
-const UNTIL_IDLE: Duration = Duration::from_secs(5);
+const FILL_TIME: Duration = Duration::from_secs(30);
+const MAX_FILL_BYTES: u64 = 6 << 30;
+const POLL: Duration = Duration::from_millis(100);
 
-/// The start and the duration of each request.
-type Samples = Vec<(Instant, Duration)>;
+struct Scenario {
+    name: &'static str,
+    readers: u64,
+    writers: u64,
+    /// The mean pause of each client between requests.
+    pause_ms: u64,
+    /// The least speed of the repair of last copies, relative to the idle cluster.
+    target: f64,
+}
+
+/// The stored files.
+#[derive(Clone, Copy)]
+struct Files {
+    count: u64,
+    size: u64,
+    /// The bytes on the server that is killed.
+    lost_bytes: u64,
+}
+
+struct Sample {
+    began: Instant,
+    took: Duration,
+    is_write: bool,
+    error: Option<reqwest::Error>,
+}
+
 type Turn = std::ops::Range<Instant>;
+
+struct Measurement {
+    bytes_per_second: f64,
+    samples: Vec<Sample>,
+    normal: Turn,
+    repair: Turn,
+    had_election: bool,
+}
 
 fn main() -> ExitCode {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime").block_on(async {
@@ -59,78 +95,161 @@ fn main() -> ExitCode {
 }
 
 async fn run() -> ExitCode {
-    let (files, bytes, iops) = (number("FILES", 3000), number("BYTES", 512 * 1024), number("IOPS", 0));
-    let (readers, turn) = (number("CLIENTS", 4), Duration::from_millis(number("TURN_MS", 10_000)));
-    let writers = number("WRITERS", readers / 2);
-    // Declared before the cluster, so that it is dropped after it.
-    let disks = (iops > 0).then(|| Disks::mount(5));
-    let mut cluster = start(disks.as_ref()).await;
-    let began = Instant::now();
-    fill(&cluster, files, bytes as usize).await;
-    println!("{files} files of {bytes} bytes written in {:.1} s", began.elapsed().as_secs_f64());
-    // Pending writes and discards, also of an earlier run, would disturb the turns.
-    rustix::fs::syncfs(File::open(cluster.dir.path()).expect("a directory")).expect("synced");
-    if let Some(disks) = &disks {
-        disks.limit(cluster.nodes.iter().chain(&cluster.servers).map(Process::pid), iops);
-    }
-    let cool = |cluster: &Cluster| {
-        if iops > 0 || readers == 0 {
-            cluster.servers.iter().for_each(|server| forget(&server.data));
-        }
+    let (readers, pause_ms) = (number("CLIENTS", 24), number("PAUSE_MS", 0));
+    let scenarios = [
+        Scenario { name: "idle", readers: 0, writers: 0, pause_ms: 0, target: 1.0 },
+        Scenario { name: "one light reader", readers: 1, writers: 0, pause_ms: 500, target: 0.8 },
+        Scenario {
+            name: "saturating clients",
+            readers,
+            writers: number("WRITERS", readers / 3),
+            pause_ms,
+            target: 0.3,
+        },
+    ];
+    let scenarios = if readers == 0 { &scenarios[..1] } else { &scenarios[..] };
+    let sizes = match number("BYTES", 0) {
+        0 => vec![4 << 10, 200 << 10, 8 << 20],
+        size => vec![size],
     };
+    let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name).collect();
+    let mut table = vec![format!("| file size | {} | failed requests |", names.join(" | "))];
+    let mut holds = true;
+    for size in sizes {
+        // Declared before the cluster, so that it is dropped after it.
+        let disks = (number("IOPS", 0) > 0).then(|| Disks::mount(5));
+        let mut cluster = start(disks.as_ref()).await;
+        let files = fill(&cluster, size).await;
+        cluster.kill_all();
+        for process in cluster.nodes.iter().chain(&cluster.servers) {
+            copy_folder(&process.data, &process.data.with_extension("saved"), false);
+        }
+        let (mut idle, mut cells, mut failed) = (None, Vec::new(), 0);
+        for scenario in scenarios {
+            restore(&mut cluster).await;
+            if let Some(disks) = &disks {
+                disks.limit(cluster.nodes.iter().chain(&cluster.servers).map(Process::pid), number("IOPS", 0));
+            }
+            let measured = measure(&mut cluster, scenario, files, disks.is_some() || readers == 0).await;
+            cluster.kill_all();
+            let speed = measured.bytes_per_second;
+            let (copies, mib, ratio) =
+                (speed / size as f64, speed / f64::from(1 << 20), speed / *idle.get_or_insert(speed));
+            let cell = format!("{copies:.0} copies/s, {mib:.1} MiB/s ({ratio:.2})");
+            println!("{}: {cell} over {:.1?}", scenario.name, measured.repair.end - measured.repair.start);
+            holds &= judge(scenario, &measured, ratio);
+            failed += measured.samples.iter().filter(|sample| sample.error.is_some()).count();
+            cells.push(cell);
+        }
+        table.push(format!("| {} KiB | {} | {failed} |", size as f64 / 1024.0, cells.join(" | ")));
+    }
+    println!("\n{}", table.join("\n"));
+    if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
 
-    let stop = Arc::new(AtomicBool::new(false));
-    let users = [("reads", readers, false), ("writes", writers, true)].map(|(name, count, writes)| {
-        (name, (0..count).map(|client| user(&cluster, client, writes, files, bytes, &stop)).collect::<Vec<_>>())
-    });
-    sleep(turn / 5).await;
-    cool(&cluster);
-    let (began, first_term) = (Instant::now(), term(&cluster).await);
-    sleep(turn).await;
+/// Prints the clients' latencies and every missed target. `ratio` is the speed relative to the idle cluster.
+fn judge(scenario: &Scenario, measured: &Measurement, ratio: f64) -> bool {
+    let mut missed = Vec::new();
+    let yields = number("COPIES", 2) > 2;
+    for (name, is_write, clients) in [("reads", false, scenario.readers), ("writes", true, scenario.writers)] {
+        let samples: Vec<_> = measured.samples.iter().filter(|sample| sample.is_write == is_write).collect();
+        if clients > 0 {
+            let usual = p99(name, "normally", &samples, &measured.normal);
+            let slowdown = p99(name, "during repair", &samples, &measured.repair) / usual;
+            // One light reader makes too few requests for a percentile.
+            if yields && scenario.readers + scenario.writers > 1 && (slowdown.is_nan() || slowdown > 2.0) {
+                missed.push(format!("the p99 of {name} is {slowdown:.2} times the normal one; the limit is 2"));
+            }
+        }
+        let error = samples.iter().find_map(|sample| sample.error.as_ref());
+        missed.extend(error.map(|error| format!("{name} failed, first with: {error}")));
+    }
+    if !ratio.is_finite() || (!yields && ratio < scenario.target) {
+        missed.push(format!("repair has {ratio:.2} of its idle speed; the target is {}", scenario.target));
+    }
+    missed.extend(measured.had_election.then(|| "there was an election".to_owned()));
+    missed.iter().for_each(|target| println!("BROKEN {target}"));
+    missed.is_empty()
+}
+
+async fn measure(cluster: &mut Cluster, scenario: &Scenario, files: Files, is_cold: bool) -> Measurement {
+    let cool = |cluster: &Cluster| cluster.servers.iter().filter(|_| is_cold).for_each(|server| forget(&server.data));
+    let (turn, stop) = (Duration::from_millis(number("TURN_MS", 12_000)), Arc::new(AtomicBool::new(false)));
+    let (leader, first_term) = (cluster.leader().await, term(cluster).await);
+    cool(cluster);
+    let clients = 0..scenario.readers + scenario.writers;
+    let clients: Vec<_> = clients.map(|client| user(cluster, scenario, client, files, &stop)).collect();
+    sleep(turn / 12).await;
+    let began = Instant::now();
+    sleep(if number("COPIES", 2) > 2 { turn } else { turn / 6 }).await;
     let normal = began..Instant::now();
 
-    let killed = Instant::now();
+    let copied = async |cluster: &Cluster| cluster.metric(leader, "ringmaster_repair_bytes_total").await;
     cluster.servers[0].kill();
     until("the file server is declared down", async || {
-        let ring = cluster.get(0, "/ring").await.1;
+        let ring = cluster.get(leader, "/ring").await.1;
         ring["servers"].as_array().is_some_and(|rows| rows.iter().any(|row| row["state"] == "down"))
     })
     .await;
-    println!("declared down after {:.1} s", killed.elapsed().as_secs_f64());
-    cool(&cluster);
-    let mut repair = Instant::now()..Instant::now();
-    if readers + writers > 0 {
-        repair = follow(&cluster, "beside users", bytes, turn).await;
-        stop.store(true, Ordering::Relaxed);
-        follow(&cluster, "after the users stop", bytes, UNTIL_IDLE).await;
-    }
-    follow(&cluster, "on the idle cluster", bytes, Duration::from_secs(900)).await;
-    assert!(!is_pending(&cluster).await, "the repair does not end");
-    println!("fully replicated {:.1} s after the kill", killed.elapsed().as_secs_f64());
-    if readers == 0 && iops == 0 {
-        let bare = copy_bare(&cluster.servers[0].data, &cluster.dir.path().join("bare"));
-        println!("the dead server's folder is copied and synced in {:.1} s", bare.as_secs_f64());
-        let rate = copy_one_by_one(&cluster.dir.path().join("plain"), bytes as usize);
-        println!("plain files of that size are copied and synced at {rate:.0} a second, {FILLERS} at once");
-    }
-
-    let mut holds = verdict(term(&cluster).await == first_term, "no election");
-    for (name, tasks) in users.into_iter().filter(|(_, tasks)| !tasks.is_empty()) {
-        let mut samples = Samples::new();
-        for task in tasks {
-            samples.extend(task.await.expect("a user ends"));
+    cool(cluster);
+    let (before, down) = (copied(cluster).await, Instant::now());
+    let (mut repair, mut total) = (down..down, before);
+    while down.elapsed() < turn && total < files.lost_bytes / 10 * 9 {
+        if total == before {
+            repair.start = repair.end;
         }
-        let usual = p99(name, "normally", &samples, &normal);
-        let ratio = p99(name, "during repair", &samples, &repair) / usual;
-        holds &=
-            verdict(ratio <= 2.0, &format!("the p99 of {name} is {ratio:.2} times the normal one; the limit is 2"));
+        sleep(POLL).await;
+        (total, repair.end) = (copied(cluster).await, Instant::now());
     }
-    if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    stop.store(true, Ordering::Relaxed);
+    let samples = join_all(clients).await.into_iter().flat_map(|samples| samples.expect("a client ends")).collect();
+    let bytes_per_second = (total - before) as f64 / (repair.end - repair.start).as_secs_f64();
+    Measurement { bytes_per_second, samples, normal, repair, had_election: term(cluster).await != first_term }
+}
+
+/// Starts the stopped cluster from its saved folders.
+async fn restore(cluster: &mut Cluster) {
+    for process in cluster.nodes.iter().chain(&cluster.servers) {
+        fs::remove_dir_all(&process.data).expect("removed");
+        copy_folder(&process.data.with_extension("saved"), &process.data, false);
+    }
+    // Pending writes and discards would disturb the measurement.
+    for server in &cluster.servers {
+        rustix::fs::syncfs(File::open(&server.data).expect("a directory")).expect("synced");
+    }
+    cluster.start_all();
+    cluster.wait_ready().await;
+    for server in &cluster.servers {
+        until("a file server has registered", async || server_metric(cluster, server, "epoch").await > Some(0)).await;
+    }
+    cluster.wait_for_servers(cluster.servers.len()).await;
+}
+
+/// The files below `blobs` never change, so they are linked instead.
+fn copy_folder(from: &Path, to: &Path, links: bool) {
+    fs::create_dir(to).expect("created");
+    fs::set_permissions(to, fs::metadata(from).expect("a directory").permissions()).expect("set");
+    for entry in fs::read_dir(from).expect("a directory").map(|entry| entry.expect("listed")) {
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        if from.is_dir() {
+            copy_folder(&from, &to, links || entry.file_name() == "blobs");
+        } else if links {
+            fs::hard_link(from, to).expect("linked");
+        } else {
+            fs::copy(from, to).expect("copied");
+        }
+    }
+}
+
+async fn server_metric(cluster: &Cluster, server: &Process, name: &str) -> Option<u64> {
+    let prefix = format!("ringmaster_fileserver_{name} ");
+    cluster.try_metrics(server).await?.lines().find_map(|line| line.strip_prefix(&prefix)?.parse().ok())
 }
 
 async fn start(disks: Option<&Disks>) -> Cluster {
     let mut setup = Setup::new(3, 5).without_grace_periods().without_file_cache();
     for (name, key) in [
+        ("COPIES", "RINGMASTER__REPLICATION__COPIES"),
         ("BANDWIDTH", "RINGMASTER__REPLICATION__BANDWIDTH"),
         ("SERVER_BANDWIDTH", "RINGMASTER__REPLICATION__SERVER_BANDWIDTH"),
         ("STREAMS", "RINGMASTER__REPLICATION__STREAMS"),
@@ -159,50 +278,16 @@ async fn term(cluster: &Cluster) -> u64 {
     cluster.get(cluster.leader().await, "/cluster").await.1["term"].as_u64().expect("a term")
 }
 
-async fn is_pending(cluster: &Cluster) -> bool {
-    cluster.get(0, "/replication").await.1["pending"] != 0
-}
-
-/// Waits for the end of the repair, at most for `limit`, and prints its speed. Returns the time in which it certainly ran.
-async fn follow(cluster: &Cluster, phase: &str, file_bytes: u64, limit: Duration) -> Turn {
-    let copied = async || {
-        let mut bytes = 0;
-        for node in 0..cluster.nodes.len() {
-            bytes += cluster.metric(node, "ringmaster_repair_bytes_total").await;
-        }
-        bytes
-    };
-    let (began, before) = (Instant::now(), copied().await);
-    let mut running = began;
-    while began.elapsed() < limit && is_pending(cluster).await {
-        running = Instant::now();
-        sleep(Duration::from_millis(250)).await;
-    }
-    let (seconds, bytes) = (began.elapsed().as_secs_f64(), (copied().await - before) as f64);
-    if running > began {
-        let (mib, copies) = (bytes / f64::from(1 << 20), bytes / file_bytes as f64);
-        println!(
-            "{phase}: {mib:.0} MiB in {seconds:.1} s, {:.1} MiB/s, {:.0} copies/s",
-            mib / seconds,
-            copies / seconds
-        );
-    }
-    began..running
-}
-
 /// Prints the latencies of the requests that began in a turn. Returns their p99 in ms, or NaN if there are none.
-fn p99(name: &str, phase: &str, samples: &Samples, turn: &Turn) -> f64 {
-    let mut times: Vec<_> = samples.iter().filter(|(at, _)| turn.contains(at)).map(|(_, took)| *took).collect();
+fn p99(name: &str, phase: &str, samples: &[&Sample], turn: &Turn) -> f64 {
+    let mut times: Vec<_> =
+        samples.iter().filter(|sample| turn.contains(&sample.began)).map(|sample| sample.took).collect();
     times.sort_unstable();
     let [p50, p99] = [50, 99]
         .map(|percent| times.get(times.len() * percent / 100).map_or(f64::NAN, |took| took.as_secs_f64() * 1e3));
-    println!("{name:>13} {phase:<13} {:>6} requests, p50 {p50:>6.1} ms, p99 {p99:>6.1} ms", times.len());
+    let rate = times.len() as f64 / (turn.end - turn.start).as_secs_f64();
+    println!("{name:>13} {phase:<13} {rate:>6.0} a second, p50 {p50:>6.1} ms, p99 {p99:>6.1} ms");
     p99
-}
-
-fn verdict(holds: bool, claim: &str) -> bool {
-    println!("{} {claim}", if holds { "ok    " } else { "BROKEN" });
-    holds
 }
 
 /// Drops the synced files below a directory from the page cache.
@@ -212,102 +297,67 @@ fn forget(dir: &Path) {
     }
 }
 
-/// How many files of so many bytes the disk copies in a second, where each is a file of its own.
-fn copy_one_by_one(dir: &Path, bytes: usize) -> f64 {
-    let (each, content) = (((32 << 20) / bytes).clamp(1, 1_000), noise(2, bytes));
-    let folders: Vec<_> = (0..FILLERS).map(|number| dir.join(number.to_string())).collect();
-    for folder in &folders {
-        std::fs::create_dir_all(folder).expect("made");
-        (0..each).for_each(|number| std::fs::write(folder.join(number.to_string()), &content).expect("written"));
-    }
-    rustix::fs::syncfs(File::open(dir).expect("a directory")).expect("synced");
-    forget(dir);
-    let begun = Instant::now();
-    std::thread::scope(|scope| {
-        for folder in &folders {
-            scope.spawn(|| copy_bare(folder, &folder.with_extension("copy")));
-        }
-    });
-    (FILLERS * each) as f64 / begun.elapsed().as_secs_f64()
-}
-
-/// Copies all files of a directory, each synced.
-fn copy_bare(from: &Path, to: &Path) -> Duration {
-    let (begun, mut left) = (Instant::now(), vec![(from.to_owned(), to.to_owned())]);
-    while let Some((from, to)) = left.pop() {
-        std::fs::create_dir_all(&to).expect("made");
-        for entry in std::fs::read_dir(from).expect("a directory").flatten() {
-            let to = to.join(entry.file_name());
-            if entry.path().is_dir() {
-                left.push((entry.path(), to));
-            } else {
-                std::fs::copy(entry.path(), &to).expect("copied");
-                File::open(to).and_then(|file| file.sync_all()).expect("synced");
+async fn fill(cluster: &Cluster, size: u64) -> Files {
+    let (body, next) = (bytes::Bytes::from(noise(1, size as usize)), AtomicU64::new(0));
+    let (most, limit) = match number("FILES", 0) {
+        0 => (MAX_FILL_BYTES.div_ceil(size), FILL_TIME),
+        count => (count, Duration::MAX),
+    };
+    let (url, began) = (cluster.url(cluster.leader().await), Instant::now());
+    let writer = async |_| {
+        while began.elapsed() < limit {
+            let file = next.fetch_add(1, Ordering::Relaxed);
+            if file >= most {
+                return;
             }
+            let request = cluster.http.put(format!("{url}/write?path=/f{file}")).bearer_auth(&cluster.admin.token);
+            send(request.body(body.clone())).await.expect("the file is stored");
         }
-    }
-    begun.elapsed()
+    };
+    join_all((0..if size > MAX_READ_BYTES { 8 } else { 48 }).map(writer)).await;
+    let count = next.load(Ordering::Relaxed).min(most);
+    println!("\n{count} files of {size} bytes written in {:.1?}", began.elapsed());
+    let lost_bytes = server_metric(cluster, &cluster.servers[0], "stored_bytes_total").await.expect("a metric");
+    Files { count, size, lost_bytes }
 }
 
-async fn fill(cluster: &Cluster, files: u64, bytes: usize) {
-    let body = bytes::Bytes::from(noise(1, bytes));
-    let next = Arc::new(AtomicU64::new(0));
-    let tasks: Vec<_> = (0..FILLERS)
-        .map(|_| {
-            let (http, url, token) = (cluster.http.clone(), cluster.url(0).to_owned(), cluster.admin.token.clone());
-            let (next, body) = (next.clone(), body.clone());
-            tokio::spawn(async move {
-                loop {
-                    let number = next.fetch_add(1, Ordering::Relaxed);
-                    if number >= files {
-                        return;
-                    }
-                    let call = format!("{url}/write?path=/f{number}");
-                    let answer = http.put(call).bearer_auth(&token).body(body.clone()).send().await.expect("an answer");
-                    assert!(answer.status().is_success(), "{}", answer.status());
-                }
-            })
-        })
-        .collect();
-    for task in tasks {
-        task.await.expect("a writer ends");
-    }
+/// Reads the response up to its last byte. There is no retry.
+async fn send(request: reqwest::RequestBuilder) -> reqwest::Result<()> {
+    request.send().await?.error_for_status()?.bytes().await.map(drop)
 }
 
-/// Reads random files or writes new ones until `stop`, and times each request up to its last byte.
+/// Reads random files or writes new ones until `stop`.
 fn user(
     cluster: &Cluster,
+    scenario: &Scenario,
     client: u64,
-    writes: bool,
-    files: u64,
-    bytes: u64,
+    files: Files,
     stop: &Arc<AtomicBool>,
-) -> JoinHandle<Samples> {
+) -> JoinHandle<Vec<Sample>> {
+    let is_write = client >= scenario.readers;
     let url = cluster.url(client as usize % cluster.nodes.len()).to_owned();
     let (http, token, stop) = (cluster.http.clone(), cluster.admin.token.clone(), Arc::clone(stop));
     let body = bytes::Bytes::from(noise(3, number("WRITE_BYTES", 4096) as usize));
-    let (pause_us, mut state) = (number("PAUSE_MS", 0) * 1000, 2 * client + u64::from(writes));
+    let (pause_us, mut state) = (scenario.pause_ms * 1000, client);
     let mut below = move |limit: u64| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % limit
     };
     tokio::spawn(async move {
-        let mut samples = Samples::new();
+        let mut samples = Vec::new();
         while !stop.load(Ordering::Relaxed) {
-            let request = if writes {
+            let request = if is_write {
                 http.put(format!("{url}/write?path=/w{client}-{}", samples.len())).body(body.clone())
-            } else if bytes <= MAX_READ_BYTES {
-                http.get(format!("{url}/read?path=/f{}", below(files)))
+            } else if files.size <= MAX_READ_BYTES {
+                http.get(format!("{url}/read?path=/f{}", below(files.count)))
             } else {
-                let first = below(bytes / MAX_READ_BYTES) * MAX_READ_BYTES;
+                let first = below(files.size / MAX_READ_BYTES) * MAX_READ_BYTES;
                 let range = format!("bytes={first}-{}", first + MAX_READ_BYTES - 1);
-                http.get(format!("{url}/read?path=/f{}", below(files))).header("range", range)
+                http.get(format!("{url}/read?path=/f{}", below(files.count))).header("range", range)
             };
             let began = Instant::now();
-            let response = request.bearer_auth(&token).send().await.expect("a response");
-            assert!(response.status().is_success(), "{}", response.status());
-            response.bytes().await.expect("a body");
-            samples.push((began, began.elapsed()));
+            let error = send(request.bearer_auth(&token)).await.err();
+            samples.push(Sample { began, took: began.elapsed(), is_write, error });
             if pause_us > 0 {
                 sleep(Duration::from_micros(below(2 * pause_us))).await;
             }
