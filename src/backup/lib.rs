@@ -19,6 +19,7 @@ mod index;
 mod legacy;
 mod patched;
 mod presence;
+mod search;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -29,7 +30,8 @@ pub use format::{Head, write_index};
 pub use index::Index;
 pub use patched::{damaged_nodes, each_node, unused_contents};
 pub use presence::Presence;
-pub use verify::{FileFault, MAX_NAMED, Named, Seen, Verified, file_sha256, name_faults, verify_index};
+pub use search::{BlobRanges, ExtentMatches, WantedExtent, find_extents};
+pub use verify::{FileFault, MAX_NAMED, MissingData, Named, Seen, Verified, file_sha256, name_faults, verify_index};
 pub use walk::{NamedContent, NamedExtent, contents, extents};
 
 use anyhow::Context;

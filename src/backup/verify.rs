@@ -71,10 +71,12 @@ pub struct Verified {
     pub bytes: u64,
     /// What `domain::check` finds; empty where all is well.
     pub violations: Vec<String>,
-    /// Files whose bytes are missing or not what was written, in the order of their ids; the first [`MAX_NAMED`].
+    /// Files whose bytes are missing or not what was written; the first [`MAX_NAMED`].
     pub faults: Vec<FileFault>,
     /// How many files and old versions of files these are.
     pub damaged_files: u64,
+    /// Those of them that lack only data which the cluster had written off. They are no fault of the backup.
+    pub written_off_files: u64,
     /// The contents whose bytes those are.
     #[serde(skip)]
     pub damaged: BTreeSet<ContentId>,
@@ -97,7 +99,7 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
     let violations = check(index).map_err(|fault| damaged(path, fault.0))?;
     let index_only = folder.is_index_only()?;
     let (mut bytes, mut extents) = (0_u64, 0);
-    let mut found_damaged = BTreeMap::new();
+    let mut missing = MissingData::default();
     index.each_extent(|content_id, extent| {
         extents += 1;
         bytes = bytes.saturating_add(extent.size);
@@ -115,6 +117,11 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
                 extent.size,
                 extent.sha256
             )),
+            Err(error) if error.kind() == ErrorKind::NotFound && extent.lost => {
+                missing.written_off.insert(content_id);
+                seen.files.fetch_add(1, Ordering::Relaxed);
+                return Ok(());
+            }
             Err(error) if error.kind() == ErrorKind::NotFound => Some(format!("{} is missing", file.display())),
             Err(error) => Some(format!("{} cannot be read: {error}", file.display())),
         };
@@ -122,14 +129,14 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
         match fault {
             None if known.0.len() < REMEMBERED => drop(known.0.insert(blob)),
             None => {}
-            Some(detail) => drop(found_damaged.insert(content_id, detail)),
+            Some(detail) => drop(missing.unexpected.insert(content_id, detail)),
         }
         Ok(())
     })?;
     if extents != index.extents {
         return Err(damaged(path, "its extent count does not match the recorded count"));
     }
-    let (faults, files) = name_faults(index, &found_damaged)?;
+    let (faults, files, written_off_files) = missing.name_files(index)?;
     let told = |violation: Violation| format!("{}: {}", violation.invariant, violation.detail);
     Ok(Verified {
         index: path.to_owned(),
@@ -143,8 +150,36 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
         violations: violations.into_iter().map(told).collect(),
         faults,
         damaged_files: files,
-        damaged: found_damaged.into_keys().collect(),
+        written_off_files,
+        damaged: missing.unexpected.into_keys().chain(missing.written_off).collect(),
     })
+}
+
+/// The contents of which a backup lacks bytes.
+#[derive(Debug, Default)]
+pub struct MissingData {
+    /// With the reason.
+    pub unexpected: BTreeMap<ContentId, String>,
+    pub written_off: BTreeSet<ContentId>,
+}
+
+impl MissingData {
+    /// As [`name_faults`], with the unexpected faults first. The last number counts the files that lack only written-off data.
+    ///
+    /// # Errors
+    /// When the index cannot be read.
+    pub fn name_files(&self, index: &Index) -> anyhow::Result<(Vec<FileFault>, u64, u64)> {
+        const DETAIL: &str = "its data was written off before the backup";
+        let (mut faults, unexpected) = name_faults(index, &self.unexpected)?;
+        if self.written_off.is_empty() {
+            return Ok((faults, unexpected, 0));
+        }
+        let all = self.written_off.iter().map(|id| (*id, DETAIL.to_owned())).chain(self.unexpected.clone());
+        let (named, files) = name_faults(index, &all.collect())?;
+        faults.extend(named.into_iter().filter(|fault| fault.detail.ends_with(DETAIL)));
+        faults.truncate(MAX_NAMED);
+        Ok((faults, files, files - unexpected))
+    }
 }
 
 /// The files that name damaged contents, the first [`MAX_NAMED`] by their names, and how many there are. An old version is

@@ -1,5 +1,7 @@
 //! Backups that lack files, and restores that break off: what can be had is had, and nobody has to guess what is lost.
 
+mod commands;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

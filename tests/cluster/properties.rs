@@ -182,6 +182,8 @@ async fn the_command_line_sets_lists_and_copies_them() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_backup_is_restored_without_those_of_what_is_left_out() {
     let old = Cluster::set_up(quick(1, 2)).await;
+    // An intact old version would be restored, with the properties.
+    assert_eq!(old.post(&old.admin, 0, "/admin/policy", &json!({"versions_keep": 0})).await.0, 200);
     for path in ["/kept", "/lost"] {
         assert_eq!(
             old.put(&old.admin, 0, &format!("/write?path={path}"), noise(1, 5000 + path.len()), &[]).await.0,

@@ -80,7 +80,7 @@ impl Operation {
         let parameters = self.told["parameters"].as_array().cloned().unwrap_or_default();
         let mut query = Vec::new();
         for parameter in parameters.iter().filter(|parameter| parameter["required"] == true) {
-            let length = if parameter["name"] == "blob_id" { 32 } else { 64 };
+            let length = if parameter["name"] == "blob_id" || parameter["name"] == "content_id" { 32 } else { 64 };
             query.push((parameter["name"].as_str().expect("a name").to_owned(), "0".repeat(length)));
         }
         if self.path == "/write" {

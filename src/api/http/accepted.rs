@@ -59,6 +59,7 @@ impl Accepted {
             "/uploads/finish" | "/uploads/parts" | "/uploads/parts/{upload_id}/complete" => ("", Strict, true),
             "/patch" => ("file_id path owner offset append", NotJson, true),
             "/fs/draft/patch" => ("offset append", NotJson, false),
+            "/admin/lost/refill" => ("offset", NotJson, false),
             "/fs/draft/open" => ("", Strict, true),
             "/fs/lock" => ("", Lenient("file_id"), false),
             "/mkdir" => ("", Lenient("path owner"), true),

@@ -133,7 +133,7 @@ fn moves_bytes(request: &Request) -> bool {
     }
     path.starts_with("/uploads")
         || path.starts_with(LINK)
-        || matches!(path, "/patch" | "/fs/draft/patch" | "/fs/read")
+        || matches!(path, "/patch" | "/fs/draft/patch" | "/fs/read" | "/admin/lost/refill")
         // A long poll has its own deadline.
         || path == "/changes"
         || matches!(

@@ -122,7 +122,10 @@ impl Folder {
         Ok(all)
     }
 
-    fn each_blob(&self, mut visit: impl FnMut(BlobId, &Path, u64) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    pub(crate) fn each_blob(
+        &self,
+        mut visit: impl FnMut(BlobId, &Path, u64) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
         for dir in self.blob_dirs()? {
             let cannot = || format!("cannot read {}", dir.display());
             for entry in fs::read_dir(&dir).with_context(cannot)? {

@@ -1,4 +1,3 @@
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +11,7 @@ use crate::lost;
 use crate::output::Output;
 use crate::progress::Progress;
 use crate::session::{LEAVE_TIMEOUT, Session, parse_duration};
-use ringmaster_backup::{Fetched, FileFault, Folder, Index, NamedExtent, Swept, extents, file_sha256, name_faults};
+use ringmaster_backup::{Fetched, FileFault, Folder, Index, MissingData, NamedExtent, Swept, extents, file_sha256};
 use ringmaster_client::Directory;
 use ringmaster_domain::safe_mode;
 use ringmaster_platform::clock::SharedClock;
@@ -72,6 +71,8 @@ struct Report {
     fetched_bytes: u64,
     /// How many files' and old versions' bytes could not be had.
     missing_files: u64,
+    /// Those of them that lack only written-off data, and so need no `--allow-missing`.
+    written_off_files: u64,
     /// These files, and why; the first `MAX_NAMED`.
     missing: Vec<FileFault>,
     swept: Option<Swept>,
@@ -188,7 +189,7 @@ async fn back_up(
     });
     // Once one file's servers were waited for in vain, the others' are not.
     let patient = &AtomicBool::new(true);
-    let mut lost = BTreeMap::new();
+    let mut lost = MissingData::default();
     let mut fetching = named
         .map(|file| async move {
             let file = file?;
@@ -210,13 +211,17 @@ async fn back_up(
                 report.fetched_bytes += size;
             }
             Came::Missing(why) => {
-                lost.insert(file.content_id, why);
+                lost.unexpected.insert(file.content_id, why);
+            }
+            Came::WrittenOff => {
+                lost.written_off.insert(file.content_id);
             }
         }
     }
     drop(fetching);
     let naming = index.clone();
-    (report.missing, report.missing_files) = blocking(move || name_faults(&naming, &lost)).await?;
+    (report.missing, report.missing_files, report.written_off_files) =
+        blocking(move || lost.name_files(&naming)).await?;
     if report.extents != wanted {
         let walked = report.extents;
         return Err(CliError::refused(format!("the index lists {wanted} extents, but {walked} were processed"))
@@ -225,7 +230,8 @@ async fn back_up(
     let missing = report.missing_files;
     if missing > 0 {
         lost::note("missing", &report.missing, missing, "`--allow-missing --json` lists them");
-        if !args.allow_missing {
+        let missing = missing - report.written_off_files;
+        if missing > 0 && !args.allow_missing {
             return Err(CliError::unavailable(format!(
                 "the backup was not completed: {missing} files or old versions are unavailable; the data of \
                  the others was saved"
@@ -245,6 +251,7 @@ enum Came {
     Fetched,
     /// No copy of them can be read, in words.
     Missing(String),
+    WrittenOff,
 }
 
 async fn fetch(
@@ -268,6 +275,9 @@ async fn fetch(
             return Ok(Came::Already);
         }
         Output::note(format_args!("note: {shown} is damaged; downloading it again"));
+    }
+    if extent.lost && size > 0 {
+        return Ok(Came::WrittenOff);
     }
     let temporary = folder.temporary_blob(blob);
     // One file that is lost must not keep all the others out of the backup.
@@ -331,10 +341,16 @@ fn describe(report: &Report) -> String {
             report.extents, report.bytes, report.fetched, report.fetched_bytes
         ));
     }
-    if report.missing_files > 0 {
+    if report.written_off_files > 0 {
+        text.push_str(&format!(
+            "lost:      {} written-off files: a restore needs --without-damaged\n",
+            report.written_off_files
+        ));
+    }
+    if report.missing_files > report.written_off_files {
         text.push_str(&format!(
             "missing:   {} files, listed above: back up again, or restore with --without-damaged\n",
-            report.missing_files
+            report.missing_files - report.written_off_files
         ));
     }
     if let Some(swept) = report.swept {

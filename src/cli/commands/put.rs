@@ -12,6 +12,7 @@ use crate::bars::{Bars, follows};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::preserve::{self, kind_of};
+use crate::readability::ReadabilityCheck;
 use crate::remote::{Place, Remote};
 use crate::replacement::is_on_its_way;
 use crate::session::Session;
@@ -67,6 +68,8 @@ pub(crate) struct Args {
     /// Number of files to transfer in parallel
     #[arg(long, value_name = "N", default_value = "4")]
     parallel: NonZeroU8,
+    #[arg(skip)]
+    readability: ReadabilityCheck,
 }
 
 /// One file, link or directory to be stored.
@@ -314,6 +317,7 @@ async fn update_or_write(
         && args.content_type.is_none()
         && there.size == Some(source.length())
         && let Some(sha256) = &there.sha256
+        && args.readability.is_readable(directory, &there).await?
         && match source.digest() {
             Some(known) => known.to_string() == *sha256,
             None => has_digest(local, sha256.clone()).await?,

@@ -67,7 +67,7 @@ pub(super) struct Options {
     /// Restore the backup with this log index, as listed by `verify`; by default the newest
     #[arg(long, value_name = "N")]
     index: Option<u64>,
-    /// Skip files that are damaged or missing in the backup, instead of restoring nothing
+    /// Skip damaged, missing or written-off versions instead of restoring nothing; intact older versions are restored
     #[arg(long)]
     without_damaged: bool,
     /// Number of files to upload in parallel
@@ -124,6 +124,8 @@ struct Report {
     left_out: u64,
     /// These, and why; the first `MAX_NAMED`.
     left_out_files: Vec<FileFault>,
+    /// The first `MAX_NAMED` files that were restored at an older version.
+    reverted_files: Vec<FileFault>,
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
@@ -243,11 +245,14 @@ async fn restore(
     }
     report.left_out_files = faults;
     let reading = index.clone();
-    let (all, left, keys) = blocking(move || {
+    let (all, (reverted, count), left, keys) = blocking(move || {
         let keys = secrets.left_out(&reading)?;
-        Ok((count_contents(&reading)?, Arc::new(LeftOut::by(&reading, damaged, secrets)?), keys))
+        let left = Arc::new(LeftOut::by(&reading, damaged, secrets)?);
+        Ok((count_contents(&reading)?, left.reverted_files(&reading)?, left, keys))
     })
     .await?;
+    lost::note("older version", &reverted, count, "--json lists them");
+    report.reverted_files = reverted;
     for key in &keys {
         Output::note(format_args!("note: skipped the access key {key}: it is encrypted with another cluster secret"));
     }
@@ -287,7 +292,9 @@ impl Report {
 /// Whether the cluster can take this backup, or has taken it.
 fn admit(status: &Status, index: &Index) -> Result<(), CliError> {
     if status.cluster_id == index.head.cluster_id {
-        return Err(CliError::refused("the backup was taken from this same cluster").hint("restore into a new cluster"));
+        return Err(CliError::refused("the backup was taken from this same cluster")
+            .hint("restore into a new cluster")
+            .hint("to put lost data back into this one, run: ringmaster lost refill BACKUP"));
     }
     if index.head.schema_version > status.schema_version {
         return Err(CliError::refused("the backup is from a newer release than the new cluster")

@@ -25,6 +25,7 @@ use crate::output::Output;
 use crate::preserve::local::DirectoryModes;
 use crate::preserve::stored;
 use crate::progress::Progress;
+use crate::readability::ReadabilityCheck;
 use crate::remote::{Place, Remote};
 use crate::replacement::is_on_its_way;
 use crate::session::Session;
@@ -250,7 +251,8 @@ impl Run<'_> {
     async fn carry(&self, at: &At, is_there: bool, summary: &mut Summary) -> Result<(), CliError> {
         let Args { checksum: by_checksum, dry_run, preserve, .. } = *self.args;
         let dropped = Dropped::new(preserve);
-        let carrier = &Carrier { directory: self.directory, by_checksum, dry_run, preserve, dropped };
+        let readability = ReadabilityCheck::default();
+        let carrier = &Carrier { directory: self.directory, by_checksum, dry_run, preserve, dropped, readability };
         let mut tally = Tally::default();
         let trees = Trees::new(self.directory, at.clone(), is_there, preserve);
         let mut carrying = self

@@ -113,10 +113,12 @@ async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
     });
     let report = progress.beside(work).await?;
     session.out.answer(&report, describe);
-    let first = report.backups.iter().find_map(|backup| backup.verified.faults.first());
+    let errors = |backup: &Dated| backup.verified.damaged_files - backup.verified.written_off_files;
+    let first =
+        report.backups.iter().filter(|backup| errors(backup) > 0).find_map(|backup| backup.verified.faults.first());
     let first = report.unusable.first().cloned().or_else(|| first.map(ToString::to_string));
     if let Some(first) = first {
-        let damaged: u64 = report.backups.iter().map(|backup| backup.verified.damaged_files).sum();
+        let damaged: u64 = report.backups.iter().map(errors).sum();
         let found = report.unusable.len() as u64 + damaged;
         return Err(CliError::refused(format!("{found} errors in the backup; the first: {first}")).hint(ADVICE));
     }
@@ -135,6 +137,9 @@ fn describe(report: &Backups) -> String {
         let verdict = match damaged_files {
             0 if backup.index_only => "index only, without file data".to_owned(),
             0 => "intact".to_owned(),
+            count if *count == backup.written_off_files => {
+                format!("intact, without {count} written-off files or old versions")
+            }
             count => format!("{count} files or old versions damaged or missing"),
         };
         text.push_str(&format!(

@@ -111,6 +111,10 @@ impl Places {
             node.counters.sent.inc_by(part.len() as u64);
             return Ok(stream::once(ready(Ok(part))).boxed());
         }
+        if self.replicas.is_empty() {
+            // The extent is written off, so clients must not wait for a server to return.
+            return Err(DownloadError::Corrupt);
+        }
         let reporter = node.clone();
         let (blob, size) = (self.blob, self.size);
         let counted = self.counted_copies();

@@ -115,6 +115,12 @@ pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fa
         report.expect("placements_have_replicas", holds, || format!("{blob} on {server} for {placement:?}"));
         Ok(())
     })?;
+    report.each(Table::LostBlobs, |report, store, key, value| {
+        let at = ExtentAt::from_bytes(value)?;
+        let holds = tables::extent(store, at)?.is_some_and(|it| it.lost && key == it.blob_id.0.to_be_bytes());
+        report.expect("written_off_extents_are_listed", holds, || format!("{at} is listed as written off"));
+        Ok(())
+    })?;
     Ok(held)
 }
 
@@ -127,11 +133,15 @@ fn copies(
     held: &mut Held,
 ) -> Result<(), Fault> {
     let servers: BTreeSet<_> = extent.replicas.iter().map(|replica| replica.server_id).collect();
-    let named = (1..=usize::from(MAX_COPIES)).contains(&extent.replicas.len());
+    let named = (usize::from(!extent.lost)..=usize::from(MAX_COPIES)).contains(&extent.replicas.len());
     report.expect("extents_name_one_to_five_copies", named, || format!("{at}: {}", extent.replicas.len()));
     report.expect("copies_are_on_distinct_servers", servers.len() == extent.replicas.len(), || {
         format!("{at}: {:?}", extent.replicas)
     });
+    if extent.lost {
+        let indexed = tables::lost_blob(store, extent.blob_id)? == Some(at);
+        report.expect("written_off_extents_are_listed", indexed, || format!("{at}"));
+    }
     let listed = extent.owed.map(|copies| tables::repair(store, copies, at)).transpose()?;
     report.expect("owed_extents_are_listed", listed != Some(None), || {
         format!("{at} has the pending repair {:?}", extent.owed)

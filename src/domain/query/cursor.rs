@@ -29,6 +29,8 @@ pub(super) enum Paged {
     Parts = 20,
     Groups = 30,
     Absence = 210,
+    LostFiles = 420,
+    LostExtents = 421,
 }
 
 record! {

@@ -86,7 +86,7 @@ pub(crate) fn placements_after(
     rows.iter().map(|(key, value)| Ok((keys::read_placement(key)?.1, Placement::from_bytes(value)?))).collect()
 }
 
-/// The extent that has a copy of the blob on any of `servers`.
+/// The extent that has a copy of the blob on any of `servers`, or that is written off.
 pub(crate) fn extent_of_blob(
     store: &dyn ReadStore,
     servers: &[Server],
@@ -97,5 +97,5 @@ pub(crate) fn extent_of_blob(
             return Ok(Some(placement.at));
         }
     }
-    Ok(None)
+    super::lost_blob(store, blob)
 }

@@ -89,7 +89,7 @@ async fn a_restore_keeps_versions_and_holes_and_leaves_out_drafts_dead_trees_and
     assert_eq!(faults.iter().map(|it| &it["path"]).collect::<Vec<_>>(), ["admin:/d/deep", "admin:/d/versioned"]);
     let (mut poorer, report) = restored(&dir, &["--without-damaged"]).await;
     assert_eq!(report["left_out"], 2);
-    assert_eq!(poorer.read(&poorer.admin, 0, deep.path).await, Err(404));
+    assert_eq!(poorer.read(&poorer.admin, 0, deep.path).await.as_ref(), Ok(&copy.bytes), "the previous version");
     assert_eq!(poorer.read(&poorer.admin, 0, &versions[1].0).await.as_ref(), Ok(&versions[1].1));
     assert_eq!(poorer.read(&poorer.admin, 0, &versions[2].0).await, Err(404));
     copy.check(&poorer, 0).await;

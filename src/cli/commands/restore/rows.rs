@@ -1,13 +1,15 @@
 //! Which rows of an index a restore sends, in which order, and which it leaves out with damaged bytes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::keys::Secrets;
-use ringmaster_backup::{Index, damaged_nodes, each_node, unused_contents};
+use ringmaster_backup::{FileFault, Index, MAX_NAMED, damaged_nodes, each_node, unused_contents};
 use ringmaster_client::restored_row;
 use ringmaster_domain::restored::{Piece, TABLES, piece, without_damaged};
+use ringmaster_domain::rows::{Entry, EntryKind, OldVersion};
 use ringmaster_domain::{ContentId, FileId, Table, Version};
 use ringmaster_protocol::restore::Row;
+use ringmaster_types::record::Record as _;
 
 /// Rows that are sent at once: `MAX_RESTORED`.
 const ROWS_AT_ONCE: usize = ringmaster_domain::terms::MAX_RESTORED;
@@ -22,10 +24,12 @@ const NODES_AT_ONCE: usize = 50;
 pub(super) struct LeftOut {
     /// Damaged, or named by nothing but what is left out.
     pub(super) contents: BTreeSet<ContentId>,
-    /// Files whose current version is damaged.
+    /// Files of which every version is damaged.
     files: BTreeSet<FileId>,
-    /// Such files in versioned buckets that have intact older versions. They are restored behind a delete marker.
+    /// Files in versioned buckets with a damaged current version and intact older ones, which go behind a delete marker.
     hidden: BTreeSet<FileId>,
+    /// Such files elsewhere, each with its newest intact version, which becomes the current one.
+    reverted: BTreeMap<FileId, OldVersion>,
     /// Old versions that are damaged.
     versions: BTreeSet<(FileId, Version)>,
     /// By which it is known what the new cluster can use of access keys.
@@ -57,10 +61,15 @@ impl LeftOut {
             if left.contents.contains(&old.file.content_id) {
                 left.versions.insert((file, old.file.version));
             } else if (is_locked || !old.expires() || versioned.contains(&file)) && left.files.remove(&file) {
+                left.reverted.remove(&file);
                 left.hidden.insert(file);
+            } else if left.files.contains(&file) && !old.file.marker {
+                // Versions are stored newest first.
+                left.reverted.entry(file).or_insert(*old);
             }
             Ok(())
         })?;
+        left.files.retain(|file| !left.reverted.contains_key(file));
         let mut orphans = unused_contents(index, |file, version| {
             left.files.contains(&file) || left.contents.contains(&version.content_id)
         })?;
@@ -68,10 +77,29 @@ impl LeftOut {
         Ok(left)
     }
 
+    /// The first [`MAX_NAMED`] files that are restored at an older version, and the number of all.
+    pub(super) fn reverted_files(&self, index: &Index) -> anyhow::Result<(Vec<FileFault>, u64)> {
+        let named = self.reverted.iter().take(MAX_NAMED).map(|(file, old)| {
+            FileFault::new(index, *file, format!("restored at version {}, its newest intact one", old.file.version))
+        });
+        Ok((named.collect::<anyhow::Result<_>>()?, self.reverted.len() as u64))
+    }
+
+    /// The row of a file that is restored at an older version. The id floor keeps the skipped numbers from recurring.
+    fn reverted_row(&self, entry: &Entry) -> Option<Vec<u8>> {
+        let (old, mut file) = (self.reverted.get(&entry.file_id)?, entry.file()?.clone());
+        file.current = old.file.clone();
+        Some(Entry { kind: EntryKind::File(Box::new(file)), modified_at: old.made_at, ..entry.clone() }.to_bytes())
+    }
+
     fn has(&self, piece: &Piece) -> bool {
         match piece {
             Piece::Entry(entry) => self.files.contains(&entry.file_id),
-            Piece::Version(file, old) => self.files.contains(file) || self.contents.contains(&old.file.content_id),
+            Piece::Version(file, old) => {
+                self.files.contains(file)
+                    || self.contents.contains(&old.file.content_id)
+                    || self.reverted.get(file).is_some_and(|current| old.file.version >= current.file.version)
+            }
             Piece::Trash((_, _, file), _) | Piece::Property(file, ..) => self.files.contains(file),
             Piece::Grant(grant) => self.files.contains(&grant.file_id) || self.hidden.contains(&grant.file_id),
             _ => false,
@@ -154,7 +182,9 @@ pub(super) fn read_rows(
                 Piece::Content(..) | Piece::Left => return Ok(()),
                 Piece::Entry(entry) => {
                     let is_damaged = |version| left.versions.contains(&(entry.file_id, version));
-                    replaced = without_damaged(&entry, left.hidden.contains(&entry.file_id), is_damaged);
+                    replaced = left
+                        .reverted_row(&entry)
+                        .or_else(|| without_damaged(&entry, left.hidden.contains(&entry.file_id), is_damaged));
                     counts.entries += 1;
                 }
                 Piece::User(_) => counts.users += 1,

@@ -13,6 +13,7 @@ use crate::commands::get::{blame_collision, blocking, has_digest};
 use crate::destination::Named;
 use crate::error::{CliError, Exit};
 use crate::preserve::{local, stored};
+use crate::readability::ReadabilityCheck;
 use crate::remote::{Place, Remote, changed_at};
 use ringmaster_client::{Directory, Source, UpdateOptions, WriteOptions, etag};
 use ringmaster_domain::WallTime;
@@ -32,6 +33,7 @@ pub(super) struct Carrier<'a> {
     pub(super) dry_run: bool,
     pub(super) preserve: bool,
     pub(super) dropped: Dropped,
+    pub(super) readability: ReadabilityCheck,
 }
 
 /// A file of this machine as the walk has found it.
@@ -93,6 +95,8 @@ impl Carrier<'_> {
         for look in 1.. {
             if let Some(stat) = &there
                 && !matches!(listed, Some(What::StoredLink(_)))
+                && stat.size == Some(local.size)
+                && self.readability.is_readable(self.directory, stat).await?
                 && self.are_same(local, stat).await?
             {
                 return Ok(None);
@@ -177,6 +181,7 @@ impl Carrier<'_> {
 
     async fn copy(&self, stat: &Stat, to: &Place, there: Option<&What>) -> Result<Option<u64>, CliError> {
         if let Some(What::Stored(there)) = there
+            && !self.restores(stat, there).await?
             && self.are_copies(stat, there).await?
         {
             return Ok(None);
@@ -187,6 +192,12 @@ impl Carrier<'_> {
             self.directory.copy(&Copy { file, to, to_owner, replace: there.is_some() }).await?;
         }
         Ok(stat.size)
+    }
+
+    /// Whether `copy` has lost its data, and `source` has not.
+    async fn restores(&self, source: &Stat, copy: &Stat) -> Result<bool, CliError> {
+        Ok(!self.readability.is_readable(self.directory, copy).await?
+            && self.readability.is_readable(self.directory, source).await?)
     }
 
     /// By size and time, and by the digest where only the time differs.

@@ -16,7 +16,7 @@ use crate::service::caller::Caller;
 use crate::transfer::download::{Blob, Download, DownloadError, SourceFailed, download};
 use ringmaster_backup::{Head, write_index};
 use ringmaster_client::blobs::ServerAddress;
-use ringmaster_domain::{BlobId, Fault, HoldId, ReadStore, command, query};
+use ringmaster_domain::{BlobId, Fault, HoldId, ReadStore, backup_retention, command, query};
 use ringmaster_platform::host::is_simulated;
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
@@ -63,6 +63,7 @@ impl Caller {
                 "this node is already sending its index to other backups: try again, or use another node",
             )
         })?;
+        self.note_backup().await?;
         // The simulator's only thread must never wait for the reader.
         let waiting = if is_simulated() { Semaphore::MAX_PERMITS } else { WAITING };
         let (sender, mut pieces) = mpsc::channel::<Result<Bytes, String>>(waiting);
@@ -105,14 +106,30 @@ impl Caller {
         Ok(rest.boxed())
     }
 
+    /// Has the cluster retain the blobs that the index names now, should compaction replace them.
+    async fn note_backup(&self) -> ApiResult<()> {
+        let handle = self.node().handle();
+        let is_noted = match handle.estimated_time() {
+            Some(now) => handle.read_local(move |store| backup_retention::is_noted(store, now)).await?,
+            None => false,
+        };
+        if is_noted || handle.schema() < ringmaster_domain::Schema::THIRD {
+            return Ok(());
+        }
+        self.node().command(command::NoteBackup {}.into()).await
+    }
+
     /// Bytes of a blob, also of one that is garbage by now; no stream where the range is empty. The caller knows its digest.
     ///
     /// # Errors
     /// When the caller is no admin, or no copy can be read.
     pub async fn backup_blob(&self, blob_id: BlobId, range: Range<u64>) -> ApiResult<Option<Download>> {
         let node = self.node();
-        let holders = self.read_as_admin(move |store| query::holders(store, blob_id)).await?;
-        if holders.is_empty() {
+        let reading =
+            self.read_as_admin(move |store| Ok((query::holders(store, blob_id)?, query::is_named(store, blob_id)?)));
+        // A written-off blob has a record but no holder.
+        let (holders, is_named) = reading.await?;
+        if holders.is_empty() && !is_named {
             return Err(ApiError::new(Code::NotFound, "no file server has this blob: restart the backup"));
         }
         let mut sources: Vec<ServerAddress> = holders.iter().map(address).collect();

@@ -92,10 +92,16 @@ impl Caller {
             let error = ApiError::from(rejection);
             let server = ring.servers.iter().find(|server| server.server_id == server_id);
             let held_up = server.and_then(|server| node.emptying_held_up(&ring, server));
-            return Err(match held_up.filter(|_| error.code == Code::NotEmpty) {
-                Some(why) => ApiError::new(error.code, format!("{}; the drain is blocked: {why}", error.detail)),
-                None => error,
-            });
+            if error.code != Code::NotEmpty {
+                return Err(error);
+            }
+            let blocked = held_up.map(|why| format!("; the drain is blocked: {why}")).unwrap_or_default();
+            let detail = format!(
+                "{}{blocked}. Data without a usable copy cannot be moved: if `ringmaster lost list` shows any, refill it \
+                 or write it off",
+                error.detail
+            );
+            return Err(ApiError::new(error.code, detail));
         }
         if let Some(why) = node.release_blockers(vec![server_id]).await?.remove(&server_id) {
             return Err(ApiError::new(Code::NotEmpty, why));

@@ -262,8 +262,9 @@ fn unavailable(error: DownloadError) -> ApiError {
         ),
         DownloadError::Corrupt => ApiError::new(
             Code::DataCorrupt,
-            "every reachable copy of the file is damaged, and its record is kept: restore the file from a backup, or \
-             bring its other file servers back",
+            "every reachable copy of the file is damaged, or its data was written off, and its record is kept: upload \
+             it again, or ask an admin to restore the file from a backup (`ringmaster lost refill`) or to bring its other \
+             file servers back",
         ),
     }
 }

@@ -1,0 +1,30 @@
+//! Tells transfers which stored files have lost their data, so that they send them again although the index matches.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::error::CliError;
+use ringmaster_client::Directory;
+use ringmaster_protocol::api::Stat;
+use ringmaster_protocol::problem::Code;
+
+/// Lasts for one command. It stops asking once the cluster reports that all files are readable.
+#[derive(Debug, Default)]
+pub(super) struct ReadabilityCheck {
+    is_unnecessary: AtomicBool,
+}
+
+impl ReadabilityCheck {
+    pub(super) async fn is_readable(&self, directory: &Directory, stat: &Stat) -> Result<bool, CliError> {
+        if self.is_unnecessary.load(Ordering::Relaxed) {
+            return Ok(true);
+        }
+        let (readable, is_unnecessary) = match directory.readable(stat.file_id).await {
+            Ok(response) => (response.readable, response.all_readable),
+            // A release before 0.3.0 cannot tell.
+            Err(error) if error.code() == Some(Code::NotFound) => (true, true),
+            Err(error) => return Err(error.into()),
+        };
+        self.is_unnecessary.fetch_or(is_unnecessary, Ordering::Relaxed);
+        Ok(readable)
+    }
+}

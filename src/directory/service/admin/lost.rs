@@ -1,0 +1,124 @@
+//! Lists, refills and writes off data that has no usable copy.
+
+use std::fmt::Display;
+
+use bytes::Bytes;
+use futures_util::Stream;
+
+use crate::error::{ApiError, ApiResult};
+use crate::service::caller::Caller;
+use crate::transfer::refill::refill;
+use ringmaster_domain::query::{self, Loss, LossScan};
+use ringmaster_domain::{ExtentAt, FileId, Outcome, RejectionKind, Schema, command};
+use ringmaster_protocol::lost::{LossState, LostExtent, LostExtents, LostFile, LostFiles, Readable, WrittenOff};
+use ringmaster_protocol::problem::Code;
+
+impl Caller {
+    /// # Errors
+    /// When the caller is no admin, or the cursor is invalid.
+    pub async fn lost_files(&self, cursor: Option<String>) -> ApiResult<LostFiles> {
+        let page = self.read_many_as_admin(move |store| query::lost_files(store, cursor.as_deref())).await??;
+        let files = page.items.into_iter().map(|file| LostFile {
+            file_id: file.file_id.0,
+            owner: file.owner,
+            path: file.path,
+            in_trash: file.in_trash,
+            version: file.version.0,
+            current: file.is_current,
+            size: file.size,
+            state: state(file.loss),
+        });
+        Ok(LostFiles { files: files.collect(), next_cursor: page.next })
+    }
+
+    /// # Errors
+    /// When the caller is no admin, or the cursor is invalid.
+    pub async fn lost_extents(&self, cursor: Option<String>) -> ApiResult<LostExtents> {
+        let (now, grace_ms) = (self.node().handle().cluster_time(), self.node().settings.patience.out_ms);
+        let reading = self.read_many_as_admin(move |store| {
+            query::lost_extents(store, now.max(query::cluster_time(store)?), grace_ms, cursor.as_deref())
+        });
+        let page = reading.await??;
+        let extents = page.items.into_iter().map(|lost| LostExtent {
+            content_id: lost.at.content_id.to_string(),
+            offset: lost.at.offset,
+            blob_id: lost.extent.blob_id.to_string(),
+            size: lost.extent.size,
+            sha256: lost.extent.sha256.to_string(),
+            content_sha256: lost.content_sha256.map(|digest| digest.to_string()),
+            server_ids: lost.extent.replicas.iter().map(|replica| replica.server_id.0).collect(),
+            state: state(lost.loss),
+            needs_write_off: lost.needs_write_off,
+            blocked: lost.blocked,
+        });
+        Ok(LostExtents { extents: extents.collect(), next_cursor: page.next })
+    }
+
+    /// Stores the bytes of a lost extent again. Does nothing if the extent is readable or deleted by now.
+    ///
+    /// # Errors
+    /// When the caller is no admin, the bytes are not the extent's, or no file server accepts them.
+    pub async fn refill<S, E>(&self, at: ExtentAt, length: Option<u64>, body: &mut S) -> ApiResult<()>
+    where
+        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
+        E: Display + Send,
+    {
+        let Some(extent) = self.read_as_admin(move |store| query::lost_extent(store, at)).await? else { return Ok(()) };
+        if length.is_some_and(|length| length != extent.size) {
+            let detail = format!("the extent has {} bytes: send exactly those", extent.size);
+            return Err(ApiError::new(Code::ChecksumMismatch, detail));
+        }
+        refill(self.node(), at, &extent, body).await?;
+        tracing::info!(blob_id = %extent.blob_id, size = extent.size, "an admin refilled a lost extent");
+        Ok(())
+    }
+
+    /// # Errors
+    /// When the caller is no admin, an upgrade is incomplete, or a file server with a copy may only be restarting.
+    pub async fn write_off(&self, extents: Vec<ExtentAt>) -> ApiResult<WrittenOff> {
+        if self.read_as_admin(|store| query::schema(store)).await? < Some(Schema::THIRD) {
+            return Err(ApiError::invalid(
+                "data can be written off only when the cluster's upgrade is complete: see docs/operate/upgrading.md",
+            ));
+        }
+        let grace_ms = self.node().settings.patience.out_ms;
+        let outcome = self.change_as_admin(|_| command::WriteOff { extents, grace_ms }.into()).await?;
+        let Outcome::Progress { rows, .. } = outcome else { return Err(ApiError::unexpected(&outcome)) };
+        tracing::warn!(extents = rows, "an admin wrote off lost extents");
+        Ok(WrittenOff { extents: rows.into() })
+    }
+
+    /// Whether the records name a copy of every byte of a file. Any user may ask. A file that is not found is reported as
+    /// unreadable, so that clients can tell it from a release without this call.
+    ///
+    /// # Errors
+    /// When it is a directory.
+    pub async fn readable(&self, file_id: FileId) -> ApiResult<Readable> {
+        let mut scan = LossScan::default();
+        loop {
+            let reading = self.read_many(move |store, who| {
+                Ok((query::file_loss(store, who.user, file_id, scan)?, !query::may_have_losses(store)?))
+            });
+            let (scanned, all_readable) = reading.await?;
+            scan = match scanned {
+                Err(rejection) if rejection.kind == RejectionKind::NotFound => {
+                    return Ok(Readable { readable: false, all_readable });
+                }
+                scanned => scanned?,
+            };
+            let readable = scan.loss <= Some(Loss::Unverified);
+            if scan.is_finished || all_readable || !readable {
+                return Ok(Readable { readable, all_readable: all_readable && readable });
+            }
+        }
+    }
+}
+
+const fn state(loss: Loss) -> LossState {
+    match loss {
+        Loss::Unverified => LossState::Unverified,
+        Loss::WrittenOff => LossState::WrittenOff,
+        Loss::Unreachable => LossState::Unreachable,
+        Loss::Damaged => LossState::Damaged,
+    }
+}
