@@ -3,6 +3,7 @@
 //! Timers are seconds where the product's defaults are minutes or days, so that repair and garbage collection race with
 //! clients and faults within one short run.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -51,16 +52,22 @@ pub(crate) enum Disaster {
     AbsentCopies,
     /// All copies of a blob rot.
     RottenCopies,
+    /// A machine or zone is off for long. Then another one fails, and the first returns.
+    SecondFailure,
+    /// All directory nodes are lost, and the operator restores an index-only backup.
+    IndexRestore,
 }
 
 impl Disaster {
-    fn choose(random: &mut Rng, size: Size, nodes: u64) -> Option<Self> {
+    fn choose(random: &mut Rng, size: Size, nodes: u64, servers: u64) -> Option<Self> {
         let disaster = match random.u32(..100) {
-            0..7 if nodes > 1 => Self::LostQuorum,
-            7..14 => Self::DirectoryRollback,
-            14..21 if nodes > 2 => Self::Divergence,
-            21..27 => Self::AbsentCopies,
-            27..29 => Self::RottenCopies,
+            0..5 if nodes > 1 => Self::LostQuorum,
+            5..11 => Self::DirectoryRollback,
+            11..17 if nodes > 2 => Self::Divergence,
+            17..21 => Self::AbsentCopies,
+            21..23 => Self::RottenCopies,
+            23..28 if servers > 1 => Self::SecondFailure,
+            28..32 => Self::IndexRestore,
             _ => return None,
         };
         disaster.fits(size).then_some(disaster)
@@ -68,7 +75,7 @@ impl Disaster {
 
     /// The disasters of the directory take ten seconds or more.
     pub(crate) fn fits(self, size: Size) -> bool {
-        size != Size::Tiny || matches!(self, Self::AbsentCopies | Self::RottenCopies)
+        size != Size::Tiny || matches!(self, Self::AbsentCopies | Self::RottenCopies | Self::SecondFailure)
     }
 }
 
@@ -83,6 +90,8 @@ pub(crate) struct Scenario {
     pub servers: u64,
     /// The disks of the first of those machines. The others have up to as many.
     pub most_disks: u8,
+    /// The machines with file servers are assigned to this many zones in turn. With 1, they name no zone.
+    pub zones: u8,
     pub clients: u64,
     /// Operations of all clients together, spread over `duration`.
     pub operations: u64,
@@ -159,7 +168,7 @@ impl Scenario {
             Size::Large => (one_of(random, [3, 3, 4, 5]), 3..=7, 3..=6, 150..=600, 20_000..=60_000),
         };
         let servers = random.u64(servers.clone()).max(random.u64(servers));
-        let disaster = Disaster::choose(random, size, nodes).filter(|_| has_faults);
+        let disaster = Disaster::choose(random, size, nodes, servers).filter(|_| has_faults);
         let duration = millis(random, milliseconds);
         Self {
             size,
@@ -167,7 +176,12 @@ impl Scenario {
             disaster,
             nodes,
             servers,
-            most_disks: one_of(random, [1, 1, 1, 1, 2, 3]),
+            most_disks: match disaster {
+                // Copies are replaced within the other machine only if it has a second disk.
+                Some(Disaster::SecondFailure) => one_of(random, [1, 2, 2]),
+                _ => one_of(random, [1, 1, 1, 1, 2, 3]),
+            },
+            zones: one_of(random, [1, 1, 1, 2, 2, 3]),
             clients: random.u64(clients),
             operations: random.u64(operations),
             duration: if disaster.is_some() { duration + duration.min(Duration::from_secs(3)) } else { duration },
@@ -181,7 +195,18 @@ impl Scenario {
 
     /// Whether the index will go back in time. A copy that is safe to destroy now may be the last one that it then names.
     pub(crate) const fn rewinds(&self) -> bool {
-        matches!(self.disaster, Some(Disaster::LostQuorum | Disaster::DirectoryRollback))
+        matches!(self.disaster, Some(Disaster::LostQuorum | Disaster::DirectoryRollback | Disaster::IndexRestore))
+    }
+
+    /// Whether the disaster needs the redundancy that ordinary faults may otherwise use up.
+    pub(crate) const fn needs_all_copies(&self) -> bool {
+        self.rewinds() || matches!(self.disaster, Some(Disaster::SecondFailure))
+    }
+
+    /// The zone of a machine with file servers, or of one of its drives.
+    pub(crate) fn zone_of(&self, address: IpAddr) -> Option<u8> {
+        let IpAddr::V4(address) = address else { return None };
+        (self.zones > 1).then(|| address.octets()[3] % self.zones)
     }
 }
 
@@ -189,7 +214,8 @@ impl Storage {
     fn choose(random: &mut Rng, servers: u64, disaster: Option<Disaster>) -> Self {
         // Only copies with several checksummed chunks of 64 KiB can be merged.
         let has_large_extents = random.u32(..8) == 0 || disaster == Some(Disaster::RottenCopies);
-        let copies = one_of(random, [1, 2, 2, 2, 2, 3]).min(servers as u32);
+        let fewest = if disaster == Some(Disaster::SecondFailure) { 2 } else { 1 };
+        let copies = one_of(random, [fewest, 2, 2, 2, 2, 3]).min(servers as u32);
         Self {
             copies,
             min_copies: one_of(random, [1, copies.min(2), copies]),

@@ -129,14 +129,7 @@ pub(crate) fn fail(check: &str, message: impl Display) {
     failed.cancel();
 }
 
-/// Ends the run without a violation, because a disaster has left no guarantee to check.
-pub(crate) fn abandon(reason: &'static str) {
-    note!("run", "ends early: {reason}");
-    count(Group::Scenario, reason);
-    WORLD.with_borrow(|world| world.failed.clone()).cancel();
-}
-
-/// Waits for the first violation, or for [`abandon`].
+/// Waits for the first violation.
 pub(crate) async fn failed() {
     WORLD.with_borrow(|world| world.failed.clone()).cancelled().await;
 }

@@ -44,6 +44,10 @@ pub(super) struct Transition {
     /// The effective `min_copies` before, if the policy has changed.
     pub previous_min_copies: Option<usize>,
     pub entered_safe_mode: bool,
+    /// The earlier records of the blobs that have lost a placement.
+    pub reduced: Vec<Extent>,
+    /// Whether, along with these records, the policy or the standing of a file server has changed.
+    pub has_changed_topology: bool,
 }
 
 /// Unwraps a read of rows that are in memory and were written by the state machine.
@@ -107,7 +111,11 @@ impl Committed {
     fn change(&mut self, index: u64, changes: Vec<RowChange>) -> Transition {
         let touches = |wanted: Table| changes.iter().any(|(table, ..)| *table == wanted);
         let previous_min_copies = touches(Table::Policy).then(|| self.min_copies());
-        let mut transition = Transition { previous_min_copies, ..Transition::default() };
+        let removed = changes.iter().filter(|(table, _, value)| *table == Table::Placements && value.is_none());
+        let blobs: BTreeSet<_> = removed.map(|(_, key, _)| readable(simulation::placement_key(key)).1).collect();
+        let reduced: Vec<_> = blobs.into_iter().filter_map(|blob| self.record(blob)).collect();
+        let standings = (!reduced.is_empty()).then(|| self.standings());
+        let mut transition = Transition { previous_min_copies, reduced, ..Transition::default() };
         for (table, key, value) in changes {
             let old = readable(self.rows.get(table, &key));
             if old == value {
@@ -123,6 +131,8 @@ impl Committed {
                 None => readable(self.rows.delete(table, &key)),
             }
         }
+        transition.has_changed_topology =
+            previous_min_copies.is_some() || standings.is_some_and(|before| before != self.standings());
         self.index = Some(index);
         self.digests.insert(index, self.digest);
 
@@ -135,6 +145,12 @@ impl Committed {
             is_held.then(|| before_hold.unwrap_or_else(now)),
         );
         transition
+    }
+
+    /// The fields of each file server that decide whether its copies count, and whether it stays.
+    fn standings(&self) -> Vec<impl PartialEq + use<>> {
+        let servers = self.servers().into_values();
+        servers.map(|it| (it.server_id, it.state, it.leaving, it.epoch, it.counted_from)).collect()
     }
 
     fn note_row(&mut self, table: Table, key: &[u8], value: &[u8], transition: &mut Transition) {
@@ -194,20 +210,23 @@ impl Committed {
         readable(query::record_of_blob(&self.rows, at, blob))
     }
 
-    /// The extents of files, versions, the trash, drafts and unfinished uploads. The sources of a patched content
-    /// count until its tree is reaped.
     pub(super) fn live_extents(&self) -> BTreeMap<BlobId, Extent> {
-        let content = |id: ContentId| {
-            let row = readable(self.rows.get(Table::Contents, &id.0.to_be_bytes()));
-            row.map(|row| readable(Content::from_bytes(&row)))
-        };
-        // The parts of a deleted multipart file stay sealed until the file is reaped.
-        let is_dead_part =
-            |id| content(id).and_then(|part| content(part.part_of?)).is_some_and(|whole| whole.is_dead());
-        let extents = readable(simulation::extents(&self.rows)).into_iter();
-        let live = extents.filter(|(at, _, state)| *state != ContentState::Dead && !is_dead_part(at.content_id));
-        live.map(|(_, extent, _)| (extent.blob_id, extent)).collect()
+        live_extents(&self.rows)
     }
+}
+
+/// The extents of files, versions, the trash, drafts and unfinished uploads. The sources of a patched content
+/// count until its tree is reaped.
+pub(super) fn live_extents(rows: &dyn ReadStore) -> BTreeMap<BlobId, Extent> {
+    let content = |id: ContentId| {
+        let row = readable(rows.get(Table::Contents, &id.0.to_be_bytes()));
+        row.map(|row| readable(Content::from_bytes(&row)))
+    };
+    // The parts of a deleted multipart file stay sealed until the file is reaped.
+    let is_dead_part = |id| content(id).and_then(|part| content(part.part_of?)).is_some_and(|whole| whole.is_dead());
+    let extents = readable(simulation::extents(rows)).into_iter();
+    let live = extents.filter(|(at, _, state)| *state != ContentState::Dead && !is_dead_part(at.content_id));
+    live.map(|(_, extent, _)| (extent.blob_id, extent)).collect()
 }
 
 /// A hash of the replicated rows of any state.

@@ -9,7 +9,7 @@ use super::truth::Truth;
 use crate::machine::Machine;
 use crate::world::{self, Group};
 use ringmaster_domain::{CopyAt, CopyId};
-use ringmaster_fileserver::simulation::Erased;
+use ringmaster_fileserver::simulation::{Erased, InventoryRound};
 
 pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
     let (blob, host) = (erased.blob_id, server.address);
@@ -24,7 +24,8 @@ pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
     detail!(server.name, "erases {copy}");
     let beside = promised.filter(|other| is_beside(server, *other, copy));
     let beside = beside.and_then(|other| Some((other, truth.ledger.condition(other)?)));
-    if !truth.was_released_before_rewind(copy) {
+    let has_caught_up = truth.abandoned.as_ref().is_some_and(|timeline| timeline.caught_up.contains(&host));
+    if has_caught_up || !truth.was_released_before_rewind(copy) {
         let was_named = truth.ledger.get(copy).is_some_and(|fate| fate.was_named);
         world::count(
             Group::Check,
@@ -40,6 +41,15 @@ pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
     truth.erasers.extend(server.process().map(|process| (copy, Arc::downgrade(&process))));
 }
 
+/// Ends the time in which a server's erasures may come from the abandoned timeline.
+pub(super) fn inventory(truth: &mut Truth, server: &Machine, round: InventoryRound) {
+    if let (Some(timeline), InventoryRound::Finished) = (&mut truth.abandoned, round)
+        && truth.cluster.excuses.rewind_accepted()
+    {
+        timeline.caught_up.insert(server.address);
+    }
+}
+
 /// The name of the first check that an erasure violates.
 fn violation(truth: &Truth, server: &Machine, copy: CopyOn, was_named: bool) -> Option<&'static str> {
     let committed = &truth.committed;
@@ -52,6 +62,8 @@ fn violation(truth: &Truth, server: &Machine, copy: CopyOn, was_named: bool) -> 
         Some("erasure of a recorded copy")
     } else if is_last_good_copy(truth, server, copy) {
         Some("erasure of the last good copy")
+    } else if was_named && is_needed(truth, server, copy) {
+        Some("erasure of a needed copy")
     } else if is_forbidden(&committed.garbage_before_safe_mode) {
         Some("erasure in safe mode")
     } else if is_forbidden(&committed.garbage_before_hold) {
@@ -69,6 +81,15 @@ fn is_beside(server: &Machine, other: CopyOn, erased: CopyOn) -> bool {
     let has_erased_file = found.iter().any(|found| !found.is_packed && found.copy_id == Some(erased.copy));
     let mut others = found.iter().filter(|found| found.is_intact && found.copy_id == Some(other.copy));
     other != erased && others.any(|found| !found.is_packed || has_erased_file)
+}
+
+/// Whether a released copy is intact, and its live blob has lacked it ever since. No disaster excuses its erasure.
+fn is_needed(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {
+    if truth.erasable.contains(&copy) || !truth.committed.live_extents().contains_key(&copy.blob) {
+        return false;
+    }
+    let found = disks::current(server, Some(copy.blob)).copies;
+    found.iter().any(|found| found.is_intact && found.copy_id == Some(copy.copy))
 }
 
 fn is_last_good_copy(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {

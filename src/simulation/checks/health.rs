@@ -1,24 +1,29 @@
 //! Checks that the cluster reports no health that it does not have.
 //!
-//! A report must agree with the records, and the records must reflect a missing copy after its server's next inventory. A
-//! corrupt copy is noticed only when it is read.
+//! A report must agree with the disks, except for faults that the cluster cannot know of yet. A missing copy must be
+//! noticed by its server's next inventory. A corrupt copy is noticed only when it is read.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::ledger::{Condition, CopyOn};
+use super::spread::Topology;
 use super::truth::{Truth, read_truth};
-use crate::cluster::Node;
-use crate::machine::{Machine, chassis_address};
+use crate::cluster::{Cluster, Node};
+use crate::machine::Machine;
 use crate::world::{self, Group};
 use ringmaster_consensus::simulation as consensus;
 use ringmaster_directory::simulation as directory;
+use ringmaster_domain::BlobId;
 use ringmaster_domain::rows::Extent;
 use ringmaster_fileserver::simulation::InventoryRound;
 use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
 
 /// A node that is paused or stalled does not respond.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// Unreadable files must be reported this soon after their servers are declared down.
+const REPORT_LIMIT: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(200);
 
 /// A node's report, if it is based on the committed state and that has not changed meanwhile.
 pub(super) async fn current_report(node: &Node) -> Option<ClusterHealth> {
@@ -41,23 +46,56 @@ pub(super) async fn check_report(node: &Node) {
 
 fn contradiction(truth: &Truth, report: &ClusterHealth) -> Option<String> {
     let is_healthy = report.level == HealthLevel::Healthy;
+    let is_measured = report.data.as_ref().is_some_and(|data| !data.measuring);
+    if is_measured
+        && report.level != HealthLevel::Unavailable
+        && let Some(blob) = unreadable_blob(truth)
+    {
+        return Some(format!("blob {blob} cannot be read"));
+    }
     if !is_healthy && report.tolerated_machine_failures == 0 {
         return None;
     }
     world::count(Group::Check, if is_healthy { "healthy report" } else { "degraded report" });
-    let promised = if is_healthy { truth.committed.copies() } else { 0 };
-    let servers = truth.committed.servers();
-    // A leader that has lost rows can skip files when `copies` is raised. They are found after safe mode has ended.
-    let has_diverged = truth.cluster.excuses.divergence().is_some();
-    let is_skipped =
-        |extent: &Extent| has_diverged && extent.owed.is_none() && extent.replicas.len() < truth.committed.copies();
-    truth.committed.live_extents().into_iter().filter(|(_, extent)| !is_skipped(extent)).find_map(|(blob, extent)| {
-        let counted = extent.replicas.iter().filter(|replica| servers[&replica.server_id].counts(replica));
-        let disks: BTreeSet<_> = counted.map(|replica| truth.committed.host(replica.server_id)).collect();
-        let machines = disks.iter().copied().map(chassis_address).collect::<BTreeSet<_>>().len();
-        let is_false = disks.len() < promised || machines <= report.tolerated_machine_failures as usize;
-        is_false.then(|| format!("blob {blob} has copies on {} disks of {machines} machines", disks.len()))
+    let topology = Topology::of(truth);
+    truth.committed.live_extents().into_iter().find_map(|(blob, extent)| {
+        let spread = topology.spread(topology.credible(&extent));
+        let is_false = (is_healthy && !spread.reaches(topology.target))
+            || spread.machines <= report.tolerated_machine_failures as usize;
+        is_false.then(|| format!("blob {blob} has {spread:?}"))
     })
+}
+
+/// Waits until the leader reports the cluster as unavailable, or every blob can be read.
+pub(crate) async fn expect_report_of_unreadable_files(cluster: &Cluster) {
+    // Other faults can keep the directory from working until they stop.
+    let deadline = world::now() + cluster.scenario.duration + REPORT_LIMIT;
+    while let Some(blob) = read_truth(unreadable_blob) {
+        let report = match cluster.leader() {
+            Some(leader) => current_report(&leader).await,
+            None => None,
+        };
+        match report {
+            Some(report) if report.level == HealthLevel::Unavailable => {
+                return world::count(Group::Check, "unreadable files reported");
+            }
+            _ if world::now() > deadline => {
+                return world::fail("unreadable files not reported", format_args!("blob {blob}: {report:?}"));
+            }
+            _ => tokio::time::sleep(POLL).await,
+        }
+    }
+}
+
+/// A live blob that is on no working disk, after failures that the cluster has noticed.
+fn unreadable_blob(truth: &Truth) -> Option<BlobId> {
+    let topology = Topology::of(truth);
+    let is_served =
+        |copy: CopyOn| truth.is_good(copy) && truth.references(copy).any(|copy| topology.is_serving(copy.server_id));
+    let is_unreadable = |extent: &Extent| {
+        topology.credible(extent).is_empty() && !truth.ledger.of_blob(extent.blob_id).any(|(copy, _)| is_served(copy))
+    };
+    truth.committed.live_extents().into_values().find(is_unreadable).map(|extent| extent.blob_id)
 }
 
 /// Checks that the copies which vanished before an inventory no longer count after it.
@@ -92,9 +130,6 @@ pub(super) fn inventory(truth: &mut Truth, server: &Machine, round: InventoryRou
 
 /// Checks that no file depends on a server that is reported as drained.
 pub(super) fn check_drained(truth: &Truth, server: &Machine) {
-    if !truth.cluster.excuses.rewinds().is_empty() {
-        return;
-    }
     world::count(Group::Check, "drained report");
     for (blob, extent) in truth.committed.live_extents() {
         let is_recorded_here = truth.recorded(&extent).any(|copy| copy.host == server.address);

@@ -9,10 +9,10 @@ use anyhow::{Context as _, bail, ensure};
 
 use super::committed::readable;
 use super::ledger::{Condition, CopyOn};
+use super::spread::{Spread, Topology};
 use super::truth::{Truth, read_truth, with_truth};
 use super::{disks, durability, health, replicas};
 use crate::cluster::{Cluster, Server};
-use crate::machine::chassis_address;
 use crate::scenario::{Timers, one_of};
 use crate::world::{self, Group};
 use ringmaster_consensus::simulation as consensus;
@@ -109,10 +109,8 @@ async fn settled(cluster: &Cluster, awaited: Awaited) -> anyhow::Result<()> {
 struct Outlook {
     /// The live extents, except those without an intact copy after a fault beyond the guarantees.
     repairable: BTreeMap<BlobId, Extent>,
-    /// The copies that each of them must have on servers that stay.
-    copies: usize,
-    /// The machines that these must be on.
-    machines: usize,
+    /// The spread that each of them must have on servers that stay.
+    spread: Spread,
     /// Whether no repair or drain is blocked by lost data or too few servers.
     can_finish: bool,
     can_be_healthy: bool,
@@ -128,13 +126,12 @@ impl Outlook {
         let (servers, machines) = (truth.committed.servers(), truth.cluster.servers());
         let exists = |id| machines.iter().any(|server| server.id() == Some(id));
         let staying = servers.values().filter(|server| exists(server.server_id) && !server.leaving);
-        let chassis: BTreeSet<_> = staying.clone().map(|server| server.machine()).collect();
-        let staying = staying.count();
-        let can_finish = repairable.len() == all && staying >= truth.committed.copies();
+        let staying = staying.map(|server| truth.committed.host(server.server_id));
+        let spread = Spread::of(&truth.cluster.scenario, staying).with_copies(truth.committed.copies());
+        let can_finish = repairable.len() == all && spread.reaches(Topology::of(truth).target);
         Self {
             repairable,
-            copies: truth.committed.copies().min(staying),
-            machines: truth.committed.copies().min(chassis.len()),
+            spread,
             can_finish,
             can_be_healthy: can_finish && servers.keys().all(|id| exists(*id)),
             is_held: truth.committed.has_rows(Table::Holds),
@@ -182,18 +179,10 @@ fn repairs_are_done(truth: &Truth, outlook: &Outlook) -> anyhow::Result<()> {
             server.counts(replica) && server.state == ServerState::Up
         });
         let good = fit.map(|replica| truth.locate_replica(extent, replica)).filter(|copy| is_in_place(truth, *copy));
-        let hosts: BTreeSet<_> = good.map(|copy| copy.host).collect();
-        let (disks, machines) = (hosts.len(), hosts.into_iter().map(chassis_address).collect::<BTreeSet<_>>().len());
-        if disks < outlook.copies
-            || machines < outlook.machines
-            || (outlook.can_finish && extent.replicas.len() > outlook.copies)
-        {
+        let spread = Spread::of(&truth.cluster.scenario, good.map(|copy| copy.host));
+        if !spread.reaches(outlook.spread) || (outlook.can_finish && extent.replicas.len() > outlook.spread.disks) {
             let fates: Vec<_> = truth.ledger.of_blob(*blob).map(|(copy, fate)| format!("{copy}: {fate:?}")).collect();
-            bail!(
-                "blob {blob} has {disks} of {} good copies, on {machines} machines; {:?}; {fates:?}",
-                outlook.copies,
-                extent.replicas
-            );
+            bail!("blob {blob} has {spread:?} instead of {:?}; {:?}; {fates:?}", outlook.spread, extent.replicas);
         }
     }
     let work = readable(query::upkeep(truth.committed.rows()));
@@ -217,6 +206,9 @@ fn garbage_rows_are_gone(truth: &Truth, awaited: Awaited) -> anyhow::Result<()> 
     let is_waiting = |id| servers.get(&id).is_some_and(|server| !server.is_serving());
     let mut rows = readable(simulation::garbage(truth.committed.rows()));
     rows.retain(|(_, row)| awaited == Awaited::GarbageRows || row.deleted_at.is_none());
+    let topology = Topology::of(truth);
+    let is_kept = |copy: CopyOn| truth.committed.record(copy.blob).is_some_and(|it| topology.needs(&it, copy.host));
+    rows.retain(|(copy, row)| !is_kept(truth.locate(*copy)) && row.replaced.is_none());
     if let Some((copy, row)) = rows.iter().find(|(copy, _)| !is_waiting(copy.server_id)) {
         bail!("{} are left, such as {}: {row:?}", rows.len(), truth.locate(*copy));
     }
@@ -226,12 +218,23 @@ fn garbage_rows_are_gone(truth: &Truth, awaited: Awaited) -> anyhow::Result<()> 
 
 /// The blobs that a machine is allowed to hold. An unrecorded copy of a blob that lacks copies is kept for adoption.
 fn allowed_blobs(truth: &Truth, server: &Server) -> BTreeSet<BlobId> {
-    let copies = truth.committed.copies();
+    let (copies, topology) = (truth.committed.copies(), Topology::of(truth));
     let is_allowed = |extent: &Extent| {
         truth.recorded(extent).any(|copy| copy.host == server.machine.address)
             || truth.good_copies(extent).len() < copies
+            || topology.needs(extent, server.machine.address)
     };
-    truth.committed.live_extents().into_values().filter(is_allowed).map(|extent| extent.blob_id).collect()
+    let live = truth.committed.live_extents().into_values().filter(is_allowed).map(|extent| extent.blob_id);
+    live.chain(retained_blobs(truth, server)).collect()
+}
+
+/// The blobs that compaction has replaced, and that a server keeps for days because a backup of the index names them.
+fn retained_blobs(truth: &Truth, server: &Server) -> Vec<BlobId> {
+    let mut rows = readable(simulation::garbage(truth.committed.rows()));
+    rows.retain(|(copy, row)| {
+        Some(copy.server_id) == server.id() && row.replaced.is_some() && row.deleted_at.is_none()
+    });
+    rows.into_iter().map(|(copy, _)| copy.blob_id).collect()
 }
 
 /// The cheap part of [`disk_matches`].
@@ -265,7 +268,7 @@ fn disk_matches(truth: &Truth, outlook: &Outlook, server: &Server) -> anyhow::Re
     {
         bail!("{name} keeps the empty segment {}", segment.path.display());
     }
-    if outlook.can_finish {
+    if outlook.can_finish && retained_blobs(truth, server).is_empty() {
         totals_match(truth, server, listed.len())?;
     }
     Ok(())

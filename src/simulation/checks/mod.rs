@@ -9,7 +9,8 @@
 //! | `replicas` | every node applies the same log and has the same state |
 //! | `erasures` | no erasure hits a needed copy |
 //! | `durability` | every acknowledged byte is on a disk |
-//! | `health` | the reported health is true |
+//! | `spread` | no drain or move gives up a disk, machine or zone that the policy needs |
+//! | `health`, `restored` | the reported health is true |
 //! | `liveness` | everything is repaired and all garbage is gone after the faults |
 //! | `tolerance` | which copies a fault may destroy |
 
@@ -21,16 +22,23 @@ mod health;
 mod ledger;
 mod liveness;
 mod replicas;
+mod restored;
+mod spread;
 mod tolerance;
 mod truth;
 
 use std::any::Any;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use fastrand::Rng;
 use tokio::task::JoinHandle;
 
+pub(crate) use self::health::expect_report_of_unreadable_files;
 use self::ledger::Condition;
+pub(crate) use self::restored::restored_cluster_heals;
 pub(crate) use self::truth::is_checking;
 use self::truth::{Truth, with_truth};
 use crate::cluster::{Cluster, Node};
@@ -65,6 +73,10 @@ pub(crate) const EXPECTED: &[&str] = &[
     "settled without garbage",
     "settled and healthy",
     "backup restored",
+    "restored cluster is healthy",
+    "index backup has unchanged files",
+    "dropped copy is not needed",
+    "unreadable files reported",
 ];
 
 /// The checks of the run on this thread. They end when this is dropped.
@@ -85,6 +97,7 @@ impl Checks {
     /// Nothing is checked afterwards.
     pub(crate) async fn settle(&self) {
         liveness::wait(&self.cluster).await;
+        expect_report_of_unreadable_files(&self.cluster).await;
         self.sampling.abort();
         with_truth(|truth| truth.is_observing = false);
     }
@@ -131,6 +144,7 @@ pub(crate) fn observe(event: &dyn Any) {
         } else if let Some(loss) = event.downcast_ref::<LossReported>() {
             durability::loss_reported(truth, &machine, loss);
         } else if let Some(round) = event.downcast_ref::<InventoryRound>() {
+            erasures::inventory(truth, &machine, *round);
             health::inventory(truth, &machine, *round);
             durability::inventory(truth, &machine, *round);
         }
@@ -145,6 +159,11 @@ pub(crate) fn with_committed<T>(query: impl FnOnce(&dyn ReadStore) -> T) -> T {
 /// The index of the newest log entry that any node has applied.
 pub(crate) fn committed_index() -> u64 {
     truth::read_truth(|truth| truth.committed.index().unwrap_or(0))
+}
+
+/// Each floor for new ids and version numbers, with the time at which it was committed.
+pub(crate) fn id_floors() -> BTreeMap<u64, Duration> {
+    truth::read_truth(|truth| truth.id_floors.clone())
 }
 
 /// Whether a running node's state differs from the committed one.
@@ -162,6 +181,11 @@ pub(crate) fn copies_on(machine: &Machine) -> Vec<CopyOnDisk> {
 /// whole disk.
 pub(crate) fn may_destroy(machine: &Machine, blobs: Option<&[BlobId]>) -> bool {
     truth::read_truth(|truth| tolerance::may_destroy(truth, machine, blobs))
+}
+
+/// The blobs that may be lost with these disks, because the cluster is not obliged to keep any other copy of them.
+pub(crate) fn blobs_only_on(disks: &[IpAddr]) -> Vec<BlobId> {
+    truth::read_truth(|truth| tolerance::blobs_only_on(truth, disks))
 }
 
 /// Books a fault that has just removed, replaced or restored files of a file server. Any other loss of a copy fails a check.

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use super::committed::{self, Transition, readable};
-use super::durability;
 use super::truth::Truth;
+use super::{durability, spread};
 use crate::machine::Machine;
 use crate::world::{self, Group};
 use ringmaster_consensus::simulation::{Applied, AppliedEntry, LogPromise, State};
@@ -26,6 +26,9 @@ pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries
     if entries.is_empty() {
         // A node may find out only after opening its state that it is damaged, so the comparison waits for a write.
         truth.uncompared.insert(node.address);
+        if state.has_damaged_block() && !truth.cluster.excuses.had_damaged_block(&node.name) {
+            world::fail("damaged block spreads", format_args!("{} has installed it", node.name));
+        }
         if truth.cluster.excuses.divergence().is_some() {
             truth.tainted.insert(node.address);
             follow_damage(truth, node, state);
@@ -61,7 +64,7 @@ pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries
     }
 }
 
-/// Ends the run once snapshots have carried the damage to every node: no comparison can reveal it any more.
+/// Checks that snapshots do not carry lost rows to every node, after which no comparison could reveal the loss.
 fn follow_damage(truth: &mut Truth, node: &Machine, state: &State) {
     if state.applied_index().is_none() {
         return;
@@ -73,7 +76,7 @@ fn follow_damage(truth: &mut Truth, node: &Machine, state: &State) {
         truth.opened_wrong.get(&machine.address).copied().unwrap_or(was_hit)
     };
     if truth.cluster.nodes().iter().all(|node| is_damaged(&node.machine)) {
-        world::abandon("every node has inherited a damaged state");
+        world::fail("lost rows spread", "every node has inherited a damaged state");
     }
 }
 
@@ -82,6 +85,7 @@ fn applied(truth: &mut Truth, node: &Machine, entry: &AppliedEntry) {
         let transition = truth.committed.apply(entry);
         check_transition(truth, &transition);
         check_safe_mode(truth, &transition);
+        spread::check_dropped(truth, &transition);
         durability::check_min_copies(truth, &transition);
         if truth.random.u32(..CHECKED_ENTRIES) == 0 {
             check_invariants(truth);
@@ -101,6 +105,12 @@ fn check_transition(truth: &mut Truth, transition: &Transition) {
     for copy in &transition.named {
         durability::named(truth, truth.locate(*copy));
     }
+    spread::note_erasable(truth);
+    if truth.abandoned.is_some()
+        && let floor @ 1.. = readable(recovery::id_floor(truth.committed.rows()))
+    {
+        truth.id_floors.entry(floor).or_insert_with(world::now);
+    }
 }
 
 /// Safe mode needs an operator, so it must not report a fault that has not happened.
@@ -111,7 +121,7 @@ fn check_safe_mode(truth: &Truth, transition: &Transition) {
     for cause in readable(safe_mode::causes(truth.committed.rows())) {
         note!("checks", "safe mode is on: {}", cause.detail);
         let is_justified = match cause.reason {
-            SafeModeReason::ReplicasDisagree => truth.cluster.excuses.divergence().is_some(),
+            SafeModeReason::ReplicasDisagree => truth.cluster.excuses.has_index_damage(),
             reason => !reason.is_rewind() || truth.abandoned.is_some(),
         };
         if !is_justified {

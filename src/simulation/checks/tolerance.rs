@@ -4,6 +4,7 @@
 //! safe while fewer than `copies` of the copies that a record names, or may yet name, are destroyed.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use super::disks;
 use super::ledger::{Condition, CopyOn};
@@ -34,6 +35,15 @@ pub(super) fn may_destroy(truth: &Truth, server: &Machine, blobs: Option<&[BlobI
             None => is_unneeded(truth, copy, &garbage),
         },
     )
+}
+
+pub(super) fn blobs_only_on(truth: &Truth, disks: &[IpAddr]) -> Vec<BlobId> {
+    let survives = |blob: BlobId| {
+        let mut elsewhere = truth.ledger.of_blob(blob).filter(|(copy, _)| !disks.contains(&copy.host));
+        elsewhere.any(|(copy, fate)| fate.was_named && truth.is_good(copy) && !truth.erasable.contains(&copy))
+    };
+    let hit = disks.iter().flat_map(|disk| truth.ledger.promised_on(*disk));
+    hit.map(|copy| copy.blob).filter(|blob| !survives(*blob)).collect()
 }
 
 /// For a copy of a live blob.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use fastrand::Rng;
 
@@ -40,6 +41,10 @@ pub(super) struct Truth {
     pub inventoried: BTreeMap<IpAddr, Weak<Process>>,
     /// The copies that a fault has removed, until an inventory has finished without them.
     pub vanished: BTreeMap<CopyOn, Vanished>,
+    /// The released copies that their blob could do without at some moment while their server was up.
+    pub erasable: BTreeSet<CopyOn>,
+    /// Each floor for new ids and version numbers, with the time at which it was committed.
+    pub id_floors: BTreeMap<u64, Duration>,
 }
 
 pub(super) struct Vanished {
@@ -53,6 +58,8 @@ pub(super) struct AbandonedTimeline {
     pub needed: BTreeSet<CopyOn>,
     /// All other copies of that time. The old leader was free to erase them, and its requests may still arrive.
     pub released: BTreeSet<CopyOn>,
+    /// The disks that have finished an inventory since the rewind was accepted. No old request reaches them any more.
+    pub caught_up: BTreeSet<IpAddr>,
 }
 
 thread_local! {
@@ -106,6 +113,8 @@ impl Truth {
             unlinkers: BTreeMap::new(),
             inventoried: BTreeMap::new(),
             vanished: BTreeMap::new(),
+            erasable: BTreeSet::new(),
+            id_floors: BTreeMap::new(),
         }
     }
 
@@ -185,7 +194,7 @@ impl Truth {
         let needed: BTreeSet<_> =
             self.committed.live_extents().values().flat_map(|extent| self.recorded(extent)).collect();
         let released = self.ledger.all().map(|(copy, _)| copy).filter(|copy| !needed.contains(copy)).collect();
-        self.abandoned = Some(AbandonedTimeline { needed, released });
+        self.abandoned = Some(AbandonedTimeline { needed, released, caught_up: BTreeSet::new() });
         self.committed.forget_log();
     }
 

@@ -29,6 +29,8 @@ struct Declared {
     is_rewind_accepted: bool,
     /// The machine from whose node rows were removed, and when.
     divergence: Option<(String, Duration)>,
+    /// The machines on whose node a block of the index was damaged.
+    damaged_blocks: BTreeSet<String>,
     /// A blob is listed once for each fault that hides copies of it.
     unreadable: Vec<BlobId>,
     lost: BTreeSet<BlobId>,
@@ -63,6 +65,17 @@ impl Excuses {
     /// When rows were removed from any node. A run does so at most once.
     pub(crate) fn divergence(&self) -> Option<Duration> {
         lock(&self.0).divergence.as_ref().map(|(_, since)| *since)
+    }
+
+    /// Whether a block was damaged on this machine. Its node may stop, but must not give wrong responses.
+    pub(crate) fn had_damaged_block(&self, machine: &str) -> bool {
+        lock(&self.0).damaged_blocks.contains(machine)
+    }
+
+    /// Whether any node has lost rows or had a damaged block.
+    pub(crate) fn has_index_damage(&self) -> bool {
+        let declared = lock(&self.0);
+        declared.divergence.is_some() || !declared.damaged_blocks.is_empty()
     }
 
     /// Whether all copies of the blob are hidden or damaged now. A read may fail, but not return wrong bytes.
@@ -103,6 +116,10 @@ impl Excuses {
 
     pub(crate) fn begin_divergence(&self, machine: &str) {
         lock(&self.0).divergence = Some((machine.to_owned(), world::now()));
+    }
+
+    pub(crate) fn damage_block(&self, machine: &str) {
+        lock(&self.0).damaged_blocks.insert(machine.to_owned());
     }
 
     pub(crate) fn make_unreadable(&self, blobs: &[BlobId]) {

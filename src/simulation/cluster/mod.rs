@@ -209,7 +209,8 @@ impl Cluster {
         let number = machines.last_server;
         let machine = machines.add(format!("server-{number}"), 2, number, &self.network);
         let directory = machines.nodes.iter().map(|node| node.member().peer.as_str().to_owned()).collect();
-        let servers = Server::on(machine, ServerConfig::new(&self.scenario, directory, join_token), disks);
+        let config = ServerConfig::new(&self.scenario, machine.address, directory, join_token);
+        let servers = Server::on(machine, config, disks);
         machines.servers.extend(servers.iter().cloned());
         Arc::clone(&servers[0])
     }

@@ -49,12 +49,14 @@ pub(crate) struct ServerConfig {
     pub join_token: Option<SignedToken>,
     pub pack_below: u64,
     pub scrub: Scrubbing,
+    zone: String,
 }
 
 impl ServerConfig {
-    pub(super) fn new(scenario: &Scenario, directory: Vec<String>, join_token: SignedToken) -> Self {
+    pub(super) fn new(scenario: &Scenario, address: IpAddr, directory: Vec<String>, join_token: SignedToken) -> Self {
         let scrub = Scrubbing { interval: scenario.timers.scrub, max_rate: 64 << 20 };
-        Self { directory, join_token: Some(join_token), pack_below: scenario.storage.pack_below, scrub }
+        let zone = scenario.zone_of(address).map(|zone| format!("zone-{zone}")).unwrap_or_default();
+        Self { directory, join_token: Some(join_token), pack_below: scenario.storage.pack_below, scrub, zone }
     }
 }
 
@@ -110,7 +112,7 @@ impl Server {
 
     /// Starts the process of its machine.
     pub(crate) fn start(&self) {
-        let ServerConfig { directory, join_token, pack_below, scrub } = lock(&self.config).clone();
+        let ServerConfig { directory, join_token, pack_below, scrub, zone } = lock(&self.config).clone();
         lock(&self.started_with).clone_from(&directory);
         let (address, drives, ids) = (self.chassis().address, self.chassis().drives(), Arc::clone(&self.ids));
         self.launch(|instance| async move {
@@ -118,7 +120,7 @@ impl Server {
                 port: PORT,
                 data_dir: DATA_DIR.into(),
                 advertise: format!("https://{}", SocketAddr::new(address, PORT)),
-                zone: String::new(),
+                zone,
                 machine: String::new(),
                 directory,
                 join_token,

@@ -179,12 +179,16 @@ impl Faults {
         let server = random.choice(self.cluster.servers())?;
         let id = server.id().filter(|_| checks::may_destroy(&server.machine, None))?;
         self.begin_damage(Kind::ServerDiskLost.name(), &server, &[]);
+        self.destroy_disk(&server);
+        self.report(Incident::ServerLost(id));
+        Some(())
+    }
+
+    pub(super) fn destroy_disk(&self, server: &Server) {
         server.machine.eject();
         server.machine.disk.wipe();
         checks::disk_changed(&server.machine);
         self.cluster.retire(&server.machine);
-        self.report(Incident::ServerLost(id));
-        Some(())
     }
 
     pub(super) async fn roll_back_server(&self, random: &mut Rng) -> Option<()> {

@@ -35,6 +35,8 @@ impl Faults {
             Disaster::Divergence => self.lose_rows(random).await,
             Disaster::AbsentCopies => self.hide_last_copies(random).await,
             Disaster::RottenCopies => self.rot_all_copies(random).await,
+            Disaster::SecondFailure => self.fail_after_absence(random).await,
+            Disaster::IndexRestore => self.lose_directory(random).await,
         }
     }
 
@@ -56,7 +58,32 @@ impl Faults {
             }
         };
         self.separate(&[Arc::clone(&survivor.machine)], &machines, true, lagging).await;
-        self.report(Incident::QuorumLost { survivor, lost, permit });
+        self.report(Incident::QuorumLost { survivor, lost, backup: None, permit });
+        Some(())
+    }
+
+    /// Takes an index-only backup, and usually lets compaction and garbage collection run before the nodes are lost.
+    async fn lose_directory(&self, random: &mut Rng) -> Option<()> {
+        let permit = Arc::clone(&self.directory).lock_owned().await;
+        self.wait(self.cluster.scenario.duration.mul_f64(random.f64())).await;
+        let since = world::now();
+        let backup = self.cluster.as_admin(|client| async move {
+            let path = Path::new("/index-backup");
+            client.backup_index(path).await.ok()?;
+            fs::read(path).ok()
+        });
+        let backup = Some(backup.await?);
+        note!("fault", "the index is backed up");
+        sleep(millis(random, 0..=5000)).await;
+        let mut lost = self.cluster.nodes();
+        let survivor = lost.swap_remove(random.usize(..lost.len()));
+        self.cluster.excuses.begin_rewind(since);
+        self.begin(Special::LostDirectory.name(), format_args!("{} is reused", survivor.machine.name));
+        for node in &lost {
+            node.machine.cut_power();
+            self.cluster.retire(&node.machine);
+        }
+        self.report(Incident::QuorumLost { survivor, lost, backup, permit });
         Some(())
     }
 

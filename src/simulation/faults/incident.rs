@@ -18,8 +18,8 @@ pub(crate) enum Incident {
     ServerLost(ServerId),
     /// The disk of this node is gone or was rolled back.
     NodeLost(Arc<Node>, DirectoryPermit),
-    /// Every node but the survivor is off and retired.
-    QuorumLost { survivor: Arc<Node>, lost: Vec<Arc<Node>>, permit: DirectoryPermit },
+    /// Every node but the survivor is off and retired. With an index backup, the survivor's data is unusable too.
+    QuorumLost { survivor: Arc<Node>, lost: Vec<Arc<Node>>, backup: Option<Vec<u8>>, permit: DirectoryPermit },
     /// All nodes have started from older disks.
     DirectoryRolledBack(Calm),
     /// Rows have vanished from this node.

@@ -75,6 +75,7 @@ kinds! {
         NodeDiskLost = "node disk lost",
         NodeRollback = "node disk rolled back",
         StateLost = "node state lost",
+        DamagedBlock = "damaged block in a node's index",
     }
     other {
         Aimed = "fault aimed at a rare path",
@@ -83,6 +84,10 @@ kinds! {
         Divergence = "rows vanish from one node",
         AbsentCopies = "last copies absent",
         RottenCopies = "all copies rot",
+        LongAbsence = "long absence of a machine or zone",
+        OutageAfterAbsence = "outage during a long absence",
+        LossAfterAbsence = "permanent failure during a long absence",
+        LostDirectory = "all nodes lost after an index backup",
     }
 }
 
@@ -108,7 +113,7 @@ impl Mix {
         let fraction =
             if scenario.has_faults { one_of(random, [0.0, 0.1, 0.1, 0.2, 0.2, 0.2, 0.4, 0.4, 1.0]) } else { 0.0 };
         let mut kinds = Vec::new();
-        for &kind in Kind::ALL.iter().filter(|kind| !(kind.is_destructive() && scenario.rewinds())) {
+        for &kind in Kind::ALL.iter().filter(|kind| !(kind.is_destructive() && scenario.needs_all_copies())) {
             if random.f64() < fraction {
                 kinds.extend(std::iter::repeat_n(kind, one_of(random, [1, 2, 6])));
             }
@@ -118,10 +123,12 @@ impl Mix {
 
     /// Up to three kinds that can affect this cluster.
     fn choose_few(random: &mut Rng, scenario: &Scenario) -> Self {
-        let needs_three_nodes = |kind: &Kind| matches!(kind, Kind::NodeDiskLost | Kind::NodeRollback);
+        let needs_three_nodes =
+            |kind: &Kind| matches!(kind, Kind::NodeDiskLost | Kind::NodeRollback | Kind::DamagedBlock);
         let mut kinds = [Kind::ALL, &[Kind::KillInWork, Kind::PowerCutInWork, Kind::DiskErrors]].concat();
         kinds.retain(|kind| scenario.nodes >= 3 || !needs_three_nodes(kind));
         kinds.retain(|kind| *kind != Kind::SlowLeader && *kind != Kind::HungDisk);
+        kinds.retain(|kind| !(kind.is_destructive() && scenario.needs_all_copies()));
         if scenario.most_disks > 1 {
             kinds.extend([Kind::HungDisk; 2]);
         }

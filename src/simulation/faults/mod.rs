@@ -4,6 +4,7 @@
 //! [`Incident`] for the operator. Ordinary faults stay within `docs/use/guarantees.md`; a disaster first declares which
 //! guarantees it breaks, in the cluster's excuses. Start with [`Faults::run`].
 
+mod absence;
 mod aim;
 mod copies;
 mod disasters;
@@ -169,6 +170,7 @@ impl Faults {
             Kind::ServerRollback => self.roll_back_server(random).await,
             Kind::NodeDiskLost => self.lose_node(random).await,
             Kind::NodeRollback => self.roll_back_node(random).await,
+            Kind::DamagedBlock => self.damage_block(random).await,
             Kind::StateLost => self.lose_state(random).await,
         }
     }
@@ -205,7 +207,7 @@ impl Faults {
     /// Lets copies rot outside the mix. `None` if no copy may be damaged now.
     pub(crate) fn rot_now(&self, random: &mut Rng) -> Option<()> {
         let _active = self.calm.try_read().ok()?;
-        (!self.stop.is_cancelled() && !self.cluster.scenario.rewinds()).then(|| self.rot(random))?
+        (!self.stop.is_cancelled() && !self.cluster.scenario.needs_all_copies()).then(|| self.rot(random))?
     }
 
     /// `None` while a node is broken or the membership is being changed.

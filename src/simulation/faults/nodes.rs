@@ -10,12 +10,18 @@ use super::mix::Kind;
 use super::{Faults, Incident};
 use crate::checks;
 use crate::cluster::{DATA_DIR, Member, Node, happens_within};
-use crate::world::millis;
-use ringmaster_consensus::simulation::lose_writes;
+use crate::scenario::one_of;
+use crate::world::{self, millis};
+use ringmaster_consensus::simulation::{lose_writes, state};
+use ringmaster_domain::Table;
 use ringmaster_platform::fs;
 
 /// How long a fault waits for nodes to catch up before it gives up.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(3);
+/// How long a damaged block may outlast the other faults. A node reads its whole index at least every 40 seconds.
+const REBUILD_LIMIT: Duration = Duration::from_secs(120);
+/// The most entries that are written only to make a node need a snapshot.
+const MOST_SKIPPED: u64 = 20;
 
 impl Faults {
     /// The leader, or any node of a cluster that has at least `least` nodes.
@@ -67,6 +73,42 @@ impl Faults {
         self.wait(millis(random, 0..=2000)).await;
         self.supervisor.has_failed_as_expected(&member);
         self.report(Incident::NodeLost(node, permit));
+        Some(())
+    }
+
+    /// Makes rows of one node fail their checksum, often while another node is off and will need a snapshot.
+    pub(super) async fn damage_block(&self, random: &mut Rng) -> Option<()> {
+        let _permit = self.directory_permit()?;
+        let (node, scenario) = (self.choose_node(2, random)?, &self.cluster.scenario);
+        self.catch_up(&self.cluster.nodes()).await?;
+        let others = self.others(&node);
+        let off = match random.choice(&others).filter(|_| others.len() > 1 && random.bool()) {
+            Some(other) => self.switch_off(&Member::from(other), random).await,
+            None => None,
+        };
+        let table =
+            one_of(random, [Table::Entries, Table::Names, Table::Contents, Table::Placements, Table::Operations]);
+        let rows = checks::with_committed(|rows| rows.scan(table, &[], None, usize::MAX)).ok()?;
+        let block = random.choice(rows.chunks(3))?;
+        let (first, last) = (&block.first()?.0, &block.last()?.0);
+        self.cluster.excuses.damage_block(&node.machine.name);
+        self.cluster.excuses.begin_disk_faults();
+        // If another fault makes the write fail, the block may be damaged all the same.
+        _ = node.inspect(|directory| state(directory.handle()).damage_block(table, first, last))?;
+        self.begin(Kind::DamagedBlock.name(), format_args!("{} {table:?}", node.machine.name));
+        if off.is_some() {
+            let index = checks::committed_index() + MOST_SKIPPED.min(2 * scenario.snapshot_after);
+            _ = tokio::time::timeout(CATCH_UP_LIMIT, self.extend_log(index)).await;
+        }
+        drop(off);
+        let is_rebuilt = || {
+            let state = node.inspect(|directory| state(directory.handle()));
+            state.is_some_and(|state| !state.has_damaged_block() && !state.is_damaged())
+                && node.applied_index() >= Some(checks::committed_index())
+        };
+        if !happens_within(scenario.duration + REBUILD_LIMIT, is_rebuilt).await {
+            world::fail("not settled: damaged block", format_args!("{} has not rebuilt its state", node.machine.name));
+        }
         Some(())
     }
 

@@ -62,10 +62,18 @@ impl History {
         self.operations.extend(repeated);
         let end = |order| Moment { time: until, order: u32::MAX - order };
         let start = Moment { time: since, order: 0 };
-        for (call, invoked, returned) in [(Call::Checkpoint, start, end(2)), (Call::RollBack, end(1), end(0))] {
-            let (user, outcome) = (User(0), Outcome::Success(Reply::Done));
-            self.operations.push(Operation { client: 0, user, session: None, call, invoked, returned, outcome });
-        }
+        self.add_event(Call::Checkpoint, start, end(3));
+        self.add_event(Call::RollBack, end(2), end(1));
+    }
+
+    /// Requires version numbers to skip to `floor` at `time`, as they do after a recovery or a detected rollback.
+    pub(crate) fn raise_floor(&mut self, time: Duration, floor: u64) {
+        self.add_event(Call::RaiseFloor(floor), Moment { time, order: 0 }, Moment { time, order: u32::MAX });
+    }
+
+    fn add_event(&mut self, call: Call, invoked: Moment, returned: Moment) {
+        let (user, outcome) = (User(0), Outcome::Success(Reply::Done));
+        self.operations.push(Operation { client: 0, user, session: None, call, invoked, returned, outcome });
     }
 
     /// Leaves out all responses from `time` on.

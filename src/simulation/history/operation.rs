@@ -195,6 +195,8 @@ pub(crate) enum Call {
     /// Not a request: the state to which `RollBack` returns.
     Checkpoint,
     RollBack,
+    /// Not a request: from now on, new versions of the existing files have numbers above this one.
+    RaiseFloor(u64),
 }
 
 impl Call {

@@ -86,6 +86,7 @@ impl Request<'_> {
             }
             Call::LogOut => tree.ended_sessions.extend(self.operation.session),
             Call::BeginUpload(..) | Call::List(_) | Call::ListVersions(_) | Call::ListTrash => {}
+            Call::RaiseFloor(floor) => tree.all_items().for_each(|item| item.floor = floor),
             Call::Checkpoint | Call::RollBack => {}
         }
         None
@@ -116,7 +117,7 @@ impl Request<'_> {
         let mut number = 1;
         if let Some(old) = item.versions.last_mut() {
             old.lasts_until = self.after(retention.versions);
-            number += old.number;
+            number += old.number.max(item.floor);
         }
         item.versions.drain(..item.versions.len().saturating_sub(retention.versions_keep));
         item.versions.push(Version { number, content, lasts_until: Duration::MAX });
@@ -216,7 +217,12 @@ impl<'a> Judge<'a> {
                 let item = self.find_own(path)?;
                 self.refuse_if(!item.shares.contains_key(&with), Code::NotFound);
             }
-            Call::ListTrash | Call::EmptyTrash(None) | Call::LogOut | Call::Checkpoint | Call::RollBack => {}
+            Call::ListTrash
+            | Call::EmptyTrash(None)
+            | Call::LogOut
+            | Call::Checkpoint
+            | Call::RollBack
+            | Call::RaiseFloor(_) => {}
         }
         Some(())
     }

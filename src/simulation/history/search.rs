@@ -182,6 +182,8 @@ fn footprint(call: Call) -> u64 {
         Call::Move { from, to } | Call::Copy { from, to, .. } => of(from.path) | of_new(to),
         Call::Lock { path, .. } => of(path) | FENCE,
         Call::ListTrash | Call::RestoreTrashed { .. } | Call::EmptyTrash(_) => u64::MAX,
-        Call::Renew(..) | Call::Unlock(_) | Call::LogOut | Call::Checkpoint | Call::RollBack => u64::MAX,
+        Call::Renew(..) | Call::Unlock(_) | Call::LogOut | Call::Checkpoint | Call::RollBack | Call::RaiseFloor(_) => {
+            u64::MAX
+        }
     }
 }

@@ -33,6 +33,8 @@ pub(super) struct Item {
     pub id: Id,
     /// The oldest first, the current one last. Empty for a folder.
     pub versions: Vec<Version>,
+    /// Its next version has a number above this one.
+    pub floor: u64,
     pub shares: BTreeMap<User, Permission>,
     pub lock: Option<Lock>,
     /// A folder that was created as a parent. `/mkdir` may succeed for it once.
@@ -88,7 +90,7 @@ pub(super) struct Tree {
 
 impl Item {
     pub(super) const fn new(id: Id) -> Self {
-        Self { id, versions: Vec::new(), shares: BTreeMap::new(), lock: None, is_implicit: false }
+        Self { id, versions: Vec::new(), floor: 0, shares: BTreeMap::new(), lock: None, is_implicit: false }
     }
 
     pub(super) fn current(&self) -> Option<(u64, Content)> {

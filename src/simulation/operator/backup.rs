@@ -210,6 +210,8 @@ impl Backups {
             let (saved, restored) = (settings::read(&site.machine.disk)?, settings::read(&second.machine.disk)?);
             ensure!(restored == saved, "the backup has {saved:?}, but the new cluster has {restored:?}");
             world::count(Group::Check, "backup restored");
+            restore::complete(&cluster, &mut random).await?;
+            checks::restored_cluster_heals(&cluster).await;
             anyhow::Ok(())
         };
         if let Err(error) = outcome.await {

@@ -4,6 +4,7 @@
 //! safe mode. Each task must finish within a bound once the faults have stopped. Start with [`Operator::run`].
 
 mod backup;
+mod index_restore;
 mod nodes;
 mod policy;
 mod recovery;
@@ -59,6 +60,7 @@ tasks! {
     AddServer = "add a file server",
     RemoveServer = "drain and remove a file server",
     CancelDrain = "drain and cancel",
+    DrainMachine = "drain a machine that may be needed",
     RestartServer = "announced restart",
     Rebalance = "rebalance",
     Scrub = "scrub",
@@ -73,6 +75,7 @@ tasks! {
     ReplaceServer = "replace a lost file server",
     ReplaceNode = "replace a lost node",
     RecoverQuorum = "recover a lost quorum",
+    RestoreIndex = "restore an index-only backup",
     AcceptRollback = "accept a rolled-back index",
     ResolveDivergence = "resolve a divergence",
     LeaveSafeMode = "leave safe mode",
@@ -169,7 +172,14 @@ impl<'a> Operator<'a> {
             // It leads to joint memberships and snapshot transfers, at which faults are aimed.
             tasks.push(AddNode);
         }
-        if scenario.disaster == Some(Disaster::DirectoryRollback) {
+        if scenario.has_faults && (scenario.most_disks > 1 || scenario.zones > 1) && random.u32(..6) == 0 {
+            tasks.push(DrainMachine);
+        }
+        if scenario.disaster == Some(Disaster::SecondFailure) {
+            // These ask the cluster to give up the very copies that have to survive.
+            tasks.retain(|task| !matches!(task, ChangeCopies | RemoveServer | CancelDrain | DrainMachine));
+        }
+        if matches!(scenario.disaster, Some(Disaster::DirectoryRollback | Disaster::IndexRestore)) {
             // Copies that move are the ones that the older index would take for orphans.
             tasks.extend([CancelDrain; 2]);
         }
@@ -183,6 +193,7 @@ impl<'a> Operator<'a> {
                 Task::AddServer => self.grow_ring().await,
                 Task::RemoveServer => self.remove_server(random).await,
                 Task::CancelDrain => self.drain_and_cancel(random).await,
+                Task::DrainMachine => self.drain_machine(random).await,
                 Task::RestartServer => self.restart_server(random).await,
                 Task::Rebalance => self.rebalance(random).await,
                 Task::Scrub => self.scrub().await,
@@ -207,8 +218,9 @@ impl<'a> Operator<'a> {
         match incident {
             Incident::ServerLost(id) => self.track(Task::ReplaceServer, self.replace_server(id, random)).await,
             Incident::NodeLost(node, _permit) => self.track(Task::ReplaceNode, self.replace_node(&node, random)).await,
-            Incident::QuorumLost { survivor, lost, permit: _permit } => {
-                self.track(Task::RecoverQuorum, self.recover_quorum(&survivor, &lost, random)).await;
+            Incident::QuorumLost { survivor, lost, backup, permit: _permit } => {
+                let task = if backup.is_some() { Task::RestoreIndex } else { Task::RecoverQuorum };
+                self.track(task, self.recover_quorum(&survivor, &lost, backup, random)).await;
             }
             Incident::DirectoryRolledBack(calm) => self.track(Task::AcceptRollback, self.accept_rollback(calm)).await,
             Incident::Diverged(node, _permit, _calm) => {

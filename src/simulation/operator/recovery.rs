@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use fastrand::Rng;
 use tokio::time::sleep;
 
-use super::{Operator, POLL, safe_mode};
+use super::{Operator, POLL, index_restore, safe_mode};
 use crate::checks::has_wrong_state;
 use crate::cluster::{DATA_DIR, Member, Node, happens_within};
 use crate::faults::Calm;
@@ -35,12 +35,16 @@ impl Operator<'_> {
         &self,
         survivor: &Arc<Node>,
         lost: &[Arc<Node>],
+        backup: Option<Vec<u8>>,
         random: &mut Rng,
     ) -> Option<()> {
         let investigation = self.investigation.read().await;
         self.wait(millis(random, 0..=2000)).await;
         let member = Member::from(survivor);
         let off = self.faults.supervisor.stop(&member).await;
+        if let Some(backup) = &backup {
+            index_restore::install(&self.cluster, survivor, backup);
+        }
         self.cluster.excuses.end_old_timeline();
         loop {
             while self.faults.supervisor.has_disk_fault(&member) {
@@ -173,14 +177,15 @@ impl Operator<'_> {
     }
 }
 
-/// As `ringmaster cluster recover --yes`, without the survey of the file servers: they all have the survivor's generation.
+/// As `ringmaster cluster recover --yes`, or `restore --index-only` if the node has no data. It omits the survey of the
+/// file servers, because they all have the survivor's generation.
 fn recover(node: &Node) -> anyhow::Result<()> {
     let folder = Path::new(DATA_DIR);
-    let standing = recovery::standing(folder)?.context("the folder has no node.json")?;
-    if standing.unfinished {
-        return recovery::finish(folder).map(drop);
-    }
-    let prepared = Recovery::of_node(folder, false)?;
+    let prepared = match recovery::standing(folder)? {
+        Some(standing) if standing.unfinished => return recovery::finish(folder).map(drop),
+        Some(_) => Recovery::of_node(folder, false)?,
+        None => index_restore::load(node)?,
+    };
     let summary = prepared.summary();
     // The state is not synced, so a power cut may have emptied it.
     let is_harmless = |warning: &String| warning.starts_with("the state is rebuilt");

@@ -38,8 +38,9 @@ impl Operator<'_> {
         let has_rewound = |disaster| self.cluster.scenario.disaster == Some(disaster) && !excuses.rewinds().is_empty();
         match reason {
             SafeModeReason::Operator => self.has_entered_safe_mode.load(Relaxed),
-            SafeModeReason::ReplicasDisagree => excuses.divergence().is_some(),
+            SafeModeReason::ReplicasDisagree => excuses.has_index_damage(),
             SafeModeReason::Recovered => has_rewound(Disaster::LostQuorum),
+            SafeModeReason::IndexRestored => has_rewound(Disaster::IndexRestore),
             SafeModeReason::DirectoryBehind => has_rewound(Disaster::DirectoryRollback),
             // Any interrupted write leaves orphans, and the simulator lowers the threshold to a few.
             SafeModeReason::TooManyOrphans => excuses.has_faults(),
@@ -56,7 +57,11 @@ impl Operator<'_> {
         if !seen.on || !self.may_leave() {
             return None;
         }
-        if seen.causes.iter().any(|cause| ["recovered", "directory_behind"].contains(&cause.reason.as_str())) {
+        if seen
+            .causes
+            .iter()
+            .any(|cause| ["recovered", "index_restored", "directory_behind"].contains(&cause.reason.as_str()))
+        {
             self.cluster.excuses.accept_rewind();
         }
         let off = SafeModeChange::off(&seen);

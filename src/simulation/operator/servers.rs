@@ -108,6 +108,23 @@ impl Operator<'_> {
         Some(())
     }
 
+    /// Drains all disks of a machine for a while, even if too few machines remain. The drain then has to wait.
+    pub(super) async fn drain_machine(&self, random: &mut Rng) -> Option<()> {
+        let (first, id) = self.choose_for_drain(random)?;
+        let others =
+            self.cluster.servers().into_iter().filter(|other| other.chassis().address == first.chassis().address);
+        let mut ids = vec![id];
+        ids.extend(others.filter_map(|other| other.id()).filter(|id| lock(&self.ring).draining.insert(*id)));
+        for id in &ids {
+            self.drain(*id, false).await;
+        }
+        self.wait(millis(random, 500..=4000)).await;
+        for id in ids {
+            self.cancel_drain(id).await;
+        }
+        Some(())
+    }
+
     fn choose_for_drain(&self, random: &mut Rng) -> Option<(Arc<Server>, ServerId)> {
         let server = random.choice(self.cluster.servers())?;
         let id = server.id().filter(|id| lock(&self.ring).draining.insert(*id))?;

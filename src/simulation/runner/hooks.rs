@@ -16,7 +16,14 @@ use ringmaster_types::injected_bug::{self, InjectedBug};
 use ringmaster_types::simulation::{self, Hooks};
 
 pub(super) fn bug_names() -> Vec<&'static str> {
-    let simulated = [consensus::Bug::NAMES, directory::Bug::NAMES, fileserver::Bug::NAMES].concat();
+    let simulated = [
+        consensus::Bug::NAMES,
+        directory::Bug::NAMES,
+        fileserver::Bug::NAMES,
+        domain::RedundancyBug::NAMES,
+        domain::Bug::NAMES,
+    ]
+    .concat();
     simulated.into_iter().chain(InjectedBug::all().map(InjectedBug::name)).collect()
 }
 

@@ -33,6 +33,14 @@ const TRIALS: &[(&str, &[&str])] = &[
     ("a read skips ReadIndex", &["read_without_read_index"]),
     ("an idempotency record is lost", &["lost_operation_record"]),
     ("a snapshot is installed without its rows", &["torn_snapshot_install"]),
+    ("a snapshot spreads a damaged block", &["no_block_verification"]),
+    ("redundancy: a returning server's needed copies are erased", &["erases_needed_copy"]),
+    ("redundancy: a drain ignores min_copies", &["drain_ignores_machines"]),
+    ("redundancy: unreadable files are reported as degraded", &["health_from_repair_queue"]),
+    (
+        "redundancy: a restored cluster keeps one copy and reports two",
+        &["restore_without_sweep", "no_redundancy_audit", "health_from_repair_queue"],
+    ),
 ];
 
 /// Enough seeds to reach every sync.

@@ -51,6 +51,7 @@ use crate::cluster::Cluster;
 use crate::history::operation::{BASE, User};
 use crate::history::{Rules, Verdict};
 use crate::machine::lock;
+use crate::scenario::Disaster;
 use crate::world::{self, Group, millis};
 
 /// The counters that a long run must reach.
@@ -129,7 +130,8 @@ impl Workload {
             let created = workload.stage.clients[0].run(Buckets::create(kind, workload.thorough_actor(User(0)))).await;
             *lock(&workload.buckets) = Some(created.flatten().context("cannot set up the buckets")?);
         }
-        if lock(&workload.random).u8(..4) == 0 {
+        // Only patched files are compacted, which replaces blobs that an index backup names.
+        if lock(&workload.random).u8(..4) == 0 || cluster.scenario.disaster == Some(Disaster::IndexRestore) {
             let created = workload.stage.clients[0].run(Mount::create(workload.thorough_actor(User(0)))).await;
             *lock(&workload.mount) = Some(created.flatten().context("cannot set up the mount")?);
         }
@@ -210,6 +212,9 @@ impl Workload {
             for rewind in excuses.rewinds() {
                 history.allow_rollback(rewind.since, rewind.until.unwrap_or_else(world::now));
                 world::count(Group::Check, "history with a rollback");
+            }
+            for (floor, time) in crate::checks::id_floors() {
+                history.raise_floor(time, floor);
             }
             if let Some(since) = excuses.divergence() {
                 history.truncate(since);

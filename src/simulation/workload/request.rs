@@ -113,7 +113,7 @@ impl Request {
             }
             Call::Unshare(path, user) => post("/unshare", path.into(), json!({"username": format!("{user:?}")})),
             Call::LogOut => Self::post("/logout", &json!({})),
-            Call::Checkpoint | Call::RollBack => unreachable!("{call:?} is not a request"),
+            Call::Checkpoint | Call::RollBack | Call::RaiseFloor(_) => unreachable!("{call:?} is not a request"),
         }
     }
 }
@@ -145,6 +145,6 @@ pub(super) const fn kind(call: Call) -> &'static str {
         Call::Share(..) => "share",
         Call::Unshare(..) => "unshare",
         Call::LogOut => "logout",
-        Call::Checkpoint | Call::RollBack => "rollback",
+        Call::Checkpoint | Call::RollBack | Call::RaiseFloor(_) => "rollback",
     }
 }

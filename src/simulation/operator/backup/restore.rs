@@ -1,5 +1,6 @@
-//! The steps of `ringmaster restore`, into a new cluster without faults.
+//! The steps of `ringmaster restore`, into a new cluster of another shape, without faults.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use super::take::FOLDER;
 use crate::cluster::{Cluster, happens_within};
 use crate::disk::Disk;
 use crate::machine::START_MS;
-use crate::scenario::{Scenario, WEEK, one_of};
+use crate::scenario::{Scenario, Storage, WEEK, one_of};
 use ringmaster_backup::{Folder, Index, each_node, unused_contents};
 use ringmaster_client::{Directory as Client, Limits, Source, restored_row};
 use ringmaster_domain::restored::{self, Piece};
@@ -20,6 +21,7 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs;
 use ringmaster_protocol::join::JoinToken;
 use ringmaster_protocol::restore::{Done, Row, Rows};
+use ringmaster_protocol::safe_mode::SafeModeChange;
 use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
 /// Everything that a restore sends.
@@ -35,16 +37,18 @@ struct Backup {
 /// Restores the newest backup on `disk`, and logs the administrator in.
 pub(super) async fn restore(old: &Scenario, disk: &Disk, random: &mut Rng) -> anyhow::Result<Arc<Cluster>> {
     let backup = disk.inspect(read)?;
-    let scenario = Scenario { nodes: one_of(random, [1, 1, 3]), has_faults: false, ..old.clone() };
+    // A new `serve` has one copy, whatever the backup's policy says.
+    let copies = one_of(random, [1, 1, 2, old.storage.copies]);
+    let scenario = Scenario {
+        nodes: one_of(random, [1, 1, 3]),
+        zones: one_of(random, [1, 1, 2]),
+        storage: Storage { copies, min_copies: 1, ..old.storage },
+        has_faults: false,
+        ..old.clone()
+    };
     let cluster = Cluster::form(scenario, random.fork());
     let ca = CertificateAuthority::new(&cluster.secret)?;
-    let ends_ms = START_MS + WEEK.as_millis() as u64;
-    for _ in 0..old.storage.copies {
-        let token = JoinToken { authority: ca.public(), id: TokenId(random.u128(..)), ends_ms, replaces: None };
-        cluster.new_server(token.sign(&cluster.secret), 1).start();
-    }
-    let are_admitted = || cluster.servers().iter().all(|server| server.id().is_some());
-    ensure!(happens_within(Duration::from_secs(30), are_admitted).await, "the new file servers are not admitted");
+    add_machines(&cluster, random.usize(1..=2), random).await?;
 
     let urls = cluster.nodes().iter().map(|node| node.member().peer.as_str().parse().expect("a URL")).collect();
     let rows_at_once = random.usize(3..=50);
@@ -55,6 +59,31 @@ pub(super) async fn restore(old: &Scenario, disk: &Disk, random: &mut Rng) -> an
     cluster.admin.run(sending).await.context("the command has panicked")??;
     cluster.log_in().await.context("cannot log in with the restored password")?;
     Ok(cluster)
+}
+
+/// Adds the machines that the restored policy needs, and leaves the safe mode that restored lifecycle rules cause.
+pub(super) async fn complete(cluster: &Cluster, random: &mut Rng) -> anyhow::Result<()> {
+    let copies = cluster.as_admin(|client| async move {
+        let seen = client.safe_mode().await?;
+        if seen.on {
+            client.set_safe_mode(&SafeModeChange::off(&seen)).await?;
+        }
+        anyhow::Ok(client.full_policy().await?.base.copies as usize)
+    });
+    let machines: BTreeSet<_> = cluster.servers().iter().map(|server| server.chassis().address).collect();
+    add_machines(cluster, copies.await?.saturating_sub(machines.len()), random).await
+}
+
+async fn add_machines(cluster: &Cluster, count: usize, random: &mut Rng) -> anyhow::Result<()> {
+    let ca = CertificateAuthority::new(&cluster.secret)?;
+    let ends_ms = START_MS + WEEK.as_millis() as u64;
+    for _ in 0..count {
+        let token = JoinToken { authority: ca.public(), id: TokenId(random.u128(..)), ends_ms, replaces: None };
+        cluster.new_server(token.sign(&cluster.secret), one_of(random, [1, 1, 2])).start();
+    }
+    let are_admitted = || cluster.servers().iter().all(|server| server.id().is_some());
+    ensure!(happens_within(Duration::from_secs(30), are_admitted).await, "the new file servers are not admitted");
+    Ok(())
 }
 
 async fn send(client: &Client, backup: Backup, rows_at_once: usize) -> anyhow::Result<()> {

@@ -1,0 +1,132 @@
+//! How far copies are spread over the simulated hardware, and the check that background jobs do not reduce it.
+//!
+//! The machine and zone of a copy come from the address of its disk. This module must not use the product's model of
+//! redundancy, or it would repeat that model's mistakes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use super::committed::{Transition, readable};
+use super::ledger::{Condition, CopyOn};
+use super::truth::Truth;
+use crate::machine::chassis_address;
+use crate::scenario::Scenario;
+use crate::world::{self, Group};
+use ringmaster_domain::rows::{Extent, Server};
+use ringmaster_domain::{Replica, ServerId, simulation};
+
+/// Numbers of distinct failure domains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Spread {
+    pub disks: usize,
+    pub machines: usize,
+    pub zones: usize,
+}
+
+impl Spread {
+    pub(super) fn of(scenario: &Scenario, disks: impl IntoIterator<Item = IpAddr>) -> Self {
+        let disks: BTreeSet<_> = disks.into_iter().collect();
+        let machines: BTreeSet<_> = disks.iter().copied().map(chassis_address).collect();
+        let zones: BTreeSet<_> = disks.iter().map(|disk| scenario.zone_of(*disk)).collect();
+        Self { disks: disks.len(), machines: machines.len(), zones: zones.len() }
+    }
+
+    /// The most that this many copies can use of it.
+    pub(super) fn with_copies(self, copies: usize) -> Self {
+        self.capped(Self { disks: copies, machines: copies, zones: copies })
+    }
+
+    fn capped(self, limit: Self) -> Self {
+        Self {
+            disks: self.disks.min(limit.disks),
+            machines: self.machines.min(limit.machines),
+            zones: self.zones.min(limit.zones),
+        }
+    }
+
+    pub(super) fn reaches(self, other: Self) -> bool {
+        self.capped(other) == other
+    }
+}
+
+/// The file servers of the committed state, with the simulated disks behind them.
+pub(super) struct Topology<'a> {
+    truth: &'a Truth,
+    servers: BTreeMap<ServerId, Server>,
+    /// What the policy asks of the servers that are not being drained, whether they run or not.
+    pub target: Spread,
+}
+
+impl<'a> Topology<'a> {
+    pub(super) fn of(truth: &'a Truth) -> Self {
+        let (committed, servers) = (&truth.committed, truth.committed.servers());
+        let staying = servers.values().filter(|server| !server.leaving).map(|server| committed.host(server.server_id));
+        let shape = Spread::of(&truth.cluster.scenario, staying).with_copies(committed.copies());
+        let target =
+            Spread { disks: committed.copies(), machines: shape.machines.max(committed.min_copies()), ..shape };
+        Self { truth, servers, target }
+    }
+
+    pub(super) fn spread(&self, copies: impl IntoIterator<Item = CopyOn>) -> Spread {
+        Spread::of(&self.truth.cluster.scenario, copies.into_iter().map(|copy| copy.host))
+    }
+
+    pub(super) fn is_serving(&self, server: ServerId) -> bool {
+        self.servers.get(&server).is_some_and(Server::is_serving)
+    }
+
+    /// The recorded copies that the cluster may rely on. Each is on the disk of a server that is not declared down, or was
+    /// until a fault that the cluster has not noticed yet. Other checks limit how long that may take.
+    pub(super) fn credible(&self, extent: &Extent) -> Vec<CopyOn> {
+        let counts = |replica: &&Replica| self.servers.get(&replica.server_id).is_some_and(|at| at.counts(replica));
+        let was_stored = |copy: &CopyOn| match self.truth.ledger.condition(*copy) {
+            Some(Condition::Erased) => self.truth.was_released_before_rewind(*copy),
+            condition => condition.is_some(),
+        };
+        let counted = extent.replicas.iter().filter(counts);
+        counted.map(|replica| self.truth.locate_replica(extent, replica)).filter(was_stored).collect()
+    }
+
+    /// Whether the extent would survive more of the failures that the policy covers with a further copy on `disk`.
+    pub(super) fn needs(&self, extent: &Extent, disk: IpAddr) -> bool {
+        let copies = self.credible(extent);
+        let with_it = Spread::of(&self.truth.cluster.scenario, copies.iter().map(|copy| copy.host).chain([disk]));
+        !self.spread(copies).reaches(with_it.capped(self.target))
+    }
+}
+
+/// Checks that a record gives up an intact copy on a working server only if the others make up for it.
+pub(super) fn check_dropped(truth: &Truth, transition: &Transition) {
+    // One entry can hold several commands, and the state between them is unknown.
+    if transition.has_changed_topology {
+        return;
+    }
+    for old in &transition.reduced {
+        let Some(mut new) = truth.committed.record(old.blob_id) else { continue };
+        new.replicas.iter_mut().for_each(|replica| replica.damaged = false);
+        let topology = Topology::of(truth);
+        let before = topology.spread(topology.credible(old).into_iter().filter(|copy| truth.is_good(*copy)));
+        let (after, target) = (topology.spread(topology.credible(&new)), topology.target);
+        world::count(Group::Check, "dropped copy is not needed");
+        if !after.reaches(before.capped(target)) {
+            let message = format!("blob {} goes from {before:?} to {after:?}, below {target:?}", old.blob_id);
+            world::fail("redundancy given up", message);
+        }
+    }
+}
+
+/// Notes the released copies whose erasure the leader may order now. An order can arrive much later, so an erasure is
+/// judged by whether there was such a moment.
+pub(super) fn note_erasable(truth: &mut Truth) {
+    let mut garbage = readable(simulation::garbage(truth.committed.rows()));
+    garbage.retain(|(copy, _)| !truth.erasable.contains(&truth.locate(*copy)));
+    if garbage.is_empty() {
+        return;
+    }
+    let topology = Topology::of(truth);
+    let reachable = garbage.iter().filter(|(copy, _)| topology.is_serving(copy.server_id));
+    let is_spare =
+        |copy: &CopyOn| truth.committed.record(copy.blob).is_none_or(|extent| !topology.needs(&extent, copy.host));
+    let erasable: Vec<_> = reachable.map(|(copy, _)| truth.locate(*copy)).filter(is_spare).collect();
+    truth.erasable.extend(erasable);
+}
