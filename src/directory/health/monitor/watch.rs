@@ -50,6 +50,8 @@ struct Sight {
     /// change, so that a server which has just been admitted has time to say so.
     heard: Instant,
     heartbeat: Option<(Instant, HeartbeatRequest)>,
+    /// The clients' load that came with it, in percent.
+    load: u8,
     /// Why its disk refused a call after that.
     refusal: Option<String>,
     /// Why the last call failed, where no sign of life came after it.
@@ -83,13 +85,15 @@ impl ServerWatch {
     }
 
     /// A heartbeat has come from a server that the replicated state knows in just that epoch.
-    pub(crate) fn heard(&self, heartbeat: HeartbeatRequest) {
+    pub(crate) fn heard(&self, heartbeat: HeartbeatRequest, load: Option<u8>) {
         let (server_id, epoch, now) = (heartbeat.server_id, heartbeat.epoch, Instant::now());
         let mut seen = self.seen();
         let sight = self.sight(&mut seen, server_id, now);
         if sight.epoch > epoch {
             return;
         }
+        // Releases before 0.3.0 report only whether they are idle.
+        sight.load = load.unwrap_or(if heartbeat.is_idle { 0 } else { 100 });
         sight.heartbeat = Some((now, heartbeat));
         sight.alive(server_id, epoch, now, "a heartbeat arrived");
     }
@@ -165,6 +169,13 @@ impl ServerWatch {
         let seen = self.seen();
         let (at, heartbeat) = seen.get(&server_id)?.heartbeat.as_ref()?;
         (at.elapsed() <= self.patience()).then(|| heartbeat.clone())
+    }
+
+    /// The clients' load on a server in percent, if its last heartbeat is recent.
+    pub(crate) fn load(&self, server_id: ServerId) -> Option<u8> {
+        let seen = self.seen();
+        let sight = seen.get(&server_id)?;
+        (sight.heartbeat.as_ref()?.0.elapsed() <= self.patience()).then_some(sight.load)
     }
 
     /// A server's disk did not take a write. It says so itself with its next heartbeat, or takes writes again by then.
@@ -262,13 +273,23 @@ impl ServerWatch {
 impl Sight {
     fn new(epoch: Epoch, heard: Instant) -> Self {
         let changed_at = ClusterTime(0);
-        Self { epoch, changed_at, heard, heartbeat: None, refusal: None, failed: None, told: false, confirmed: false }
+        Self {
+            epoch,
+            changed_at,
+            heard,
+            heartbeat: None,
+            load: 0,
+            refusal: None,
+            failed: None,
+            told: false,
+            confirmed: false,
+        }
     }
 
     /// Begins anew with what is known of the server at this moment.
     fn renew(&mut self, now: Instant) {
         let (changed_at, heartbeat) = (self.changed_at, self.heartbeat.take());
-        *self = Self { changed_at, heartbeat, ..Self::new(self.epoch, now) };
+        *self = Self { changed_at, heartbeat, load: self.load, ..Self::new(self.epoch, now) };
     }
 
     fn alive(&mut self, server_id: ServerId, epoch: Epoch, now: Instant, sign: &str) {
