@@ -17,9 +17,9 @@ use super::retry::Failure;
 use super::source::Source;
 use ringmaster_protocol::api::{FileName, Stat};
 use ringmaster_protocol::fs::{
-    Changed, Child, CloseDraft, Create, Edit, EndLease, Handle, Inode, InodePage, LockTest, LockType, Locked,
-    MAX_READ_BYTES, OpenDraft, Patch, Posix, PosixChange, RangeLock, Rename, RenewLease, SIZE_HEADER, SetInode, Unlink,
-    VERSION_HEADER, WithPosix,
+    BASE_HEADER, Changed, Child, CloseDraft, Create, Edit, EndLease, Handle, Inode, InodePage, LockTest, LockType,
+    Locked, MAX_READ_BYTES, OpenDraft, Patch, Posix, PosixChange, RangeLock, Rename, RenewLease, SIZE_HEADER, SetInode,
+    Unlink, VERSION_HEADER, WithPosix,
 };
 
 /// Some bytes of one version of a file.
@@ -105,8 +105,23 @@ impl Directory {
     /// # Errors
     /// Refused with `version_conflict` if the origin, the lease or the draft is no longer valid.
     pub async fn patch(&self, file: &FileName, patch: &Patch, data: Bytes) -> Result<Inode, ClientError> {
+        self.patch_based_on(file, patch, &[], data).await
+    }
+
+    /// As [`Self::patch`], for a change that builds on at most two `versions`, such as the last one read and the last one
+    /// written. Clusters before schema 3 ignore them.
+    ///
+    /// # Errors
+    /// Also refused with `version_conflict` if a restore or a rollback may have lost one of them.
+    pub async fn patch_based_on(
+        &self,
+        file: &FileName,
+        patch: &Patch,
+        versions: &[u64],
+        data: Bytes,
+    ) -> Result<Inode, ClientError> {
         let PosixChange { mode, uid, gid, atime_ns, mtime_ns, ctime_ns } = patch.set;
-        let request = self
+        let mut request = self
             .edit_request("/patch", &patch.edit, data)?
             .file(file)
             .query_opt("draft", patch.draft)
@@ -119,6 +134,10 @@ impl Directory {
             .query_opt("atime_ns", atime_ns)
             .query_opt("mtime_ns", mtime_ns)
             .query_opt("ctime_ns", ctime_ns);
+        if !versions.is_empty() {
+            let versions: Vec<_> = versions.iter().map(u64::to_string).collect();
+            request.set(HeaderName::from_static(BASE_HEADER), &versions.join(","))?;
+        }
         self.call_json(&request).await
     }
 

@@ -2,13 +2,15 @@
 //!
 //! The state may be older than the cluster was, so ids, fences and epochs that it does not know may be in use.
 
+pub use crate::id_floor::id_floor;
+use crate::id_floor::raise;
 use crate::ids::MAX_ID;
 use crate::record::Record as _;
 use crate::restored::GAP;
 use crate::rows::{Number, WrappedKey};
 use crate::safe_mode::{self, SafeModeReason};
 use crate::tables::{self, Counter, keys};
-use crate::{Epoch, Fault, Fence, ReadStore, Store, Table};
+use crate::{Epoch, Fault, ReadStore, Store, Table, WallTime};
 
 /// Epochs skipped per generation. A file server uses one per restart at most, so a million are never used up.
 const EPOCH_GAP: u64 = 1_000_000;
@@ -22,33 +24,30 @@ pub fn generation_counter(store: &dyn ReadStore) -> Result<u32, Fault> {
     u32::try_from(row.map_or(0, |row| row.0)).map_err(|_| Fault("the stored generation is out of range".to_owned()))
 }
 
-/// Starts the generation with `counter` in a state of schema 2 or later, and enters safe mode. Returns the distance by
-/// which ids and fences were advanced.
+/// Starts the generation with `counter` in a state of schema 3 or later: raises the id floor and enters safe mode.
 ///
-/// The distance is [`GAP`] for each generation between the state's and the new one, so two recoveries from the same
-/// backup do not hand out the same ids.
+/// Returns how far the log index must skip ahead: [`GAP`] for each generation between the state's and the new one.
 ///
 /// # Errors
 /// When the storage fails, `counter` is not above the state's, or the ids would exceed [`MAX_ID`].
 pub fn begin_generation(
     store: &mut dyn Store,
     counter: u32,
+    wall: WallTime,
     reason: SafeModeReason,
     detail: &str,
 ) -> Result<u64, Fault> {
     let steps = counter.checked_sub(generation_counter(store)?).filter(|steps| *steps > 0);
     let steps = u64::from(steps.ok_or_else(|| Fault(format!("the state has already reached generation {counter}")))?);
     let distance = steps * GAP;
-    let advance = |value: u64| {
-        let next = value.checked_add(distance).filter(|next| *next <= MAX_ID);
-        next.ok_or_else(|| Fault(format!("no ids are left for generation {counter}")))
-    };
-    for ids in [Counter::File, Counter::User] {
-        let next = advance(ids.peek(store)?)?;
-        ids.set(store, next)?;
+    // Should the clock be unusable, each generation still gets its own ids.
+    let lost_floor = u64::from(counter).saturating_mul(2 * GAP);
+    raise(store, wall, lost_floor)?;
+    if Counter::File.peek(store)?.max(lost_floor) > MAX_ID {
+        return Err(Fault(format!("no ids are left for generation {counter}")));
     }
-    let fence = Fence(advance(tables::last_fence(store)?.0)?);
-    tables::put_last_fence(store, fence)?;
+    // The file servers are expected to be ahead of these records.
+    safe_mode::put_sent_positions(store, Vec::new())?;
     // A new epoch makes each file server register again and report its inventory. Its copies keep counting meanwhile.
     for mut server in tables::servers(store)? {
         server.counted_from.get_or_insert(server.epoch);
@@ -76,18 +75,19 @@ mod tests {
     use crate::{ClusterTime, MemoryStore, ServerId, ServerUuid};
 
     fn recovered(mut store: MemoryStore, counter: u32) -> Result<MemoryStore, Fault> {
-        begin_generation(&mut store, counter, SafeModeReason::Recovered, "a test").map(|_| store)
+        tables::put_schema(&mut store, crate::Schema::THIRD)?;
+        begin_generation(&mut store, counter, WallTime(0), SafeModeReason::Recovered, "a test").map(|_| store)
     }
 
     #[test]
-    fn each_generation_has_its_own_ids_whichever_state_it_starts_from() {
+    fn each_generation_has_its_own_ids_even_without_a_clock() {
         let ids = |store: &MemoryStore| {
             let next = |counter: Counter| counter.peek(store).expect("it is read");
             (next(Counter::File), next(Counter::User), tables::last_fence(store).expect("it is read").0)
         };
-        let (file, user, fence) = ids(&MemoryStore::new());
         let first = recovered(MemoryStore::new(), 1).expect("it is recovered");
-        assert_eq!(ids(&first), (file + GAP, user + GAP, fence + GAP));
+        let (file, user, fence) = ids(&first);
+        assert!(file.min(user).min(fence) > GAP);
         for state in [first.clone(), MemoryStore::new()] {
             let second = recovered(state, 2).expect("it is recovered");
             assert_eq!(ids(&second), (file + 2 * GAP, user + 2 * GAP, fence + 2 * GAP));

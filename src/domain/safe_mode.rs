@@ -2,6 +2,8 @@
 //!
 //! Reads, writes and repairs continue. The flag exists from [`Schema::SECOND`](crate::Schema::SECOND) on.
 
+use std::collections::BTreeMap;
+
 use crate::record::Record as _;
 use crate::record::declare::{numbered, record};
 use crate::simulation::RarePath;
@@ -82,6 +84,54 @@ record! {
         pub(crate) copies: u64 = 3,
         pub(crate) bytes: u64 = 4,
     }
+}
+
+record! {
+    /// The highest log position that a file server may have been sent.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub struct SentPosition as "sent log position" {
+        pub server_id: ServerId = 1,
+        pub era: u64 = 2,
+        pub index: u64 = 3,
+    }
+}
+
+record! {
+    /// At most one position per file server.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct SentPositions as "sent log positions" {
+        pub(crate) positions: Vec<SentPosition> = 1,
+    }
+}
+
+/// The positions that `NotePositions` has recorded.
+///
+/// # Errors
+/// When the storage fails.
+pub fn sent_positions(store: &dyn ReadStore) -> Result<BTreeMap<ServerId, SentPosition>, Fault> {
+    let row: SentPositions = tables::read(store, Table::Meta, keys::meta::SENT_POSITIONS)?.unwrap_or_default();
+    Ok(row.positions.into_iter().map(|position| (position.server_id, position)).collect())
+}
+
+pub(crate) fn put_sent_positions(store: &mut dyn Store, positions: Vec<SentPosition>) -> Result<(), Fault> {
+    store.put(Table::Meta, keys::meta::SENT_POSITIONS, &SentPositions { positions }.to_bytes())
+}
+
+/// Whether safe mode is on for a recovery or a rollback.
+///
+/// # Errors
+/// When the storage fails.
+pub fn is_rolled_back(store: &dyn ReadStore) -> Result<bool, Fault> {
+    Ok(causes(store)?.iter().any(|cause| cause.reason.is_rewind()))
+}
+
+/// Whether a file server that is ahead, in `seen_era`, only confirms the rollback that safe mode is on for.
+///
+/// # Errors
+/// When the storage fails.
+pub fn is_rollback_reported(store: &dyn ReadStore, seen_era: u64) -> Result<bool, Fault> {
+    let is_behind = causes(store)?.iter().any(|cause| cause.reason == SafeModeReason::DirectoryBehind);
+    Ok(is_behind && seen_era <= evidence(store)?.highest_era_seen)
 }
 
 pub(crate) fn evidence(store: &dyn ReadStore) -> Result<Evidence, Fault> {

@@ -294,11 +294,11 @@ impl Identity {
     pub(super) fn admit(
         &mut self,
         (cluster_id, admitted_in): (ClusterId, Generation),
-        server_id: ServerId,
+        (server_id, rejoins): (ServerId, bool),
         next: Incarnation,
         unsure: Doubt,
     ) -> Result<(), AdmitError> {
-        self.check_bound(cluster_id, admitted_in, server_id).map_err(AdmitError::Foreign)?;
+        self.check_bound(cluster_id, server_id, rejoins).map_err(AdmitError::Foreign)?;
         if self.record.pending != Some(next) {
             // Two nodes admitted the same coming, and this is the later of the two.
             return Ok(());
@@ -332,8 +332,8 @@ impl Identity {
         self.save(Record { closed: !self.went_down(), ..self.record.clone() })
     }
 
-    /// A recovered index may not know this server, so the first admission in a generation may change its id.
-    fn check_bound(&self, cluster_id: ClusterId, generation: Generation, server_id: ServerId) -> anyhow::Result<()> {
+    /// Only a server that `rejoins` an index which may not know it accepts another id.
+    fn check_bound(&self, cluster_id: ClusterId, server_id: ServerId, rejoins: bool) -> anyhow::Result<()> {
         match self.bound() {
             Some((own, _)) if own != cluster_id => bail!(
                 "the data directory {} belongs to cluster {own}, but the directory nodes are those of cluster \
@@ -341,12 +341,13 @@ impl Identity {
                  index, this folder may hold the only copies: keep it, and see docs/operate/recovery.md",
                 self.dir.display()
             ),
-            Some((_, own)) if own != server_id && generation == self.record.admitted_in => bail!(
+            Some((_, own)) if own != server_id && !rejoins => bail!(
                 "the data directory {} belongs to file server {own}, but the directory knows it as {server_id}: the \
                  index was probably replaced by an older one. This folder may hold the only copies, so keep it. \
-                 Restore the newer index, or run `ringmaster cluster recover` on the older one \
+                 Restore the newer index, or readmit this server with `ringmaster join-token --replace {}` \
                  (docs/operate/recovery.md)",
-                self.dir.display()
+                self.dir.display(),
+                self.uuid()
             ),
             _ => Ok(()),
         }
@@ -428,7 +429,7 @@ mod tests {
             let mut identity = Identity::open(dir.path(), &clock).expect("it opens");
             identity.record.boot = Some("another".to_owned());
             let next = identity.begin_coming(&clock).expect("written").next;
-            identity.admit((ClusterId(1), Generation::ORIGINAL), ServerId(1), next, unsure).expect("admitted");
+            identity.admit((ClusterId(1), Generation::ORIGINAL), (ServerId(1), false), next, unsure).expect("admitted");
             identity
         };
         let (first, second) = (Doubt { first_ms: 5, pack: 2 }, Doubt { first_ms: 9, pack: 7 });

@@ -192,7 +192,7 @@ impl Joining {
         Tls::members(&self.credentials, false)
     }
 
-    /// The request that has a recovered cluster accept this server's key, if its token was made for this very server.
+    /// The request that has the cluster accept this server's key again, if its token was made for this very server.
     pub(super) fn readmission(&self, uuid: ServerUuid) -> Option<JoinRequest> {
         let token = self.token.clone().filter(|token| token.read().is_ok_and(|said| said.replaces == Some(uuid)))?;
         Some(JoinRequest { uuid, key: SigningKey::from_seed(&self.seed).public(), token: Some(token) })

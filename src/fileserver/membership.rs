@@ -22,7 +22,6 @@ use tokio_util::sync::CancellationToken;
 use super::calls::{CallError, Calls};
 pub(super) use super::identity::held;
 use super::identity::{AdmitError, Coming, Doubt, Identity};
-use super::idleness::Idleness;
 use super::metrics::Metrics;
 use super::store::{Store, Usage};
 use super::transfer::blocking;
@@ -30,7 +29,7 @@ use super::view::View;
 use crate::hooks::tuned_delay;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::ServerState;
-use ringmaster_protocol::join::JoinRequest;
+use ringmaster_protocol::join::{AUTOMATIC_TOKEN_BITS, JoinRequest};
 use ringmaster_protocol::registration::{HeartbeatAnswer, RegisterAnswer, RegisterRequest};
 use ringmaster_types::{ClusterId, Epoch, Generation, ServerId};
 
@@ -88,6 +87,8 @@ struct Attempt {
     started: Instant,
     coming: Coming,
     generation: Generation,
+    /// The server accepts a new id.
+    rejoins: bool,
 }
 
 /// A directory node.
@@ -109,7 +110,7 @@ pub(super) struct Membership {
     about: RegisterRequest,
     /// The generation that admitted this server last.
     admitted_in: Generation,
-    /// Asks a recovered cluster to accept this server's key, if an admin has made a token for that.
+    /// Asks the cluster to accept this server's key again, if an admin has made a token for that.
     readmission: Option<JoinRequest>,
     configured: Vec<String>,
     view: watch::Sender<View>,
@@ -133,7 +134,6 @@ pub(super) struct Membership {
     /// Since when the disk has been asked how full it is.
     measuring: Option<Instant>,
     measurable: bool,
-    idleness: Idleness,
     heartbeat: Duration,
     /// This server ends, and says so.
     stops: bool,
@@ -193,7 +193,6 @@ impl Membership {
             gap: FIRST_GAP,
             measuring: None,
             measurable: true,
-            idleness: Idleness::new(),
             heartbeat: Duration::from_secs(1),
             stops: false,
             servers_revision: 0,
@@ -331,9 +330,12 @@ impl Membership {
         let now = Instant::now();
         self.register_at = Some(now + HEDGE);
         let generation = self.calls.stamp().generation;
-        let attempt = Attempt { url: node.url.clone(), started: now, coming, generation };
         // A recovered index may be older than this server. Then it has not removed the server, and assigns a new id.
-        let rejoins = generation != self.admitted_in;
+        // An admin's token does the same after a rollback or a removal, but only when the process starts.
+        let token = self.readmission.as_ref().and_then(|request| request.token.as_ref()?.read().ok());
+        let is_invited = token.is_some_and(|token| token.id.0 & AUTOMATIC_TOKEN_BITS != AUTOMATIC_TOKEN_BITS);
+        let rejoins = generation != self.admitted_in || (is_invited && self.admitted_at.is_none());
+        let attempt = Attempt { url: node.url.clone(), started: now, coming, generation, rejoins };
         let readmission = self.readmission.clone().filter(|_| rejoins);
         let calls = self.calls.clone();
         let bound = self.view.borrow().bound;
@@ -367,8 +369,8 @@ impl Membership {
                 let (identity, store) = (Arc::clone(&self.identity), Arc::clone(&self.store));
                 self.pending.push(Box::pin(async move {
                     let cluster = (answer.cluster_id, attempt.generation);
-                    let (server_id, next) = (answer.server_id, attempt.coming.next);
-                    let keep = move || store.insisting(|| held(&identity).admit(cluster, server_id, next, unsure));
+                    let (id, next) = ((answer.server_id, attempt.rejoins), attempt.coming.next);
+                    let keep = move || store.insisting(|| held(&identity).admit(cluster, id, next, unsure));
                     let kept = blocking(keep).await;
                     let kept = kept.unwrap_or_else(|error| Err(AdmitError::Disk(error.into())));
                     Event::Kept { attempt, answer: Box::new(answer), kept }

@@ -26,6 +26,7 @@ impl OpenFile {
             ino,
             base,
             paged_version,
+            last_commit: None,
             dirty: None,
             draft: None,
             holders: HashMap::new(),
@@ -59,6 +60,8 @@ pub(crate) struct State {
     pub base: Attributes,
     /// Differs from the version of `base` while the kernel may have outdated pages.
     pub paged_version: u64,
+    /// The result of this mount's last commit. Unlike `base`, it does not follow other writers past a rollback.
+    pub last_commit: Option<Attributes>,
     pub dirty: Option<Dirty>,
     /// The draft that holds the bytes of an unlinked file.
     pub draft: Option<u64>,

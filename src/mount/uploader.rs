@@ -91,8 +91,11 @@ impl Uploader {
         Ok(Draft { id: opened.map_err(stale_if_missing)?.id, directory: Some(self.remote.directory.clone()) })
     }
 
-    pub(crate) async fn patch(&self, file_id: u64, patch: &Patch, body: &Bytes) -> Result<Inode> {
-        let sent = self.remote.call(|it| async move { it.patch(&by_id(file_id), patch, body.clone()).await }).await;
+    pub(crate) async fn patch(&self, file_id: u64, patch: &Patch, bases: &[u64], body: &Bytes) -> Result<Inode> {
+        let sent = self
+            .remote
+            .call(|it| async move { it.patch_based_on(&by_id(file_id), patch, bases, body.clone()).await })
+            .await;
         sent.inspect(|_| self.progress.note()).map_err(stale_if_missing)
     }
 

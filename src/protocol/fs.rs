@@ -12,6 +12,9 @@ pub const MAX_READ_BYTES: u64 = 64 << 20;
 pub const VERSION_HEADER: &str = "ringmaster-file-version";
 /// The response header of `/fs/read` with the size of that whole version.
 pub const SIZE_HEADER: &str = "ringmaster-file-size";
+/// The request header of `/patch` with one or two versions that the patch builds on. It is not a query parameter, because
+/// earlier releases refuse those that they do not know.
+pub const BASE_HEADER: &str = "ringmaster-base-version";
 /// A lease ends after this many seconds without renewal.
 pub const LEASE_SECS: u64 = 30;
 /// A draft ends after this many seconds without a patch.

@@ -17,6 +17,10 @@ use serde::{Deserialize, Serialize};
 use super::secret::ClusterSecret;
 use ringmaster_types::{PublicKey, ServerUuid, TokenId};
 
+/// Bits that are set in the id of a token that `serve` makes for its own disks at every start. Such a token readmits a disk
+/// only after a recovery, because it must not undo an admin's removal.
+pub const AUTOMATIC_TOKEN_BITS: u128 = 0xffff_ffff << 96;
+
 /// The largest body of `POST /join`, in bytes.
 pub const MAX_JOIN_BYTES: usize = 8 * 1024;
 

@@ -126,7 +126,14 @@ async fn a_dead_server_costs_one_entry_and_no_request() {
     // An election or a second death would add log entries, so the timeouts are too long for a stall to cause either.
     let setup = quick(3, 4).with("RINGMASTER__DETECTION__DEAD_AFTER", "3s").with_long_election_timeout();
     let mut cluster = Cluster::set_up(setup).await;
-    let before = cluster.metric(0, "ringmaster_raft_applied_index").await;
+    // The leader records its log position up to 2 s after the last change of the setup.
+    let mut before = 0;
+    until("the log is idle", async || {
+        before = cluster.metric(0, "ringmaster_raft_applied_index").await;
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        cluster.metric(0, "ringmaster_raft_applied_index").await == before
+    })
+    .await;
     let term = cluster.metric(0, "ringmaster_raft_term").await;
     let downs = sum(&cluster, "ringmaster_fileserver_down_total").await;
     let detections = sum(&cluster, "ringmaster_detection_seconds_count").await;

@@ -82,3 +82,28 @@ async fn stopping_a_lazily_unmounted_mount_leaves_its_successor_alone() {
     assert_eq!(next.point.mounts(), 1);
     assert_eq!(site.shell("cat a/f"), "kept");
 }
+
+#[tokio::test]
+async fn a_write_is_not_applied_to_a_file_that_a_restore_has_rolled_back() {
+    let Some(mut site) = Site::start(&[]).await else { return };
+    let mount = site.mount("a", &[]).await;
+    let program = site.program();
+    program.run("f = os.open('a/f', O_CREAT | O_WRONLY); os.write(f, b'AAAA'); os.fsync(f)");
+    program.run("g = os.open('a/g', O_CREAT | O_WRONLY); os.write(g, b'kept'); os.fsync(g)");
+    site.shell("$BINARY backup ../backups --index-only");
+    program.run("os.write(f, b'BBBB'); os.fsync(f)");
+
+    mount.process.signal(Signal::STOP);
+    site.cluster.nodes[0].kill();
+    site.shell("cd ..; rm -r directory-1; $BINARY restore backups --index-only --config directory-1.toml");
+    site.cluster.nodes[0].start();
+    site.cluster.wait_ready().await;
+    // Another writer hides the rollback by raising the version.
+    let _b = site.mount("b", &[]).await;
+    site.shell("printf x >> b/f");
+    mount.process.signal(Signal::CONT);
+
+    program.check("(os.write(f, b'CCCC'), os.fsync(f))", "ESTALE");
+    program.run("os.write(g, b' open'); os.fsync(g)");
+    assert_eq!([site.stored("f").await, site.stored("g").await], ["AAAAx", "kept open"]);
+}

@@ -14,11 +14,13 @@ pub struct FileServer {
     pub(super) machine: String,
     /// The path of its data directory, if it sent one.
     pub(super) disk: Option<String>,
+    /// The clients' load in percent, if it sent one.
+    pub(super) load: Option<u8>,
 }
 
 impl FileServer {
     pub const fn new(node: App, uuid: ServerUuid, key: PublicKey) -> Self {
-        Self { node, uuid, key, machine: String::new(), disk: None }
+        Self { node, uuid, key, machine: String::new(), disk: None, load: None }
     }
 
     #[must_use]
@@ -29,6 +31,11 @@ impl FileServer {
     #[must_use]
     pub fn on_disk(self, disk: Option<String>) -> Self {
         Self { disk, ..self }
+    }
+
+    #[must_use]
+    pub fn under_load(self, load: Option<u8>) -> Self {
+        Self { load, ..self }
     }
 
     /// Whether it is the server that it speaks for, and the cluster knows it by its key. Removal and a new key end that at
@@ -52,11 +59,11 @@ impl FileServer {
             Code::Forbidden,
             format!(
                 "the key of this file server is not registered with the cluster. Its data directory may hold the only \
-                 copies of some files, so keep it. If the index was recovered or restored from before this server \
-                 joined, run `ringmaster join-token --replace {uuid}`, put the token in `cluster.join_token_file` and \
-                 restart the server. If the directory nodes started without their index (is a disk not mounted?), see \
-                 docs/operate/recovery.md. If the server was removed or replaced, move its data directory aside and \
-                 give it a new join token"
+                 copies of some files, so keep it. To readmit it with its data after a removal, or after the index was \
+                 recovered, restored or rolled back, run `ringmaster join-token --replace {uuid}`, put the token in \
+                 `cluster.join_token_file` and restart the server. If the directory nodes started without their index \
+                 (is a disk not mounted?), see docs/operate/recovery.md. If the server was removed or replaced and its \
+                 copies are not needed, move its data directory aside and give it a new join token"
             ),
         ))
     }

@@ -105,7 +105,7 @@ impl FileServer {
                 self.await_return(&server).await;
             }
             let vouches = !heartbeat.doubts;
-            node.servers.heard(heartbeat);
+            node.servers.heard(heartbeat, self.load);
             node.servers.note_path(server_id, self.disk.as_deref());
             node.record_machine(&server, &self.machine).await;
             if vouches && server.doubt.is_some() && node.handle().leader() == Some(node.node_id) {
@@ -190,7 +190,9 @@ async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
         let Some(server_id) = asked.server_id else { return Ok(()) };
         return Err(ApiError::invalid(format!(
             "this data directory belonged to file server {server_id}, which was removed from the cluster: move it aside to \
-             join as a new server. If nobody removed it, the index is older than this server: see docs/operate/recovery.md"
+             join as a new server. If nobody removed it, or its copies are needed, keep it and readmit it with \
+             `ringmaster join-token --replace {}`: see docs/operate/recovery.md",
+            asked.uuid
         )));
     };
     let moved = known.url.trim_end_matches('/') != asked.url.trim_end_matches('/');

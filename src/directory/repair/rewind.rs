@@ -1,96 +1,160 @@
 //! Detects a directory whose disks were all restored to an earlier state, by comparing log positions with file servers.
 //!
-//! The leader sends its position to each file server periodically and before every batch of deletions. The server stores
-//! the highest one and returns it. A higher one than the directory has reached turns safe mode on.
+//! A file server stores the highest position that it was sent. The leader asks for it, records the next position in the
+//! log, and only then sends that. A server that holds more than its record turns safe mode on. The record of an absent
+//! server stands still, so it reveals a rollback whenever it returns, however far the log has grown meanwhile.
+//!
+//! Without a record, as at schema 2, the server's position is compared with the end of the log.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use futures_util::{StreamExt, stream};
+use anyhow::{Context, anyhow, ensure};
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt, stream};
 
 use crate::health::monitor::address;
 use crate::hooks::Bug;
 use crate::node::App;
 use ringmaster_client::blobs::ServerAddress;
-use ringmaster_domain::{Fault, ReadStore, Schema, ServerId, command, query, safe_mode};
+use ringmaster_domain::{ReadStore, Schema, ServerId, command, query, safe_mode};
 use ringmaster_protocol::safe_mode::LogPosition;
 
-/// A rewind by less than this may go unnoticed here. Each exchange of a new position costs a file server one sync.
+/// A rollback by less than this may go unnoticed here. Each new position costs a log entry, and a sync per file server.
 const PERIOD: Duration = Duration::from_secs(2);
+/// How soon the first change after a pause is noticed.
+const IDLE_PERIOD: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a silent file server or a missing leader can delay the start of a node.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
 const SERVERS_AT_ONCE: usize = 32;
+
+/// Changes when there is something new that a rollback could lose. The log index would not do, because recording it
+/// raises it.
+#[derive(Default, PartialEq, Eq)]
+struct Activity {
+    schema: Schema,
+    era: u64,
+    user_proposals: u64,
+    bytes_by_server: Vec<(ServerId, u64)>,
+}
+
+/// The servers that have confirmed a position since the activity last changed.
+#[derive(Default)]
+struct Confirmed {
+    activity: Activity,
+    servers: BTreeSet<ServerId>,
+}
+
+/// Looks for a rollback before a starting node serves clients, so that it issues no id of the lost history.
+pub(crate) async fn check_at_startup(node: &App) {
+    let Ok(servers) = node.handle().read_local(|store| query::servers(store)).await else { return };
+    let asking = exchange_with_all(node, servers.iter().map(address).collect(), LogPosition::default());
+    if tokio::time::timeout(STARTUP_TIMEOUT, asking).await.is_err() {
+        tracing::debug!("not all log positions were compared at startup: the leader compares the others");
+    }
+}
 
 /// Exchanges positions with the file servers until it is dropped. An idle cluster sends nothing.
 pub(super) async fn watch(node: App) {
-    let mut sent: BTreeMap<ServerId, LogPosition> = BTreeMap::new();
+    let mut confirmed = Confirmed::default();
     loop {
-        if let Err(error) = exchange_with_all(&node, &mut sent).await {
+        let was_idle = round(&node, &mut confirmed).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "log positions were not exchanged with the file servers");
-        }
-        tokio::time::sleep(PERIOD).await;
+            false
+        });
+        tokio::time::sleep(if was_idle { IDLE_PERIOD } else { PERIOD }).await;
     }
 }
 
-async fn exchange_with_all(node: &App, sent: &mut BTreeMap<ServerId, LogPosition>) -> anyhow::Result<()> {
-    let own = position(node).await?;
-    let servers = node.handle().read_local(|store| query::servers(store)).await?;
-    let due = servers.iter().filter(|server| server.is_serving() && sent.get(&server.server_id) != Some(&own));
-    let exchanges: Vec<_> = due
-        .map(address)
-        .map(|at| {
-            let node = node.clone();
-            async move { (at.server_id, check(&node, &at).await) }
-        })
-        .collect();
-    let mut results = stream::iter(exchanges).buffer_unordered(SERVERS_AT_ONCE);
-    while let Some((server_id, result)) = results.next().await {
+/// Returns whether no server was due.
+async fn round(node: &App, confirmed: &mut Confirmed) -> anyhow::Result<bool> {
+    let user_proposals = node.handle().user_proposals();
+    let read = |store: &dyn ReadStore| {
+        Ok((query::servers(store)?, safe_mode::sent_positions(store)?, safe_mode::is_rolled_back(store)?))
+    };
+    let (servers, records, is_rolled_back) = node.handle().read_local(read).await?;
+    // In this order, so that a position that is sent without a record precedes every record.
+    let (own, schema) = (position(node).await?, node.handle().schema());
+    let bytes_by_server = servers.iter().map(|server| (server.server_id, server.bytes)).collect();
+    let activity = Activity { schema, era: own.era, user_proposals, bytes_by_server };
+    if confirmed.activity != activity {
+        *confirmed = Confirmed { activity, servers: BTreeSet::new() };
+    }
+    let due = servers.iter().filter(|server| server.is_serving() && !confirmed.servers.contains(&server.server_id));
+    let due: Vec<_> = due.map(address).collect();
+    let is_idle = due.is_empty();
+    let mut passed = exchange_with_all(node, due, LogPosition::default()).await;
+    // A rolled-back directory leaves the stored positions alone, since the operator may yet bring the newer disks back.
+    if !is_rolled_back {
+        let lacks_record = servers.iter().any(|server| !records.contains_key(&server.server_id));
+        if schema >= Schema::THIRD && (lacks_record || !passed.is_empty()) {
+            let servers = passed.iter().map(|at| at.server_id).collect();
+            let note = command::NotePositions { era: own.era, index: own.index, servers };
+            node.command(note.into()).await.map_err(|error| anyhow!(error.detail))?;
+        }
+        passed = exchange_with_all(node, passed, own).await;
+    }
+    confirmed.servers.extend(passed.iter().map(|at| at.server_id));
+    Ok(is_idle)
+}
+
+/// Returns the servers with which the exchange succeeded.
+async fn exchange_with_all(node: &App, servers: Vec<ServerAddress>, sent: LogPosition) -> Vec<ServerAddress> {
+    let mut exchanges: Vec<BoxFuture<'static, _>> = Vec::new();
+    for at in servers {
+        let node = node.clone();
+        exchanges.push(async move { (exchange(&node, &at, sent).await, at) }.boxed());
+    }
+    let (mut results, mut passed) = (stream::iter(exchanges).buffer_unordered(SERVERS_AT_ONCE).boxed(), Vec::new());
+    while let Some((result, at)) = results.next().await {
         match result {
-            Ok(()) => drop(sent.insert(server_id, own)),
-            Err(error) => tracing::debug!(%server_id, %error, "the log position was not confirmed"),
+            Ok(()) => passed.push(at),
+            Err(error) => tracing::debug!(server_id = %at.server_id, %error, "the log position was not confirmed"),
         }
     }
-    Ok(())
+    passed
 }
 
-/// Exchanges positions with one file server.
+/// Compares the position of one file server, without changing it.
 ///
 /// # Errors
-/// When the server does not respond, or has seen a later position than the directory's. Nothing may be deleted there.
+/// When the server does not respond, or reveals a rollback. Nothing may be deleted there.
 pub(super) async fn check(node: &App, at: &ServerAddress) -> anyhow::Result<()> {
+    exchange(node, at, LogPosition::default()).await
+}
+
+async fn exchange(node: &App, at: &ServerAddress, sent: LogPosition) -> anyhow::Result<()> {
     if node.handle().schema() < Schema::SECOND {
         return Ok(());
     }
-    let own = position(node).await?;
-    // A rewound directory leaves the stored position alone, since the operator may yet bring the newer disks back.
-    let is_rewound = node.handle().read_local(is_rewound).await?;
-    let exchange = node.repair_blobs.exchange_position(at, if is_rewound { LogPosition::default() } else { own });
-    let seen = tokio::time::timeout(TIMEOUT, exchange).await.context("the file server does not respond")??;
-    let Some(seen) = seen.filter(|seen| *seen > own && !Bug::NoRewindCheck.is_injected()) else { return Ok(()) };
-
-    // This node may only lag behind a newer leader, which a linearizable read rules out.
-    node.handle().read(|_| Ok(())).await?;
-    let own = position(node).await?;
-    if seen > own {
-        let report = command::ReportRewind {
-            server_id: at.server_id,
-            era: own.era,
-            index: own.index,
-            seen_era: seen.era,
-            seen_index: seen.index,
-        };
-        if !is_rewound {
-            tracing::error!(server_id = %at.server_id, ?seen, ?own, "the directory is older than its file servers: safe mode is turned on");
-        }
-        node.command(report.into()).await.map_err(|error| anyhow::anyhow!(error.detail))?;
+    let (server_id, call) = (at.server_id, node.repair_blobs.exchange_position(at, sent));
+    let seen = tokio::time::timeout(TIMEOUT, call).await.context("the file server does not respond")??;
+    let Some(seen) = seen.filter(|_| !Bug::NoRewindCheck.is_injected()) else { return Ok(()) };
+    if seen <= highest_sent(node, server_id).await? {
+        return Ok(());
     }
-    // A rewound directory has nothing to repeat: its safe mode already forbids deletions.
-    ensure!(seen <= own || is_rewound, "the file server has seen a later log position");
+    // This node may only lag behind a newer leader, which a linearizable read rules out.
+    let is_reported = node.handle().read(move |store| safe_mode::is_rollback_reported(store, seen.era)).await?;
+    let own = highest_sent(node, server_id).await?;
+    let is_news = seen > own && !is_reported;
+    if is_news {
+        tracing::error!(%server_id, ?seen, ?own, "the directory is older than its file servers: safe mode is turned on");
+        let LogPosition { era, index, .. } = own;
+        let report = command::ReportRewind { server_id, era, index, seen_era: seen.era, seen_index: seen.index };
+        node.command(report.into()).await.map_err(|error| anyhow!(error.detail))?;
+    }
+    // Once the rollback is reported, safe mode forbids deletions.
+    ensure!(!is_news, "the file server has seen a later log position");
     Ok(())
 }
 
-fn is_rewound(store: &dyn ReadStore) -> Result<bool, Fault> {
-    Ok(safe_mode::causes(store)?.iter().any(|cause| cause.reason.is_rewind()))
+/// The highest position that a file server can hold unless there was a rollback. Earlier eras were accepted by an operator.
+async fn highest_sent(node: &App, server_id: ServerId) -> anyhow::Result<LogPosition> {
+    let records = node.handle().read_local(|store| safe_mode::sent_positions(store)).await?;
+    let own = position(node).await?;
+    let record = records.get(&server_id).map(|sent| LogPosition::new(sent.era, sent.index));
+    Ok(record.map_or(own, |sent| sent.max(LogPosition::new(own.era, 0))))
 }
 
 /// The position that this node has applied.

@@ -5,7 +5,7 @@ use crate::attributes::Attributes;
 use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion, Versioning};
 use crate::rules::{self, Clocks, History};
 use crate::stop::{Stop, astray, reject, require};
-use crate::{FileId, RejectionKind, UserId, Version, iam, tables};
+use crate::{FileId, RejectionKind, UserId, Version, iam, id_floor, tables};
 
 /// Older versions of one file. Delete markers and empty versions count against no quota, so they need their own limit.
 const MAX_VERSIONS: u64 = 1_000_000;
@@ -70,7 +70,8 @@ impl Change<'_> {
         let file = file_of(entry)?;
         let detail = "this file already has the maximum of 1,000,000 versions: delete some, or add a lifecycle rule";
         require(file.kept < MAX_VERSIONS, RejectionKind::QuotaExceeded, detail)?;
-        let next = self.stamp(next(file.next_version()), Some(history))?;
+        let version = id_floor::next_version(self.store, id, file)?;
+        let next = self.stamp(next(version), Some(history))?;
         (file.null_version, file.highest) = (file.null(), None);
         let before = std::mem::replace(&mut file.current, next);
         if file.kept == 0 {

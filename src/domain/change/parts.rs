@@ -5,7 +5,7 @@ use super::contents::rows_of;
 use crate::rows::{Content, ContentState, Dead, Extent, Layout, Part, Parts, Pieces, Upload};
 use crate::simulation::tuned_count;
 use crate::stop::{Stop, astray};
-use crate::{ClusterTime, ContentId, Fault, FileId, Outcome, UserId, rules, tables};
+use crate::{ClusterTime, ContentId, Fault, FileId, Outcome, UserId, backup_retention, rules, tables};
 
 /// Pieces or parts that one look reads.
 const LOOK: usize = 256;
@@ -36,6 +36,8 @@ impl Change<'_> {
             layout: Layout::Pieces(pieces),
             part_of: None,
             counted: None,
+            written_at: Default::default(),
+            replaced: None,
         };
         tables::put_content(self.store, id, &content)
     }
@@ -86,6 +88,8 @@ impl Change<'_> {
                 return Ok(1 + rows_of(extent));
             }
             content.state = ContentState::Dead;
+            // The multipart content may be gone before this part is released.
+            content.replaced = backup_retention::mark_of(self.store, id)?;
             tables::put_dead(self.store, self.now, id, &Dead { since, from: 0 })?;
         }
         tables::put_content(self.store, id, &content)?;

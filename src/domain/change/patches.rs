@@ -6,7 +6,7 @@ use crate::rows::{Draft, EntryKind, FileVersion, Lineage, Usage};
 use crate::rules::{self, Reached};
 use crate::stop::{Stop, astray, require, settle};
 use crate::tables::{self, MAX_DRAFTS};
-use crate::{Fault, Md5, Outcome, RejectionKind, UserId};
+use crate::{Fault, Md5, Outcome, RejectionKind, UserId, id_floor};
 
 impl Change<'_> {
     /// Makes `built` the next version of a file, of whose bytes it keeps at least `shared`. The caller writes the entry's row.
@@ -26,8 +26,8 @@ impl Change<'_> {
 
         let Built { content_id, size, sha256 } = built;
         let lineage = Some(Lineage { origin: file.current.origin(), writer });
-        let mut next =
-            FileVersion { content_id, size, sha256, lineage, ..file.current.copied(file.next_version(), user) };
+        let version = id_floor::next_version(self.store, id, &file)?;
+        let mut next = FileVersion { content_id, size, sha256, lineage, ..file.current.copied(version, user) };
         // S3 would derive the ETag from the content's id or digest, which compaction changes. Clients treat the MD5 of a
         // multipart object as opaque.
         let tag = sha256.is_none().then_some(Md5(content_id.0));

@@ -11,7 +11,7 @@ use crate::rows::{Content, ContentState, Dead, Layout, MAX_LEVEL, MAX_SLICES, Sl
 use crate::stop::{Stop, astray, require};
 use crate::tables::{self, Counter};
 use crate::terms::NewExtent;
-use crate::{ClusterTime, ContentId, Fault, FileId, ReadStore, RejectionKind, Sha256, UserId, rules};
+use crate::{ClusterTime, ContentId, Fault, FileId, ReadStore, RejectionKind, Sha256, UserId, backup_retention, rules};
 
 /// The top bits of a node's id. Ids rise, so in the table every node follows its children.
 const NODE_IDS: u128 = 0xffff << 112;
@@ -153,6 +153,7 @@ impl Change<'_> {
         rules::check_extent(data)?;
         let extent = self.admit_copies(*blob_id, *size, *sha256, receipts)?;
         self.put_content(ContentId::of(*blob_id), file, extent)?;
+        backup_retention::date_content(self.store, ContentId::of(*blob_id), self.now)?;
         Ok(Some(ContentId::of(*blob_id)))
     }
 
@@ -208,7 +209,16 @@ impl Change<'_> {
             return Err(astray(format!("the new content {id} already exists")));
         }
         let layout = Layout::Slices(Slices { size, level, slices });
-        let content = Content { made_for, refs: 1, state: ContentState::Sealed, layout, part_of: None, counted: None };
+        let content = Content {
+            made_for,
+            refs: 1,
+            state: ContentState::Sealed,
+            layout,
+            part_of: None,
+            counted: None,
+            written_at: Default::default(),
+            replaced: None,
+        };
         tables::put_content(self.store, id, &content)?;
         Ok(id)
     }

@@ -6,7 +6,7 @@ use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion, PatchedFile, 
 use crate::rules::{Found, Reached, Retained, Spot};
 use crate::stop::{Stop, astray, require, settle};
 use crate::terms::{LockProof, NewContent, NewLock};
-use crate::{ContentId, Fault, FileId, FilePath, Outcome, RejectionKind, UserId, Version, rules, tables};
+use crate::{ContentId, Fault, FileId, FilePath, Outcome, RejectionKind, UserId, Version, id_floor, rules, tables};
 
 /// Old versions that one update drops: more than one only after fewer were to be kept than before.
 const MAX_DROPPED: usize = 8;
@@ -52,7 +52,7 @@ impl Change<'_> {
                 let Some(mut known) = entry.file().cloned() else {
                     return Err(astray(format!("entry {} is not a file", entry.file_id)));
                 };
-                let mut next = file(known.next_version());
+                let mut next = file(id_floor::next_version(self.store, entry.file_id, &known)?);
                 self.admit_acl(&mut next.attributes, above.iter().rev().copied())?;
                 if let Some(history) = rules::history(self.store, above.iter().copied())? {
                     let size = next.size;
@@ -139,7 +139,7 @@ impl Change<'_> {
         let (Some(from), Some(mut to)) = (source.entry.file().cloned(), destination.entry.file().cloned()) else {
             return Err(astray(format!("entry {} is moved into a version but is not a file", source.entry.file_id)));
         };
-        let next = from.current.copied(to.next_version(), user);
+        let next = from.current.copied(id_floor::next_version(self.store, destination.entry.file_id, &to)?, user);
         self.name_content(next.content_id)?;
         self.list_patched(destination.entry.file_id, &next)?;
         self.copy_properties(&source.entry, &mut destination.entry)?;
@@ -163,7 +163,8 @@ impl Change<'_> {
         // The release comes first, because it charges the newest older version for the bytes that the two share.
         self.release_version(entry.file_id, entry.owner, &file.current, false)?;
         tables::delete_version(self.store, entry.file_id, &newest)?;
-        file.current = FileVersion { version: file.current.version.next(), shared: 0, ..newest.file };
+        let version = id_floor::version_after(self.store, entry.file_id, file.current.version)?;
+        file.current = FileVersion { version, shared: 0, ..newest.file };
         self.list_patched(entry.file_id, &file.current)?;
         file.kept -= 1;
         if file.kept == 0 {
@@ -230,6 +231,8 @@ impl Change<'_> {
             } else if file.kept <= FEW {
                 let left = tables::versions_below(self.store, id, file.current.version, FEW as usize)?;
                 file.oldest = left.last().map_or(file.current.version, |old| old.file.version);
+            } else if file.oldest.0 < id_floor::id_floor(self.store)? {
+                file.oldest = self.oldest_version(id, file)?;
             } else {
                 file.oldest = Version(file.oldest.0.saturating_add(1));
             }
@@ -241,6 +244,19 @@ impl Change<'_> {
             file.oldest = Version(0);
         }
         Ok(dropped)
+    }
+
+    /// Finds the oldest version by bisection, because the gap below an id floor is too wide to step through.
+    fn oldest_version(&self, id: FileId, file: &File) -> Result<Version, Fault> {
+        let (mut low, mut high) = (file.oldest, file.current.version);
+        while low < high {
+            let middle = Version(low.0 + (high.0 - low.0).div_ceil(2));
+            match tables::versions_below(self.store, id, middle, 1)?.pop() {
+                Some(old) if old.file.version < middle => high = old.file.version,
+                _ => low = middle,
+            }
+        }
+        Ok(high)
     }
 
     /// Drops versions of a file that goes, at most `most`, whatever lies between them. Answers with the number dropped.

@@ -5,7 +5,7 @@ use crate::rows::SweepKind;
 use crate::safe_mode::{self, Evidence, SafeModeReason};
 use crate::stop::{Stop, reject};
 use crate::tables::keys;
-use crate::{Outcome, RejectionKind, Table, UserId, rules};
+use crate::{Outcome, RejectionKind, Table, UserId, id_floor, rules};
 
 record! {
     /// Turns safe mode off and accepts the evidence so far, so that only new evidence turns it on again.
@@ -36,7 +36,8 @@ impl Act for LeaveSafeMode {
         }
         let Evidence { mut era, highest_era_seen, .. } = safe_mode::evidence(change.store)?;
         if causes.iter().any(|cause| cause.reason.is_rewind()) {
-            era = era.max(highest_era_seen).saturating_add(1);
+            // File servers store the era, so the next rollback learns this floor even if the clock has been set back.
+            era = era.max(highest_era_seen).saturating_add(1).max(id_floor::id_floor(change.store)?);
         }
         if causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree) {
             // A leader that had lost rows may have finished a sweep without seeing every file.

@@ -5,7 +5,7 @@ use crate::record::declare::record;
 use crate::rows::Draft;
 use crate::stop::{Stop, require};
 use crate::terms::{FileRef, LockProof, Precondition};
-use crate::{FileId, Outcome, RejectionKind, UserId, Version, rules, tables};
+use crate::{FileId, Outcome, RejectionKind, UserId, Version, id_floor, rules, tables};
 
 record! {
     /// Makes the next version of a file by changing some of its bytes.
@@ -26,6 +26,8 @@ record! {
         pub lease: Option<u64> = 8,
         pub precondition: Option<Precondition> = 9,
         pub lock: Option<LockProof> = 10,
+        /// Versions that the edit builds on, at most two. A rollback must not have lost them.
+        pub seen: Vec<Version> = 60 since Schema::THIRD,
     }
 }
 
@@ -45,6 +47,12 @@ impl Act for Patch {
         let current = &reached.entry.file().ok_or_else(rules::not_found)?.current;
         let detail = "the file was replaced after it was opened: open it again";
         require(self.origin.is_none_or(|origin| origin == current.origin()), RejectionKind::VersionConflict, detail)?;
+        require(self.seen.len() <= 2, RejectionKind::InvalidRequest, "a patch can name at most two base versions")?;
+        for seen in &self.seen {
+            let has_survived = id_floor::has_survived(change.store, id, *seen, current.version)?;
+            let detail = "the file may have been rolled back after it was opened: open it again";
+            require(has_survived, RejectionKind::VersionConflict, detail)?;
+        }
         self.lease.map(|lease| rules::own_lease(change.store, self.user, lease)).transpose()?;
         let (base, shared, shared_end) = match self.usable_draft(change, id, current.version)? {
             Some(draft) => (draft.content_id, draft.shared, draft.shared_end),

@@ -3,16 +3,16 @@ use crate::change::Change;
 use crate::record::declare::record;
 use crate::safe_mode::{self, SafeModeReason};
 use crate::stop::Stop;
-use crate::{Outcome, ServerId};
+use crate::{Outcome, ServerId, id_floor};
 
 record! {
-    /// Turns safe mode on because a file server has seen a later log position than the directory has.
+    /// Turns safe mode on and raises the id floor, because a file server has seen a log position that the directory lacks.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ReportRewind as "report of a rewound log" {
         pub server_id: ServerId = 1,
         /// The directory's era at the comparison. The report is void once an operator has accepted a rewind since.
         pub era: u64 = 2,
-        /// The directory's commit index at the comparison.
+        /// The highest index that the directory can have sent to that server.
         pub index: u64 = 3,
         pub seen_era: u64 = 4,
         pub seen_index: u64 = 5,
@@ -32,9 +32,14 @@ impl Act for ReportRewind {
         if evidence.era != era {
             return Ok(Outcome::Done);
         }
+        if !safe_mode::is_rollback_reported(change.store, seen_era)? {
+            id_floor::raise(change.store, change.wall, seen_era)?;
+        }
         evidence.highest_era_seen = evidence.highest_era_seen.max(seen_era);
         safe_mode::put_evidence(change.store, &evidence)?;
-        let seen = if seen_era == era {
+        let seen = if seen_era == era && id_floor::is_supported(change.store)? {
+            format!("log entry {seen_index}, but this index has sent it none after entry {index}")
+        } else if seen_era == era {
             format!("log entry {seen_index}, and the directory ends at entry {index}")
         } else {
             "a recovery that the directory does not know".to_owned()

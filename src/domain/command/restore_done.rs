@@ -3,7 +3,7 @@ use crate::change::Change;
 use crate::record::declare::record;
 use crate::safe_mode::{self, SafeModeReason};
 use crate::stop::{Stop, reject, require};
-use crate::{Outcome, RejectionKind, Sha256, tables};
+use crate::{Outcome, RejectionKind, Sha256, id_floor, tables};
 
 record! {
     /// The seal of a restore: puts the cluster into service if all that the backup has is there.
@@ -62,6 +62,7 @@ impl Act for RestoreDone {
                 "a backup with lifecycle rules was restored: review them with `ringmaster bucket lifecycle --dry-run`";
             safe_mode::enter(change.store, SafeModeReason::Operator, detail)?;
         }
+        id_floor::raise(change.store, change.wall, 0)?;
         restore.done = true;
         tables::put_restore(change.store, &restore)?;
         Ok(Outcome::Done)

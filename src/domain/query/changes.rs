@@ -67,7 +67,7 @@ fn page(
 ) -> Result<Changes, Stop> {
     let watched = rules::listable(store, user, file)?;
     let tree = rules::tree_owner(store, &watched)?;
-    let Some(feed) = tables::live_feed(store, tree)? else {
+    let Some(feed) = feed(store, tree)? else {
         return Ok(if from.is_some() { Changes::Expired } else { Changes::Unsubscribed });
     };
     let (generation, next) = (recovery::generation_counter(store)?, from.map_or(feed.next, |from| from.next));
@@ -174,7 +174,9 @@ impl Viewer<'_> {
 /// # Errors
 /// When the storage fails.
 pub fn feed(store: &dyn ReadStore, tree: UserId) -> Result<Option<Feed>, Fault> {
-    tables::live_feed(store, tree)
+    // A lost history has used the same event numbers. A new epoch expires its cursors and keeps sequencers rising.
+    let floor = recovery::id_floor(store)?;
+    Ok(tables::live_feed(store, tree)?.map(|feed| Feed { epoch: feed.epoch.max(floor), ..feed }))
 }
 
 /// At most `limit` events of a tree from the number `from` on, with their numbers. They are not filtered for any user.

@@ -1,11 +1,11 @@
 //! Safe mode and the quarantine of orphans.
 
 use super::*;
-use crate::safe_mode::{Cause, Evidence, OrphanCount, SafeModeReason};
+use crate::safe_mode::{Cause, Evidence, OrphanCount, SafeModeReason, SentPosition, SentPositions};
 
 pub(super) fn records(golden: &mut Golden) {
     let (server_id, reason, since) = (ServerId(1), SafeModeReason::TooManyOrphans, ClusterTime(2));
-    golden.add("row.garbage.orphan", &Garbage { since, deleted_at: None, orphan_bytes: Some(0) });
+    golden.add("row.garbage.orphan", &Garbage { since, deleted_at: None, orphan_bytes: Some(0), replaced: None });
     golden.add("row.safe_mode.cause", &Cause { reason, detail: "why".to_owned() });
     let orphans = vec![OrphanCount { server_id, since, copies: 3, bytes: 4 }];
     golden
@@ -15,6 +15,12 @@ pub(super) fn records(golden: &mut Golden) {
         "row.directory.stays",
         &Entry { stays: true, ..entry(EntryKind::Directory(Span { components: 2, bytes: 30 })) },
     );
+    let positions = vec![SentPosition { server_id, era: 2, index: 3 }];
+    golden.add("row.safe_mode.sent_positions", &SentPositions { positions });
+    let replaced = Some(crate::rows::Replaced { file_id: Some(FileId(3)), until: ClusterTime(4) });
+    golden.add("row.garbage.replaced", &Garbage { since, deleted_at: None, orphan_bytes: None, replaced });
+    golden.command("note_positions", command::NotePositions { era: 2, index: 3, servers: vec![server_id] }.into());
+    golden.command("note_backup", command::NoteBackup {}.into());
     golden.command("check_state", command::CheckState {}.into());
     let enter = command::SetSafeMode { admin: Some(UserId(1)), ..command::SetSafeMode::on(reason, "why") };
     golden.command("set_safe_mode", enter.into());

@@ -13,6 +13,7 @@ use tokio::sync::SemaphorePermit;
 
 use super::Volume;
 use crate::Result;
+use crate::attributes::Attributes;
 use crate::dirty::{Dirty, Edits};
 use crate::early::EarlyUpload;
 use crate::notices::Cached;
@@ -67,6 +68,7 @@ impl Volume {
         if inode.version == state.paged_version + 1 {
             state.paged_version = inode.version;
         }
+        state.last_commit = Some(Attributes::new(inode, state.base.as_of));
         self.adopt(state, self.changed(inode));
     }
 
@@ -74,14 +76,14 @@ impl Volume {
         if let Some(inode) = self.with_quota(|| self.send_through_draft(state, dirty, early.take())).await? {
             return Ok(inode);
         }
-        let send = |edit| async move {
+        let send = |edit, bases: Vec<u64>| async move {
             let patch = Patch { set: dirty.set, ..guarded(state, edit, dirty.writer) };
-            self.with_quota(|| self.send(state.base.file_id, &patch, Some(dirty))).await
+            self.with_quota(|| self.send(state.base.file_id, &patch, &bases, Some(dirty))).await
         };
         let (first, rest) = dirty.edits(None);
-        let mut inode = send(first).await?;
+        let mut inode = send(first, base_versions(state, dirty.truncate)).await?;
         for edit in rest {
-            inode = send(edit).await?;
+            inode = send(edit, vec![inode.version]).await?;
         }
         Ok(inode)
     }
@@ -128,7 +130,7 @@ impl Volume {
         let patch = Patch { draft: Some(draft.id), set: dirty.set, ..guarded(state, Edit::default(), dirty.writer) };
         let attempt = async {
             self.stage(draft.id, dirty, edits).await?;
-            self.send(state.base.file_id, &patch, None).await
+            self.send(state.base.file_id, &patch, &base_versions(state, dirty.truncate), None).await
         };
         match attempt.await {
             Err(errno) if errno == Errno::ESTALE => self.uploader.close_draft(draft).await,
@@ -151,9 +153,15 @@ impl Volume {
         stream::iter(rest).map(send).buffer_unordered(PARALLEL_PATCHES).try_collect().await
     }
 
-    pub(super) async fn send(&self, file_id: u64, patch: &Patch, dirty: Option<&Dirty>) -> Result<Inode> {
+    pub(super) async fn send(
+        &self,
+        file_id: u64,
+        patch: &Patch,
+        bases: &[u64],
+        dirty: Option<&Dirty>,
+    ) -> Result<Inode> {
         let (body, _memory) = self.body(&patch.edit, dirty).await?;
-        self.uploader.patch(file_id, patch, &body).await
+        self.uploader.patch(file_id, patch, bases, &body).await
     }
 
     /// Returns the size of the draft.
@@ -176,7 +184,8 @@ impl Volume {
             state.base.version += 1;
             state.publish();
         } else {
-            let inode = self.send(state.base.file_id, &guarded(state, edit, writer), None).await?;
+            let bases = base_versions(state, edit.truncate);
+            let inode = self.send(state.base.file_id, &guarded(state, edit, writer), &bases, None).await?;
             self.patched(state, &inode);
         }
         Ok(())
@@ -198,6 +207,7 @@ impl Volume {
 
     pub(super) fn fail(&self, state: &mut State, errno: Errno) {
         (state.failures, state.last_failure, state.paged_version) = (state.failures + 1, errno, 0);
+        state.last_commit = None;
         let Some(dirty) = state.dirty.take() else { return };
         let (file_id, error) = (state.base.file_id, io::Error::from_raw_os_error(errno.code()));
         self.failed_commits.fetch_add(1, Relaxed);
@@ -218,4 +228,13 @@ impl Volume {
 /// A patch that the cluster refuses if the file was replaced or its locks were lost.
 fn guarded(state: &State, edit: Edit, writer: u64) -> Patch {
     Patch { edit, writer, origin: Some(state.base.origin), lease: state.lease(), ..Patch::default() }
+}
+
+/// The versions that a change builds on, and that a rollback must not have lost. A rewrite from the start needs none.
+fn base_versions(state: &State, truncate: Option<u64>) -> Vec<u64> {
+    if truncate == Some(0) {
+        return Vec::new();
+    }
+    let own = state.last_commit.filter(|own| (own.file_id, own.origin) == (state.base.file_id, state.base.origin));
+    own.iter().chain([&state.base]).map(|seen| seen.version).collect()
 }

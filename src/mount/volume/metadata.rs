@@ -122,7 +122,8 @@ impl Volume {
             let (file_id, origin) = self.inodes().identity(ino)?;
             let inode = if size.is_some() {
                 let edit = Edit { truncate: size, ..Edit::default() };
-                self.send(file_id, &Patch { edit, set: *set, origin: Some(origin), ..Patch::default() }, None).await?
+                self.send(file_id, &Patch { edit, set: *set, origin: Some(origin), ..Patch::default() }, &[], None)
+                    .await?
             } else {
                 self.send_attributes(file_id, set).await?
             };

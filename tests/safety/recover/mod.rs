@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod generations;
+mod index_restore;
 mod learner;
 mod runbook;
 mod sources;

@@ -25,7 +25,7 @@ use ringmaster_domain::posix::ByteRange;
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{FileId, Version};
 use ringmaster_protocol::api::FileName;
-use ringmaster_protocol::fs::{CloseDraft, Handle, OpenDraft, PosixChange};
+use ringmaster_protocol::fs::{BASE_HEADER, CloseDraft, Handle, OpenDraft, PosixChange};
 
 /// The parameters that `/fs/draft/patch` shares with `/patch`.
 const DRAFT_PARAMETERS: [&str; 7] = ["draft", "truncate", "holes", "writes", "extend", "offset", "append"];
@@ -162,8 +162,16 @@ impl PatchQuery {
         let set = wire::posix_change(PosixChange { mode, uid, gid, atime_ns, mtime_ns, ctime_ns });
         let precondition = expected(caller, &file, headers).await?.precondition();
         let lock = LockHeader::read(headers)?.proof(None);
-        Ok(NewPatch { file, draft, set, writer, origin: origin.map(Version), lease, precondition, lock })
+        let seen = base_versions(headers)?;
+        Ok(NewPatch { file, draft, set, writer, origin: origin.map(Version), lease, precondition, lock, seen })
     }
+}
+
+fn base_versions(headers: &HeaderMap) -> ApiResult<Vec<Version>> {
+    let items = headers.get_all(BASE_HEADER).iter().flat_map(|value| value.to_str().unwrap_or_default().split(','));
+    let versions: Option<Vec<_>> = items.map(|item| item.trim().parse().ok().map(Version)).collect();
+    let malformed = || ApiError::invalid(format!("{BASE_HEADER} must be one or two version numbers, such as 7,9"));
+    versions.filter(|versions| versions.len() <= 2).ok_or_else(malformed)
 }
 
 /// Parses `OFFSET:LENGTH,…`.

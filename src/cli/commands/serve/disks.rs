@@ -116,16 +116,22 @@ impl Custodian for Keeper {
     fn before_opening(&self, folder: &Path) -> anyhow::Result<Option<SignedToken>> {
         let config = self.config();
         FirstUse::of_disk(&self.config_file, &config, folder).check_disk()?;
-        let Host::Serve { secret_file, node, default_folder } = &self.host else {
-            return Ok(config.cluster.join_token_file.as_deref().map(read_token).transpose()?.flatten());
-        };
+        let configured = config.cluster.join_token_file.as_deref().map(read_token).transpose().map(Option::flatten);
+        let Host::Serve { secret_file, node, default_folder } = &self.host else { return configured };
         if folder == default_folder {
             DataFolder::of_file_server(&self.config_file, folder).check_disk()?;
         }
         // A token that replaces a key makes its disk trust this cluster instead of the one that it belongs to.
         let owner = stamp_of(folder)?.and_then(|stamp| stamp.cluster_id);
         let is_own = owner.is_none() || owner == node.stamp().cluster_id;
-        own_token(KeyRing::read(secret_file)?.first(), uuid_of(folder)?.filter(|_| is_own)).map(Some)
+        let uuid = uuid_of(folder)?.filter(|_| is_own);
+        let now_ms = node.clock.agreed_ms();
+        if let Some(token) = configured?
+            && token.read().is_ok_and(|token| uuid.is_some() && token.replaces == uuid && token.ends_ms > now_ms)
+        {
+            return Ok(Some(token));
+        }
+        own_token(KeyRing::read(secret_file)?.first(), uuid).map(Some)
     }
 
     fn opened(&self, folder: &Path) {

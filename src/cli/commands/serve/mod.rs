@@ -33,7 +33,7 @@ use ringmaster_domain::{ServerUuid, TokenId};
 use ringmaster_listener::monitoring::Monitoring;
 use ringmaster_listener::{Limits, descriptors};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::join::{JoinToken, SignedToken};
+use ringmaster_protocol::join::{AUTOMATIC_TOKEN_BITS, JoinToken, SignedToken};
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_telemetry::{LogLines, start_logging};
 use ringmaster_trust::CertificateAuthority;
@@ -197,7 +197,8 @@ fn own_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> anyhow::Re
     let clock = SharedClock::system();
     let ends_ms = clock.wall_ms().saturating_add(OWN_TOKEN_MS);
     let authority = CertificateAuthority::new(secret)?.public();
-    Ok(JoinToken { authority, id: TokenId(clock.random_u128()), ends_ms, replaces }.sign(secret))
+    let id = TokenId(clock.random_u128() | AUTOMATIC_TOKEN_BITS);
+    Ok(JoinToken { authority, id, ends_ms, replaces }.sign(secret))
 }
 
 /// A token that is used up may be deleted: the file server is known then.

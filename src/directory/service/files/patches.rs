@@ -11,7 +11,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use ringmaster_domain::posix::{ByteRange, Edit, Inode, MAX_PATCH_BYTES, MAX_PATCH_RANGES, PosixChange};
 use ringmaster_domain::terms::{FileRef, LockProof, NewExtent, Precondition};
-use ringmaster_domain::{Outcome, ReadStore, Version, command, query};
+use ringmaster_domain::{Outcome, ReadStore, Schema, Version, command, query};
 use ringmaster_protocol::fs::Handle;
 
 /// An [`Edit`] whose body has not arrived yet.
@@ -44,6 +44,7 @@ pub struct NewPatch {
     pub lease: Option<u64>,
     pub precondition: Option<Precondition>,
     pub lock: Option<LockProof>,
+    pub seen: Vec<Version>,
 }
 
 impl NewEdit {
@@ -97,7 +98,7 @@ impl Caller {
     ///
     /// # Errors
     /// As for [`Self::store`]; when the body does not match the ranges; when the origin, lease or draft is no longer valid.
-    pub async fn patch<S, E>(&self, patch: NewPatch, edit: &NewEdit, body: &mut S) -> ApiResult<Inode>
+    pub async fn patch<S, E>(&self, mut patch: NewPatch, edit: &NewEdit, body: &mut S) -> ApiResult<Inode>
     where
         S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
         E: Display + Send,
@@ -105,15 +106,18 @@ impl Caller {
         let max_size = self.node().settings.max_file_bytes;
         let expected = edit.expected(max_size)?;
         self.require_inodes().await?;
+        if self.node().handle().schema() < Schema::THIRD {
+            patch.seen.clear();
+        }
         // The size of a draft is not that of the file, so only the commit checks it.
         let expected = if patch.draft.is_some() { Edit::default() } else { expected };
         let (file, lock) = (patch.file.clone(), patch.lock);
         let precheck =
             move |store: &dyn ReadStore, user| query::precheck_patch(store, user, &file, lock.as_ref(), &expected);
         let make = |user, data| {
-            let NewPatch { file, draft, set, writer, origin, lease, precondition, lock } = patch.clone();
+            let NewPatch { file, draft, set, writer, origin, lease, precondition, lock, seen } = patch.clone();
             let edit = edit.with_data(data, max_size)?;
-            Ok(command::Patch { user, file, edit, draft, set, writer, origin, lease, precondition, lock }.into())
+            Ok(command::Patch { user, file, edit, draft, set, writer, origin, lease, precondition, lock, seen }.into())
         };
         Ok(changed(self.change_with_blob(edit.body, body, precheck, make).await?)?.inode)
     }

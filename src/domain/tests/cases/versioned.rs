@@ -153,8 +153,13 @@ impl Cluster {
 
     /// A new cluster that is restored from a backup of this one.
     pub(crate) fn restored_copy(&self) -> Self {
-        let (mut new, digest) = (backup::new_cluster(), Sha256([5; 32]));
+        let mut new = backup::new_cluster();
         new.raise_to_second_schema();
+        self.restored_into(new)
+    }
+
+    pub(crate) fn restored_into(&self, mut new: Self) -> Self {
+        let digest = Sha256([5; 32]);
         let (rows, contents) = backup::rows_of(&self.store);
         for row in &contents {
             let content = backup::stored(&mut new, &row.1);

@@ -5,7 +5,10 @@ mod feed;
 mod feed_model;
 mod inodes;
 mod leases;
+mod lost;
 mod patches;
+mod retained;
+mod rollback;
 
 use std::ops::Range;
 
@@ -61,6 +64,7 @@ fn patch(path: &str, edit: Edit) -> command::Patch {
         set,
         writer: 0,
         origin: None,
+        seen: Vec::new(),
         lease: None,
         precondition: None,
         lock: None,

@@ -1,0 +1,76 @@
+//! Retains the blobs that compaction replaces while the index of a backup may name them.
+//!
+//! An index-only restore needs the blobs that a file had at the time of the backup, and compaction replaces them although
+//! nobody has changed the file. It therefore marks their contents, and the mark passes to their garbage rows. These are
+//! ordinary garbage with a later due time: they are not repaired, and a server that needs space erases them.
+
+use crate::record::Record as _;
+use crate::rows::{Garbage, Number, Replaced, Slice};
+use crate::tables::{self, keys};
+use crate::{ClusterTime, ContentId, Fault, FileId, ReadStore, Store, Table};
+
+/// How long after the latest backup replaced blobs are retained.
+const RETENTION_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+/// A note covers the indexes that are read within this time. Half of it is well above the deadline of a read.
+const NOTE_MS: u64 = 60_000;
+
+fn last_backup(store: &dyn ReadStore) -> Result<Option<ClusterTime>, Fault> {
+    Ok(tables::read::<Number>(store, Table::Meta, keys::meta::LAST_BACKUP)?.map(|row| ClusterTime(row.0)))
+}
+
+pub(crate) fn note_backup(store: &mut dyn Store, now: ClusterTime) -> Result<(), Fault> {
+    store.put(Table::Meta, keys::meta::LAST_BACKUP, &Number(now.0).to_bytes())
+}
+
+/// Whether the latest `NoteBackup` also covers a backup that starts at `now`.
+///
+/// # Errors
+/// When the storage fails.
+pub fn is_noted(store: &dyn ReadStore, now: ClusterTime) -> Result<bool, Fault> {
+    Ok(last_backup(store)?.is_some_and(|at| now <= at.plus_ms(NOTE_MS / 2)))
+}
+
+/// Dates the new blob of a patch or a compaction, so that it is not retained for earlier backups.
+pub(crate) fn date_content(store: &mut dyn Store, id: ContentId, now: ClusterTime) -> Result<(), Fault> {
+    if last_backup(store)?.is_some()
+        && let Some(mut content) = tables::content(store, id)?
+    {
+        content.written_at = now;
+        tables::put_content(store, id, &content)?;
+    }
+    Ok(())
+}
+
+/// Marks the sources of the slices that compaction replaces in a file.
+pub(crate) fn mark(store: &mut dyn Store, file: FileId, slices: &[Slice], now: ClusterTime) -> Result<(), Fault> {
+    let Some(backup) = last_backup(store)?.filter(|at| now < at.plus_ms(RETENTION_MS)) else { return Ok(()) };
+    for slice in slices {
+        let source = tables::content(store, slice.content_id)?;
+        let Some(mut source) = source.filter(|source| source.written_at <= backup.plus_ms(NOTE_MS)) else { continue };
+        let file_id = source.replaced.is_none_or(|earlier| earlier.file_id == Some(file)).then_some(file);
+        source.replaced = Some(Replaced { file_id, until: backup.plus_ms(RETENTION_MS) });
+        tables::put_content(store, slice.content_id, &source)?;
+    }
+    Ok(())
+}
+
+/// The mark of a content, or of the multipart content that it is a part of.
+pub(crate) fn mark_of(store: &dyn ReadStore, id: ContentId) -> Result<Option<Replaced>, Fault> {
+    if last_backup(store)?.is_none() {
+        return Ok(None);
+    }
+    let Some(content) = tables::content(store, id)? else { return Ok(None) };
+    match (content.replaced, content.part_of) {
+        (None, Some(parent)) => Ok(tables::content(store, parent)?.and_then(|parent| parent.replaced)),
+        (mark, _) => Ok(mark),
+    }
+}
+
+/// Until when a garbage row is retained; 0 if it is not, or if its file was permanently deleted.
+pub(crate) fn retained_until(store: &dyn ReadStore, row: &Garbage) -> Result<ClusterTime, Fault> {
+    Ok(match row.replaced {
+        Some(Replaced { file_id: Some(file), .. }) if tables::entry(store, file)?.is_none() => ClusterTime(0),
+        Some(Replaced { until, .. }) => until,
+        None => ClusterTime(0),
+    })
+}

@@ -1,0 +1,45 @@
+use super::{Act, Schema};
+use crate::change::Change;
+use crate::record::declare::record;
+use crate::safe_mode::{self, SentPosition};
+use crate::stop::{Stop, require};
+use crate::tables::{self, MAX_SERVERS};
+use crate::{Outcome, RejectionKind, ServerId};
+
+record! {
+    /// Records a log position before it is sent to file servers. A server that holds a later position than its record has
+    /// received it from a history that this state lacks.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct NotePositions as "note of log positions" {
+        pub era: u64 = 1,
+        pub index: u64 = 2,
+        /// The servers that were just found to hold no more than their records. Servers without a record get one too.
+        pub servers: Vec<ServerId> = 3,
+    }
+}
+
+impl Act for NotePositions {
+    const SINCE: Schema = Schema::THIRD;
+    const REPEATABLE: bool = true;
+    const WHILE_RESTORING: bool = true;
+    const WHILE_FULL: bool = true;
+    const BY_KEY: bool = false;
+
+    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        require(self.servers.len() <= MAX_SERVERS, RejectionKind::InvalidRequest, "too many file servers are listed")?;
+        let is_current = self.era == safe_mode::era(change.store)? && !safe_mode::is_rolled_back(change.store)?;
+        require(is_current, RejectionKind::StaleState, "a rollback was detected after the position was read")?;
+        let known = safe_mode::sent_positions(change.store)?;
+        let record = |server_id| {
+            let new = SentPosition { server_id, era: self.era, index: self.index };
+            match known.get(&server_id) {
+                Some(old) if self.servers.contains(&server_id) => new.max(*old),
+                Some(old) => *old,
+                None => new,
+            }
+        };
+        let positions = tables::servers(change.store)?.iter().map(|server| record(server.server_id)).collect();
+        safe_mode::put_sent_positions(change.store, positions)?;
+        Ok(Outcome::Done)
+    }
+}
