@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
@@ -21,6 +22,7 @@ use tokio::sync::oneshot;
 use super::damage;
 use super::deferral::Deferral;
 use super::hooks::RarePath;
+use super::log::LogStore;
 use super::machine::Machine;
 use super::records::AppliedRecord;
 use super::snapshot::{Snapshot, SnapshotFiles, Snapshots};
@@ -31,8 +33,15 @@ use super::tasks::Tasks;
 use super::types::{Blob, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use ringmaster_domain::{Fault, Overlay, Schema};
 
+/// How often a blocked entry looks for the rebuilt state.
+const REBUILD_POLL: Duration = Duration::from_millis(50);
+
 /// The state machine as openraft drives it: one task owns it.
 pub(crate) struct StateMachine {
+    pub node_id: u64,
+    pub log: LogStore,
+    /// The end of the log when Raft started. An earlier process may have acknowledged the entries up to there.
+    pub last_at_start: Option<u64>,
     pub store: Arc<StateStore>,
     pub machine: Arc<dyn Machine>,
     pub snapshots: Arc<Snapshots>,
@@ -104,7 +113,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
-        if !force && self.deferral.defers() {
+        // The last snapshot may be older than the damage, and can then rebuild a corrupt state.
+        if !force && (self.store.db().is_corrupt() || self.deferral.defers()) {
             return None;
         }
         Some(Builder {
@@ -156,7 +166,20 @@ impl StateMachine {
     async fn apply_batch(&mut self, mut batch: Vec<Entry>) -> io::Result<Vec<Vec<Blob>>> {
         let mut answers = Vec::with_capacity(batch.len());
         while !batch.is_empty() {
-            let (step, db) = self.apply_step(&mut batch).await?;
+            let before = self.store.db();
+            let was_corrupt = before.is_corrupt();
+            let (step, db) = match self.apply_step(&mut batch).await? {
+                Ok(applied) => applied,
+                Err(fault) if !before.is_corrupt() || !damage::is_corruption(&fault.0) => {
+                    return Err(self.fatal(&fault));
+                }
+                // From now on entries are applied one by one, which shows the one that fails.
+                Err(_) if !was_corrupt => continue,
+                Err(fault) => {
+                    self.unblock(&before, &mut batch[0], &fault).await?;
+                    continue;
+                }
+            };
             batch.drain(..step.answers.len());
             answers.extend(step.answers);
             if let Some(index) = step.check {
@@ -166,22 +189,47 @@ impl StateMachine {
         Ok(answers)
     }
 
+    /// Returns when an entry that met a damaged block of `db` can be tried again: after the state was rebuilt, or, in a
+    /// cluster of one, after the entry was discarded. Its proposers then get no response, as after a change of leader.
+    async fn unblock(&self, db: &StateDb, entry: &mut Entry, fault: &Fault) -> io::Result<()> {
+        let index = entry.log_id.index;
+        let is_alone = db.roster().is_ok_and(|roster| roster.members == BTreeSet::from([self.node_id]));
+        if !is_alone || self.log.has_membership_from(index)? {
+            tracing::error!(index, "this node waits for a snapshot from another node: {fault}");
+            db.set_incomplete();
+            while self.store.db().number() == db.number() {
+                if self.stopper.is_closing() {
+                    return Err(io::Error::other(fault.to_string()));
+                }
+                tokio::time::sleep(REBUILD_POLL).await;
+            }
+        } else if Some(index) > self.last_at_start && matches!(entry.payload, EntryPayload::Normal(_)) {
+            tracing::error!(index, "an unacknowledged change was discarded: {fault}");
+            *entry = self.log.discard(entry.log_id).await?;
+        } else {
+            let problem = format!("a checksum error blocks log entry {index}, and there is no other node: {fault}");
+            let error = anyhow::anyhow!("{problem}. Check the disk and restart this node. {}", damage::LAST_RESORT);
+            return Err(failed(&self.stopper, &error));
+        }
+        Ok(())
+    }
+
     /// A small entry is applied here where all that it needs is in memory: to have another thread do it, and to be woken when it
     /// is done, takes as long again. Several at a time come to followers, where nobody waits for them and the next append would.
-    async fn apply_step(&mut self, batch: &mut Vec<Entry>) -> io::Result<(Step, Arc<StateDb>)> {
+    async fn apply_step(&mut self, batch: &mut Vec<Entry>) -> io::Result<Result<(Step, Arc<StateDb>), Fault>> {
         let here = || apply_step(&self.store, &*self.machine, &self.commits, batch, Pace::AtOnce).ok();
         if let [entry] = &batch[..]
             && size(entry) <= self.apply_here_bytes
             && let Some(applied) = self.backoff.attempt(here)
         {
-            return Ok(applied);
+            return Ok(Ok(applied));
         }
         let (store, machine) = (Arc::clone(&self.store), Arc::clone(&self.machine));
         let (commits, entries) = (Arc::clone(&self.commits), std::mem::take(batch));
         let work = move || (apply_step(&store, &*machine, &commits, &entries, Pace::Patient), entries);
         let applied;
         (applied, *batch) = blocking(&self.tasks, work).await?;
-        applied.map_err(|fault| self.fatal(&fault))
+        Ok(applied)
     }
 
     /// Starts a full check on another thread, and returns once that has its own view of the state.
@@ -265,7 +313,13 @@ fn apply_step(
 ) -> Result<(Step, Arc<StateDb>), Fault> {
     let _writer = store.lock_writer(pace).ok_or_else(|| Fault("the state is being replaced".to_owned()))?;
     let db = store.db();
-    let step = apply_to(&db, machine, batch, pace)?;
+    // A state that was rebuilt while an entry was blocked may already contain that entry and later ones.
+    let applied = store.applied();
+    let contained = batch.iter().take_while(|entry| Some(entry.log_id.index) <= applied.index).count();
+    if contained > 0 {
+        return Ok((Step { answers: vec![Vec::new(); contained], applied, check: None }, db));
+    }
+    let step = apply_to(&db, machine, if db.is_corrupt() { &batch[..1] } else { batch }, pace)?;
     if step.check.is_some() {
         db.set_running_check(step.check);
     }
@@ -342,6 +396,9 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
         let taken = blocking(&self.tasks, move || snapshots.take(&store.db())).await?;
+        // A checksum error is no reason to stop: the state is rebuilt, and the last snapshot serves until then.
+        let taken =
+            taken.or_else(|error| self.snapshots.current().filter(|_| self.store.db().is_corrupt()).ok_or(error));
         taken.map_err(|error| failed(&self.stopper, &error))
     }
 }

@@ -17,6 +17,10 @@ const OPENED: &str = "OPENED";
 /// The first word of that file. A file of another format is ignored, and replaced after the open.
 const OPENED_FORMAT: &str = "1 ";
 
+/// The advice for a damaged state that no other node can replace.
+pub(crate) const LAST_RESORT: &str =
+    "As a last resort, `ringmaster cluster recover DIR --salvage` keeps the readable rows and lists the losses";
+
 /// Stored data is wrong or missing, as opposed to unreadable for now.
 #[derive(Debug, thiserror::Error)]
 #[error("{} is damaged: {what}", place.display())]
@@ -37,11 +41,16 @@ impl Damaged {
 /// and it reports some errors of the operating system as corruption.
 pub(crate) fn classify(dir: &Path, error: &str) -> anyhow::Error {
     let is_missing = error.contains("No such file or directory");
-    if is_missing || (error.contains("Corruption") && !error.contains("IO error")) {
+    if is_missing || is_corruption(error) {
         Damaged::at(dir, error)
     } else {
         anyhow::anyhow!("cannot open the database in {}: {error}", dir.display())
     }
+}
+
+/// Whether an error of RocksDB says that stored bytes are wrong.
+pub(crate) fn is_corruption(error: &str) -> bool {
+    error.contains("Corruption") && !error.contains("IO error")
 }
 
 /// Classifies an error of the simulator's stand-in for RocksDB.

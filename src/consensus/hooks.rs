@@ -13,6 +13,7 @@ ringmaster_types::rare_paths! {
         StateMovedAside = "damaged state moved aside",
         StateRestored = "state restored from own snapshot",
         StateRebuilt = "state rebuilt from a peer",
+        CorruptionDetected = "checksum error detected",
         FullCheck = "full check",
         DivergenceDetected = "divergence detected",
         StateOutvoted = "state outvoted",
@@ -48,6 +49,10 @@ ringmaster_types::simulated_bugs! {
         NoContinuityCheck = "no_continuity_check",
         /// Nodes compare neither their running hashes nor their full checks.
         NoReplicaComparison = "no_replica_comparison",
+        /// Snapshots are sent and installed unread, and a checksum error does not mark the state.
+        NoBlockVerification = "no_block_verification",
+        /// The log is purged beyond the entries that two verified states have applied.
+        PurgeWithoutWitness = "purge_without_witness",
         /// A repeated `cluster add` succeeds while the membership is still joint.
         AddReturnsWhileJoint = "add_returns_while_joint",
     }

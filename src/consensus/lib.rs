@@ -47,7 +47,7 @@ pub use offline::{Inspection, inspect};
 pub use options::Setup;
 pub use options::{Member, Options, Tuning};
 pub use status::{
-    AskError, MemberCheck, MemberStatus, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck, Role, Room,
-    Status, StepDownReason,
+    AskError, CORRUPT_STATE, MemberCheck, MemberStatus, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck,
+    Role, Room, Status, StepDownReason,
 };
 pub use transport::{AnswerBody, KnownCluster, MemberCalls};

@@ -280,3 +280,6 @@ pub enum AskError {
     #[error("this node is stopping: {0}")]
     Stopped(String),
 }
+
+/// The start of a [`ProposeError::Refused`] for a proposal that needs a damaged block of the leader's state.
+pub const CORRUPT_STATE: &str = "the leader's state has a checksum error";

@@ -92,8 +92,12 @@ pub(crate) fn open(data_dir: &Path, opening: Opening<'_>) -> anyhow::Result<Open
         },
     )?;
     let open_state = || StateStore::open(&shared, within("state"), node_id, machine);
-    let (state, snapshots) =
-        recovery::open((&within("state"), &within("snapshots")), open_state, log.purged_index(), machine)?;
+    let (state, snapshots) = recovery::open(
+        (&within("state"), &within("snapshots")),
+        open_state,
+        (log.purged_index(), log.last_index()),
+        machine,
+    )?;
     // A crash within the installation of a snapshot, or a power cut that took entries which were applied, leaves a state
     // that is ahead of the log. The log is purged up to the state then, and followers that lack those entries need a
     // snapshot that has them. They also need a new one if the last snapshot was lost or replaced by an older one.

@@ -140,6 +140,9 @@ impl From<ProposeError> for ApiError {
         let cause = error.to_string();
         match error {
             ProposeError::OutcomeUnknown(_) => Self::unknown(),
+            ProposeError::Refused(cause) if cause.starts_with(ringmaster_consensus::CORRUPT_STATE) => {
+                Self::cannot_read(cause)
+            }
             ProposeError::Refused(cause) => Self::invalid(cause),
             ProposeError::Full(nodes) => Self::directory_full(&nodes),
             ProposeError::NoLeader(_) | ProposeError::Stopped(_) => Self::no_leader(),

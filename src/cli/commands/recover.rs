@@ -25,9 +25,12 @@ pub(crate) struct Args {
     /// in /etc/ringmaster
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Continue from the node's state alone if its Raft log is damaged; the latest changes may be lost
+    /// Continue from the node's state alone, without applying its Raft log; the latest changes may be lost
     #[arg(long)]
     without_log: bool,
+    /// As a last resort, skip the unreadable rows of a damaged index and list what is lost
+    #[arg(long)]
+    salvage: bool,
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {

@@ -14,13 +14,14 @@ use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
+use super::super::status::CORRUPT_STATE;
 use super::super::types::{Blob, Callback, LeaderId, TypeConfig};
 use super::RaftNode;
 use super::node::Node;
 use super::propose::MAX_PROPOSAL_BYTES;
 use super::submission::{ProposeOutcome, Submission};
 use ringmaster_domain::proposal::MAX_ROWS;
-use ringmaster_domain::{Schema, WallTime};
+use ringmaster_domain::{Fault, Overlay, Schema, Store, WallTime};
 
 /// For how long one entry without an answer keeps back the next. Several at once would hold less each, and all that an entry costs
 /// three nodes is paid for each. But what takes longer waits for a disk, and does nothing meanwhile.
@@ -50,6 +51,36 @@ impl Batch {
             || (self.proposals.len() < MAX_PROPOSALS
                 && self.rows + next.admitted.rows <= MAX_ROWS
                 && self.bytes + next.proposal.len() <= MAX_BYTES)
+    }
+
+    /// Tries the proposals on a corrupt state, and refuses those that need a damaged block. Once committed, they would
+    /// block all later entries. Blocks.
+    fn without_unreadable(self, node: &Node) -> Self {
+        let (db, schema) = (node.storage.state.db(), self.schema);
+        let (view, index) = (db.view(), node.storage.log.last_index().map_or(0, |last| last + 1));
+        let (at, wall) = (node.cluster_time(), WallTime(node.environment.clock.agreed_ms()));
+        let mut rows = Overlay::new(&view);
+        let mut attempt = |proposal: &[u8]| -> Result<(), Fault> {
+            let entry = node.machine.stamp(at, wall, &mut std::iter::once(proposal), schema)?;
+            let mut trial = Overlay::new(&rows);
+            node.machine.apply(&mut trial, index, &entry)?;
+            trial.into_changes().try_for_each(|(table, key, value)| match value {
+                Some(value) => rows.put(table, &key, &value),
+                None => rows.delete(table, &key),
+            })
+        };
+        let mut kept = Self { schema, ..Self::default() };
+        for (submission, answer) in self.proposals.into_iter().zip(self.answers) {
+            if let Err(fault) = attempt(&submission.proposal) {
+                let is_final = node.sound_members().is_empty();
+                let outcome = if is_final { ProposeOutcome::Refused } else { ProposeOutcome::NotLeader };
+                drop(answer.send(outcome(format!("{CORRUPT_STATE}: {fault}"))));
+            } else {
+                kept.proposals.push(submission);
+                kept.answers.push(answer);
+            }
+        }
+        kept
     }
 
     /// Takes a proposal unless its caller has given up. From here on that one does not know its fate before it hears it.
@@ -115,8 +146,8 @@ impl Places {
         Self { first: Arc::new(Semaphore::new(1)), others: Arc::new(Semaphore::new(UNDER_WAY as usize - 1)) }
     }
 
-    /// Waits for one. It ends where nobody waits for it any more.
-    async fn take(&self, distance: Option<Duration>) -> Option<OwnedSemaphorePermit> {
+    /// Waits for one. It ends where nobody waits for it any more. With `is_serial`, entries do not overlap.
+    async fn take(&self, distance: Option<Duration>, is_serial: bool) -> Option<OwnedSemaphorePermit> {
         let alone = distance.map_or(ALONE, |round_trip| round_trip / UNDER_WAY);
         let first = Arc::clone(&self.first).acquire_owned();
         let mut first = pin!(first);
@@ -126,7 +157,7 @@ impl Places {
         tokio::select! {
             biased;
             place = first => place.ok(),
-            place = Arc::clone(&self.others).acquire_owned() => place.ok(),
+            place = Arc::clone(&self.others).acquire_owned(), if !is_serial => place.ok(),
         }
     }
 }
@@ -147,12 +178,17 @@ pub(super) async fn submit_all(node: Arc<Node>, raft: RaftNode, queue: mpsc::Rec
             Some(places) if places.0 == leader => places,
             _ => places.insert((leader, Places::new())),
         };
+        let is_corrupt = node.storage.state.db().is_corrupt();
         let place = tokio::select! {
             biased;
-            place = free.take(node.distances.to_majority()) => place,
+            place = free.take(node.distances.to_majority(), is_corrupt) => place,
             () = node.submissions.published().changed_from(&current) => continue,
         };
-        let Batch { proposals, answers, schema, .. } = waiting.take_batch();
+        let mut batch = waiting.take_batch();
+        if is_corrupt {
+            batch = node.blocking(|node| Ok(batch.without_unreadable(node))).await.unwrap_or_default();
+        }
+        let Batch { proposals, answers, schema, .. } = batch;
         if proposals.is_empty() {
             continue;
         }

@@ -1,10 +1,13 @@
-//! The mutable state of `replicas.rs` and `rebuild.rs`.
+//! The mutable state of `replicas.rs`, `corruption.rs` and `rebuild.rs`.
 
 use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
 use super::verdicts::Verdicts;
+
+/// A process that needs more rebuilds has a lasting fault, and would fill its disk with the states that it moves aside.
+pub(super) const MOST_REBUILDS: u32 = 3;
 
 /// What a node remembers about the comparison of replicas and the rebuilding of its state.
 #[derive(Debug, Default)]
@@ -19,17 +22,30 @@ pub(crate) struct Comparison {
     pub disagreements: u64,
     /// The last full check that could not read this node's state.
     pub unreadable_at: Option<u64>,
-    /// How often a quorum has outvoted this process.
-    pub outvoted: u32,
+    /// How often the state of this process was outvoted or corrupt.
+    pub rebuilds: u32,
+    /// The lineage of the state whose snapshot last broke invariants, and when that was.
+    pub refused: Option<(Option<u64>, Instant)>,
     /// When this node last proposed a full check.
     pub proposed_check: Option<Instant>,
     /// The nodes that this one is sending a requested snapshot to.
     pub sending_to: BTreeSet<u64>,
 }
 
+impl Comparison {
+    /// Logs a disagreement, and has safe mode entered for it.
+    pub(super) fn raise(&mut self, detail: String) {
+        tracing::error!("{detail}. Safe mode stops all deletions: see `ringmaster safe-mode status`");
+        self.disagreements += 1;
+        self.alarm.get_or_insert(detail);
+    }
+}
+
 /// The progress of fetching a snapshot for a damaged state.
 #[derive(Debug, Default)]
 pub(crate) struct Rebuild {
+    /// When the state was found to be corrupt.
+    pub corrupt_since: Option<Instant>,
     /// The nodes that may send it.
     pub sources: BTreeSet<u64>,
     /// The one that is asked.

@@ -198,7 +198,7 @@ impl Node {
             in_trouble: members.iter().filter(|member| self.words.trouble(member.id).is_some()).count() as u64,
             disagreements,
             disagrees,
-            is_damaged: own.replica.damaged,
+            is_damaged: own.replica.damaged || own.replica.corrupt,
             read_rounds,
             reads,
             reads_waiting: self.reads.waiting(),
@@ -273,6 +273,7 @@ impl Maintenance {
         ask_all(node);
         node.settle_membership(raft);
         node.settle_schema(raft);
+        node.settle_corruption();
         node.settle_replicas();
         node.settle_rebuild(raft);
         node.learn_addresses(raft);
@@ -286,7 +287,10 @@ impl Maintenance {
             let forget = move || {
                 let state = &storage.storage.state;
                 // A damaged state needs a snapshot of entries that it has applied.
-                storage.storage.receiver.forget(STALE_TRANSFER, state.applied().index.filter(|_| !state.is_damaged()));
+                storage
+                    .storage
+                    .receiver
+                    .forget(STALE_TRANSFER, state.applied().index.filter(|_| !state.db().needs_rebuild()));
             };
             // The node has ended where it does not run.
             let _ = forgetful.environment.tasks.blocking(forget).await;
@@ -308,7 +312,7 @@ impl Maintenance {
 
     /// Purges what of the log is covered by the last snapshot and is not to be kept any longer.
     async fn purge(&self, node: &Node, raft: &RaftNode, snapshot: Option<LogId>) {
-        if node.storage.state.is_damaged() {
+        if node.storage.state.db().needs_rebuild() {
             // The rebuild applies the entries after another node's snapshot again.
             return;
         }
@@ -319,6 +323,7 @@ impl Maintenance {
             return;
         }
         let upto = outlived.min(snapshot.map(|id| id.index));
+        let upto = if self.disk == Room::Ample { upto.min(node.witnessed_index()) } else { upto };
         if let Some(upto) = upto.filter(|_| upto > node.storage.log.purged_index()) {
             // As above.
             drop(raft.trigger().purge_log(upto).await);

@@ -4,6 +4,7 @@ mod address;
 mod batches;
 mod changes;
 mod comparison;
+mod corruption;
 mod free_space;
 mod generation;
 mod gossip;

@@ -4,7 +4,7 @@
 //! this transfer bypasses Raft. The damaged node names a source in its status report. That node sends the files as Raft
 //! would and ends with [`Finish`]. The receiver applies the later entries of its own log, and switches to the result.
 //!
-//! A node that was outvoted keeps replicating and voting meanwhile, so the cluster keeps its quorum. A node that starts
+//! A node that is outvoted or corrupt keeps replicating and voting meanwhile, so the cluster keeps its quorum. A node that starts
 //! without a usable state waits for the snapshot before it starts Raft.
 
 use std::sync::Arc;
@@ -19,9 +19,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::apply::apply_to;
+use super::super::damage;
 use super::super::hooks::RarePath;
 use super::super::records::AppliedRecord;
-use super::super::snapshot::{self, Destination, Offer, Piece, Pieces, SnapshotFiles};
+use super::super::snapshot::{self, Destination, Offer, Piece, Pieces, Snapshot, SnapshotFiles};
 use super::super::state::Pace;
 use super::super::status::StepDownReason;
 use super::super::transport::{Arrived, Call, Inbound, SNAPSHOT_FILES_AT_ONCE, Target, decode, encode};
@@ -37,7 +38,7 @@ const STALLED: Duration = Duration::from_secs(20);
 /// Attempts to send one snapshot. Each resumes the previous one.
 const ATTEMPTS: usize = 5;
 const PAUSE: Duration = Duration::from_millis(200);
-/// The limit of one call. The last one includes the installation.
+/// The limit of each call but the last.
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a node whose configuration lists no other member waits for one. Members call once a second.
 const ALONE: Duration = Duration::from_secs(5);
@@ -62,12 +63,17 @@ impl<G: Inbound> Inbound for RebuildGate<G> {
             let own = &self.node.identity;
             arrived.cluster.is_some() && arrived.cluster == own.cluster_id() && arrived.generation == own.generation()
         };
-        let Some(refusal) = self.node.refusal().filter(|_| is_ours()) else { return self.next.serve(arrived) };
+        // A corrupt state is rebuilt while it serves, so only the last call of the transfer concerns it.
+        let refusal = self.node.refusal();
+        let is_finish = arrived.call == Call::SnapshotFinish && self.node.storage.state.db().is_corrupt();
+        if !((refusal.is_some() || is_finish) && is_ours()) {
+            return self.next.serve(arrived);
+        }
         let (node, from) = (Arc::clone(&self.node), arrived.from);
         let before_raft = node.raft.get().is_none();
         match arrived.call {
             // As leader, this node would compute the response from its damaged state.
-            Call::Propose => Box::pin(async { Err(refusal) }),
+            Call::Propose => Box::pin(async { Err(refusal.unwrap_or_default()) }),
             Call::Status if before_raft => {
                 node.comparison().1.rebuild.sources.insert(from.0);
                 node.choose_source();
@@ -99,7 +105,7 @@ async fn receive<T: Serialize + Send + 'static>(
 }
 
 impl Node {
-    async fn blocking<T: Send + 'static>(
+    pub(super) async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> anyhow::Result<T> + Send + 'static,
     ) -> anyhow::Result<T> {
@@ -121,6 +127,7 @@ impl Node {
         );
         let advice = "Nothing was deleted. If the folder `state` or `snapshots` is on a volume that is not mounted, mount it. \
                       Otherwise run `ringmaster cluster recover DIR --yes` on an undamaged node, or restore a backup";
+        let advice = format!("{advice}. {}", damage::LAST_RESORT);
         let waiting =
             format!("a snapshot from another node: {problem}. Start the other nodes, if there are any. {advice}");
         tracing::error!("waiting for {waiting}");
@@ -143,14 +150,17 @@ impl Node {
 
     /// Gives up leadership and keeps a request for a snapshot open, while the state is damaged. To be called once a second.
     pub(super) fn settle_rebuild(self: &Arc<Self>, raft: &RaftNode) {
-        if !self.storage.state.is_damaged() {
+        if !self.storage.state.db().needs_rebuild() {
             return;
         }
         self.choose_source();
-        if self.submissions.leads() {
+        let sources = self.comparison().1.rebuild.sources.clone();
+        let voters = sources.into_iter().filter(|id| transfer::is_voter(raft, *id) && transfer::hears(self, raft, *id));
+        let successor = voters.min_by_key(|id| transfer::lacks(raft, *id).unwrap_or(u64::MAX));
+        if successor.is_some() && self.leaders.known() == Some(self.id()) {
             let (node, raft) = (Arc::clone(self), raft.clone());
             self.environment.tasks.spawn(async move {
-                if let Err(error) = transfer::hand_over(&node, &raft, None, StepDownReason::StateDamaged).await {
+                if let Err(error) = transfer::hand_over(&node, &raft, successor, StepDownReason::StateDamaged).await {
                     tracing::warn!("the state of this node is damaged, and leadership was not transferred: {error:#}");
                 }
             });
@@ -162,11 +172,15 @@ impl Node {
         let (words, leader) = (self.words.all(), self.leaders.known());
         let leader_purged = leader.and_then(|leader| words.get(&leader)?.status.replica.purged_index);
         let received = self.storage.receiver.received();
-        let (_, mut comparison) = self.comparison();
+        let (db, mut comparison) = self.comparison();
         let rebuild = &mut comparison.rebuild;
         if leader_purged > self.storage.log.last_index() {
             // Raft sends a snapshot itself, and two transfers would displace each other.
             rebuild.source = None;
+            if db.is_corrupt() && db.is_damaged() {
+                // Raft would install it only after the blocked entry.
+                self.stopper.stop("a checksum error has left this node too far behind: restart it, and it is rebuilt");
+            }
             return;
         }
         match rebuild.progress.filter(|_| rebuild.source.is_some()) {
@@ -190,14 +204,23 @@ impl Node {
         let last = meta.last_log_id.context("the snapshot is empty")?;
         ensure!(Some(last.index) >= self.storage.log.purged_index(), "the snapshot is older than the Raft log");
         if self.raft.get().is_some() {
-            // Raft must not see the applied index jump ahead.
-            let applied = timeout(STALLED, self.storage.state.wait_for_applied(last.index)).await;
-            applied.with_context(|| format!("node {} has not applied entry {} yet", self.id(), last.index))?;
+            // Raft must not see the applied index jump ahead of the entries that it has submitted. A blocked entry is never
+            // applied to the old state, so there it is enough that they are committed.
+            let (db, began) = (self.storage.state.db(), Instant::now());
+            let is_submitted = || db.is_corrupt() && db.is_damaged() && self.storage.log.committed() >= Some(last);
+            while !is_submitted() && timeout(PAUSE, self.storage.state.wait_for_applied(last.index)).await.is_err() {
+                ensure!(began.elapsed() < STALLED, "node {} has not applied entry {} yet", self.id(), last.index);
+            }
         } else {
             self.truncate_conflict(last).await?;
         }
         let mark = AppliedRecord::new(Some(&last), &meta.last_membership);
-        self.blocking(move |node| node.install_rebuilt(&node.storage.receiver.finish(from.0, &name)?, &mark)).await?;
+        let install = move |node: &Self| {
+            let received = Snapshot { meta, snapshot: node.storage.receiver.finish(from.0, &name)? };
+            node.verify_incoming(from, &received)?;
+            node.install_rebuilt(&received.snapshot, &mark)
+        };
+        self.blocking(install).await?;
         RarePath::StateRebuilt.reached();
         tracing::warn!("the state of this node was rebuilt from a snapshot of node {from}");
         Ok(())
@@ -221,7 +244,7 @@ impl Node {
     fn install_rebuilt(&self, files: &SnapshotFiles, mark: &AppliedRecord) -> anyhow::Result<()> {
         let state = &self.storage.state;
         let _writer = state.lock_writer(Pace::Patient);
-        ensure!(state.is_damaged(), "the state of node {} is already rebuilt", self.id());
+        ensure!(state.db().needs_rebuild(), "the state of node {} is already rebuilt", self.id());
         let db = state.build(&files.database(), mark, files.sender())?;
         let mut next = mark.last.as_ref().map_or(0, |last| last.index + 1);
         let end = state.applied().index.map_or(0, |applied| applied + 1);
@@ -256,7 +279,7 @@ impl Node {
         let state = &self.storage.state;
         let is_asked =
             report.wants.is_some_and(|want| want.from == self.id().0 && state.applied().index >= want.at_least);
-        is_asked && !state.is_damaged()
+        is_asked && !state.db().needs_rebuild()
     }
 }
 
@@ -270,6 +293,7 @@ impl Sender<'_> {
     async fn send(&self) -> anyhow::Result<()> {
         let node = self.node;
         let taken = node.blocking(|node| node.storage.snapshots.take(&node.storage.state.db())).await?;
+        let taken = node.blocking(move |node| node.verify_outgoing(&taken).map(|()| taken)).await?;
         let pieces = Pieces { bytes: node.settings.tuning.snapshot_chunk_bytes, at_once: SNAPSHOT_FILES_AT_ONCE };
         let mut attempts = 0;
         let name = loop {
@@ -282,7 +306,10 @@ impl Sender<'_> {
             }
             sleep(PAUSE).await;
         };
-        self.call(Call::SnapshotFinish, encode(&Finish { name, rebuild: taken.meta })).await
+        let limit = snapshot::install_timeout(&taken.snapshot, &node.environment.tasks).await;
+        let finish = encode(&Finish { name, rebuild: taken.meta });
+        node.environment.peers.call(&self.target, Call::SnapshotFinish, finish, limit).await?;
+        Ok(())
     }
 
     fn call<T: DeserializeOwned + 'static>(&self, call: Call, body: Bytes) -> BoxFuture<'static, anyhow::Result<T>> {

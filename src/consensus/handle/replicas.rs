@@ -11,7 +11,7 @@ use super::super::damage;
 use super::super::hooks::{Bug, RarePath};
 use super::super::state::StateDb;
 use super::super::status::{MemberCheck, ReplicaCheck};
-use super::comparison::{Comparison, Rebuild};
+use super::comparison::{Comparison, MOST_REBUILDS, Rebuild};
 use super::node::Node;
 use super::verdicts::{Own, Report, Verdicts, Want};
 use ringmaster_domain::command::{CheckState, SetSafeMode};
@@ -23,8 +23,6 @@ use ringmaster_types::simulation::tuned;
 const CHECK_INTERVAL_MS: u64 = 24 * 60 * 60 * 1000;
 /// The least time between two automatic full checks: longer than the reports about the first one take to arrive.
 const CHECK_PAUSE: Duration = Duration::from_secs(3);
-/// A process that is outvoted more often has a lasting fault, and would fill its disk with the states that it moves aside.
-const MOST_REBUILDS: u32 = 3;
 
 impl Node {
     /// The current generation of the state, and the comparison for it.
@@ -56,9 +54,10 @@ impl Node {
             agrees: comparison.verdicts.agreements(),
             check: verification.result,
             checking,
-            lacks_check: (lacks && hash.is_some() && checking.is_none() && !db.is_damaged()).then_some(last),
+            lacks_check: (lacks && hash.is_some() && checking.is_none() && !db.needs_rebuild()).then_some(last),
             unverified: verification.unverified,
             damaged: db.is_damaged(),
+            corrupt: db.is_corrupt(),
             wants: comparison.rebuild.source.map(|from| Want { from, at_least: purged_index }),
             purged_index,
         }
@@ -70,17 +69,17 @@ impl Node {
             return;
         }
         let (db, mut comparison) = self.comparison();
-        let check = db.verification().result;
+        let check = db.verification().result.filter(|_| !db.is_corrupt());
         let applied = db.hashes().newest().map(|(index, _)| index);
         let own = Own { applied, hash_at: &|index| db.hashes().at(index), check: check.as_ref() };
         if let Some(mismatch) = comparison.verdicts.hear(id.0, report.clone(), &own) {
             RarePath::DivergenceDetected.reached();
-            raise(&mut comparison, format!("the states of nodes {} and {id} disagree: {mismatch}", self.id()));
+            comparison.raise(format!("the states of nodes {} and {id} disagree: {mismatch}", self.id()));
         }
     }
 
     /// The sets of voters (two while the membership changes), and all members except this node.
-    fn electorate(&self) -> (Vec<BTreeSet<u64>>, BTreeSet<u64>) {
+    pub(super) fn electorate(&self) -> (Vec<BTreeSet<u64>>, BTreeSet<u64>) {
         let Some(metrics) = self.raft_metrics() else { return Default::default() };
         let membership = metrics.membership_config.membership();
         let others = membership.nodes().map(|(id, _)| *id).filter(|id| *id != self.id().0).collect();
@@ -96,7 +95,7 @@ impl Node {
         let unverified = verification.unverified && self.storage.state.applied().schema >= Schema::SECOND;
         let unreadable = verification.result.is_some_and(|result| result.digest.is_none());
         let disputed = comparison.alarm.is_some() || comparison.verdicts.is_disputed(self.id().0, &voters);
-        !(db.is_damaged() || unverified || unreadable || disputed) || Bug::NoReplicaComparison.is_injected()
+        !(db.needs_rebuild() || unverified || unreadable || disputed) || Bug::NoReplicaComparison.is_injected()
     }
 
     /// Whether this node's state is disputed, or any two states have differed and safe mode has not been left since.
@@ -110,6 +109,24 @@ impl Node {
             || causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree)
     }
 
+    /// The last entry that may be purged without risking the last independent state: two verified states have applied it,
+    /// so neither will need the other's snapshot. With fewer than three voters the second state may be absent for any
+    /// length of time, so [`Self::verify_incoming`] protects it instead.
+    pub(super) fn witnessed_index(&self) -> Option<u64> {
+        let ((voters, others), applied) = (self.electorate(), self.storage.state.applied());
+        let is_small = voters.iter().all(|voters| voters.len() < 3);
+        let is_off = Bug::PurgeWithoutWitness.is_injected() || Bug::NoReplicaComparison.is_injected();
+        if is_small || applied.schema < Schema::SECOND || is_off {
+            return applied.index;
+        }
+        let words = self.words.all().into_iter().filter(|(id, _)| others.contains(&id.0));
+        let states = words.map(|(_, word)| (word.status.applied_index, word.status.replica));
+        let verified = states.chain([(applied.index, self.replica_report())]).filter(|(_, it)| it.is_witness());
+        let mut indexes: Vec<u64> = verified.filter_map(|(index, _)| index).collect();
+        indexes.sort_unstable();
+        indexes.into_iter().nth_back(1)
+    }
+
     /// Why this node serves no requests, while its state is damaged.
     pub(super) fn refusal(&self) -> Option<String> {
         let text = || format!("the state of node {} is damaged and is being rebuilt from another node", self.id());
@@ -118,6 +135,13 @@ impl Node {
 
     /// A sentence for the operator about a member whose state is in doubt.
     pub(super) fn replica_trouble(&self, id: NodeId, report: Option<&Report>) -> Option<String> {
+        if report.is_some_and(|report| report.corrupt) {
+            return Some(format!(
+                "its state has a checksum error, so check its disk. It is rebuilt as soon as a sound, up-to-date node is \
+                 reachable. If there is none, restart it, which rebuilds it from its own log if that suffices. {}",
+                damage::LAST_RESORT
+            ));
+        }
         if report.is_some_and(|report| report.damaged) {
             return Some(
                 "its state is damaged, and it serves no requests until it is rebuilt from another node".into(),
@@ -133,10 +157,10 @@ impl Node {
         let (db, mut comparison) = self.comparison();
         comparison.verdicts.retain(&others);
         let verification = db.verification();
-        if let Some(result) = &verification.result {
+        if let Some(result) = verification.result.as_ref().filter(|_| !db.is_corrupt()) {
             if result.digest.is_none() {
                 if comparison.unreadable_at.replace(result.index) != Some(result.index) {
-                    raise(&mut comparison, format!("a full check cannot read the state of node {}", self.id()));
+                    comparison.raise(format!("a full check cannot read the state of node {}", self.id()));
                 }
             } else if verification.unverified && comparison.verdicts.verifies(&others, verification.sender) {
                 let db = Arc::clone(&db);
@@ -151,8 +175,8 @@ impl Node {
             RarePath::StateOutvoted.reached();
             db.set_incomplete();
             comparison.rebuild.sources = quorum;
-            comparison.outvoted += 1;
-            let (db, again) = (Arc::clone(&db), comparison.outvoted > MOST_REBUILDS);
+            comparison.rebuilds += 1;
+            let (db, again) = (Arc::clone(&db), comparison.rebuilds > MOST_REBUILDS);
             self.persist(move || {
                 db.set_disagrees(&reason)?;
                 anyhow::ensure!(
@@ -237,18 +261,13 @@ impl Node {
             MemberCheck {
                 id,
                 reachable,
-                damaged: report.damaged || result.as_ref().is_some_and(|result| result.digest.is_none()),
+                damaged: report.damaged
+                    || report.corrupt
+                    || result.as_ref().is_some_and(|result| result.digest.is_none()),
                 rows: result.as_ref().filter(|result| result.digest.is_some()).map(|result| result.rows),
                 digest: result.and_then(|result| result.digest),
             }
         };
         ReplicaCheck { index, members: members.into_iter().map(NodeId).map(member).collect() }
     }
-}
-
-/// Logs a disagreement, and has safe mode entered for it.
-fn raise(comparison: &mut Comparison, detail: String) {
-    tracing::error!("{detail}. Safe mode stops all deletions: see `ringmaster safe-mode status`");
-    comparison.disagreements += 1;
-    comparison.alarm.get_or_insert(detail);
 }

@@ -169,6 +169,7 @@ async fn serve_member(node: Arc<Node>, raft: &RaftNode, arrived: Arrived) -> Res
             node.pacing.note_read(from);
             node.reads.join().await.map(|index| encode(&index))
         }
+        Call::SnapshotBegin if node.has_refused(from) => Err("the last snapshot of this state broke invariants".into()),
         Call::SnapshotBegin => {
             let offer = decode(&body)?;
             let taking = Arc::clone(&node);
@@ -238,6 +239,8 @@ async fn finish_snapshot(node: Arc<Node>, raft: &RaftNode, from: NodeId, body: &
     let complete = move || taking.storage.receiver.finish(from.0, &name).map_err(|error| taking.refuses(&error));
     let files = blocking(&node, complete).await?;
     let snapshot = Snapshot { meta: finish.meta, snapshot: files };
+    let verified = node.blocking(move |node| node.verify_incoming(from, &snapshot).map(|()| snapshot)).await;
+    let snapshot = verified.map_err(|error| format!("{error:#}"))?;
     let answer = raft.install_full_snapshot(finish.vote, snapshot).await.map_err(|error| error.to_string())?;
     Ok(encode(&answer))
 }

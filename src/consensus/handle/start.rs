@@ -179,8 +179,21 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
     if !rollback::may_take_part(&node).await {
         return Ok(());
     }
-    node.wait_for_state().await?;
-    let raft = open_raft(&node).await?;
+    let raft = loop {
+        node.wait_for_state().await?;
+        // Raft first applies the committed entries. If a damaged block stops that, it starts again from a rebuilt state.
+        let db = node.storage.state.db();
+        let blocked = async {
+            while !db.is_damaged() {
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = blocked => {}
+            raft = open_raft(&node) => break raft?,
+        }
+    };
     // Set once, here.
     drop(node.raft.set(raft.clone()));
     if forming.is_first() && !node.settings.join && node.storage.log.is_pristine() {
@@ -279,6 +292,7 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
         peers: Arc::clone(&node.environment.peers),
         addresses: Arc::clone(&node.addresses),
         introduction: introduction(node),
+        guard: Arc::<Node>::downgrade(node),
         tasks: node.environment.tasks.clone(),
         sending: node.storage.sending.clone(),
         recollections: Arc::clone(&node.storage.recollections),
@@ -289,6 +303,9 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
         log: node.storage.log.clone(),
     };
     let machine = StateMachine {
+        node_id: node.id().0,
+        log: node.storage.log.clone(),
+        last_at_start: node.storage.log.last_index(),
         store: Arc::clone(&node.storage.state),
         machine: Arc::clone(&node.machine),
         snapshots: Arc::clone(&node.storage.snapshots),

@@ -6,6 +6,7 @@
 //!
 //! What it lies on is behind `medium`. All rows are sealed records (`records`), whatever keeps them.
 
+mod discard;
 mod flusher;
 mod length;
 mod medium;

@@ -84,7 +84,11 @@ struct Stores;
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, (Disk, tempfile::TempDir)> for Stores {
     async fn build(&self) -> Result<((Disk, tempfile::TempDir), LogStore, StateMachine), StorageError<TypeConfig>> {
         let (home, dir) = (Disk::new(), tempfile::tempdir().unwrap());
+        let log = home.open().unwrap();
         let machine = StateMachine {
+            node_id: 2,
+            log: log.clone(),
+            last_at_start: None,
             store: Arc::new(Disk::state(dir.path())),
             machine: shared_machine(),
             snapshots: Arc::new(Snapshots::open(dir.path().join("snapshots")).unwrap()),
@@ -97,7 +101,6 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, (Disk, tempfile::TempDir)>
             stopper: Stopper::new(),
             tasks: Tasks::default(),
         };
-        let log = home.open().unwrap();
         Ok(((home, dir), log, machine))
     }
 }

@@ -66,6 +66,11 @@ pub(crate) trait Machine: Send + Sync + 'static {
     /// When the rows are of a version that this program does not know, and would spoil.
     fn knows(&self, store: &dyn ReadStore) -> Result<(), Fault>;
 
+    /// The name of an invariant that the rows break, if any. It reads all of them.
+    fn violation(&self, _: &dyn ReadStore) -> Result<Option<&'static str>, Fault> {
+        Ok(None)
+    }
+
     /// The cluster time of the last entry applied.
     fn cluster_time(&self, store: &dyn ReadStore) -> Result<ClusterTime, Fault>;
 

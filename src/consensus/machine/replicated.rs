@@ -128,6 +128,14 @@ impl Machine for Replicated {
         if schema > self.newest() { Err(schema.unknown("the state")) } else { Ok(()) }
     }
 
+    fn violation(&self, store: &dyn ReadStore) -> Result<Option<&'static str>, Fault> {
+        // The rows of a restore are consistent only at its end.
+        if query::is_restoring(store)? {
+            return Ok(None);
+        }
+        Ok(ringmaster_domain::check(store)?.first().map(|violation| violation.invariant))
+    }
+
     fn cluster_time(&self, store: &dyn ReadStore) -> Result<ClusterTime, Fault> {
         query::cluster_time(store)
     }

@@ -10,6 +10,7 @@ mod source;
 mod staging;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
@@ -25,6 +26,7 @@ use super::records::AppliedRecord;
 use super::snapshot::Snapshots;
 use super::state::{Pace, StateStore};
 use super::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
+use super::{damage, files};
 use ringmaster_domain::rows::{Server, WrappedKey};
 use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::terms::Policy;
@@ -80,6 +82,8 @@ pub struct Summary {
     pub is_freshly_recovered: bool,
     /// Damage that the recovery works around, and broken invariants, each in a sentence.
     pub warnings: Vec<String>,
+    /// What a salvage has given up or moved, each in a sentence.
+    pub losses: Vec<String>,
 }
 
 /// A completed recovery.
@@ -111,11 +115,24 @@ fn machine() -> Replicated {
 }
 
 impl Recovery {
-    /// Applies a node's whole log to a copy of its state. With `without_log`, an unreadable log is passed over.
+    /// Applies a node's whole log to a copy of its state. With `without_log`, the log is not used.
     ///
     /// # Errors
     /// When `dir` is not the data directory of a stopped node of a cluster, or no complete state can be built from it.
     pub fn of_node(dir: &Path, without_log: bool) -> anyhow::Result<Self> {
+        Self::prepare(dir, without_log, None)
+    }
+
+    /// As [`Self::of_node`], but if no complete state can be built, it skips unreadable rows and lists the losses in the
+    /// summary. `wall` is the current time. It does not work in the simulator.
+    ///
+    /// # Errors
+    /// When `dir` is not the data directory of a stopped node of a cluster, or none of its databases opens.
+    pub fn salvage(dir: &Path, without_log: bool, wall: WallTime) -> anyhow::Result<Self> {
+        Self::prepare(dir, without_log, Some(wall))
+    }
+
+    fn prepare(dir: &Path, without_log: bool, salvage_at: Option<WallTime>) -> anyhow::Result<Self> {
         let absent = || format!("{} is not the data directory of a directory node", dir.display());
         // Before the lock is taken, which would create files in a folder that is not ours.
         DataDir::stored(dir)?.with_context(absent)?;
@@ -127,7 +144,33 @@ impl Recovery {
         };
         let staging = Staging::create(dir)?;
         let mut summary = Summary::default();
-        let (state, term) = source::replay(dir, &staging, identity.node_id, without_log, &mut summary)?;
+        let log = source::stage_log(dir, &staging, identity.node_id);
+        let (term, log_end) = log.as_ref().map_or((0, None), |log| (log.held().term, log.last_index()));
+        let log = match log {
+            log if without_log => {
+                let readable =
+                    |_| format!("it is readable up to entry {}, so omit --without-log", log_end.unwrap_or(0));
+                let detail = log.map_or_else(|error| format!("{error:#}"), readable);
+                summary
+                    .warnings
+                    .push(format!("the Raft log is not used, so changes that only it holds are lost: {detail}"));
+                None
+            }
+            Ok(log) => Some(log),
+            Err(error) => bail!(
+                "the Raft log cannot be read ({error:#}). Check that its disk is mounted, or choose another node. As a \
+                 last resort, --without-log recovers from the state alone"
+            ),
+        };
+        let state = match (source::replay(dir, &staging, identity.node_id, log.as_ref(), &mut summary), salvage_at) {
+            (Ok(state), _) => state,
+            (Err(error), None) => bail!("{error:#}. Prefer another node or a recent backup. {}", damage::LAST_RESORT),
+            (Err(error), Some(wall)) => {
+                summary.warnings.push(format!("{error:#}"));
+                source::salvage((dir, &staging), &identity, log.as_ref(), wall, &mut summary)?
+            }
+        };
+        drop(log);
         if identity.removed {
             summary.warnings.push("this node was removed from the cluster, and lacks every change since".to_owned());
         }
@@ -135,7 +178,7 @@ impl Recovery {
             summary.warnings.push(format!("this node's disk was rolled back: it had acknowledged {owed}"));
         }
         let (last, membership) = state.db().applied_state()?;
-        summary.last_entry = last.map_or((0, 0), |id| (id.committed_leader_id().term, id.index));
+        summary.last_entry = last.map_or((term, log_end.unwrap_or(0)), |id| (id.committed_leader_id().term, id.index));
         let member =
             |(id, node): (&u64, &PeerNode)| Member { id: NodeId(*id), url: node.url.clone(), peer: node.peer.clone() };
         summary.members = membership.nodes().map(member).collect();
@@ -241,6 +284,10 @@ impl Recovery {
             lineage,
             ..self.identity
         };
+        if !self.summary.losses.is_empty() {
+            let path = self.data.path().join(format!("losses-{generation}.txt"));
+            files::write_atomically(&path, |file| writeln!(file, "{}", self.summary.losses.join("\n")))?;
+        }
         self.staging.seal(self.data.path())?;
         self.data.save(&identity)?;
         let recovered = swap(&self.data, identity)?;
@@ -259,18 +306,21 @@ impl Recovery {
         let (term, index) = self.summary.last_entry;
         let latest = db.latest(Pace::Patient);
         let mut rows = Overlay::new(&latest);
-        if machine.schema(&rows)? < Schema::SECOND {
-            let (raise, at) = (machine.rise(Schema::SECOND), machine.cluster_time(&rows)?);
-            let entry = machine.stamp(at, wall, &mut std::iter::once(&raise[..]), Schema::SECOND)?;
+        for to in (machine.schema(&rows)?.next().0..=Schema::THIRD.0).map(Schema) {
+            let (raise, at) = (machine.rise(to), machine.cluster_time(&rows)?);
+            let entry = machine.stamp(at, wall, &mut std::iter::once(&raise[..]), to)?;
             machine.apply(&mut rows, index, &entry)?;
         }
         let schema = machine.schema(&rows)?;
-        ensure!(schema >= Schema::SECOND, "the state cannot be upgraded from schema {schema}");
+        ensure!(schema >= Schema::THIRD, "the state cannot be upgraded from schema {schema}");
         let detail = match self.reason {
             SafeModeReason::IndexRestored => format!("the index was restored from the backup of log entry {index}"),
+            _ if !self.summary.losses.is_empty() => {
+                format!("the index was salvaged: see losses-{generation}.txt in the data directory of node {}", own.id)
+            }
             _ => format!("the cluster was recovered from node {} at log entry {index}", own.id),
         };
-        let distance = recovery::begin_generation(&mut rows, generation.counter(), self.reason, &detail)?;
+        let distance = recovery::begin_generation(&mut rows, generation.counter(), wall, self.reason, &detail)?;
         if let Some(key) = &self.data_key {
             recovery::rewrap_data_key(&mut rows, key)?;
         }

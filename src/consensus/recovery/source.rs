@@ -2,20 +2,23 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 
 use super::super::apply::apply_to;
-use super::super::damage::Damaged;
+use super::super::damage::{ASIDE, Damaged};
 use super::super::files;
+use super::super::formation::Identity;
 use super::super::log::{LogOptions, LogStore};
 use super::super::records::AppliedRecord;
 use super::super::snapshot::Snapshots;
-use super::super::state::{Pace, StateStore};
+use super::super::state::salvage::{DirectWriter, copy_readable};
+use super::super::state::{DISAGREES, Pace, StateStore, current_dir, verify_blocks};
 use super::super::stopper::Stopper;
 use super::super::tasks::Tasks;
 use super::staging::Staging;
 use super::{Summary, machine};
-use ringmaster_domain::{NodeId, ReadStore, Table};
+use ringmaster_domain::rows::ClusterInfo;
+use ringmaster_domain::{NodeId, ReadStore, Table, WallTime, salvage};
 use ringmaster_platform::fs;
 use ringmaster_rocks::Shared;
 
@@ -34,36 +37,29 @@ fn open_state(staging: &Staging, node: NodeId) -> anyhow::Result<StateStore> {
     StateStore::open(&Shared::new(), staging.join("state"), node.0, &machine())
 }
 
-/// Stages a copy of the node's state with its whole log applied. Returns it, and the term of the node's last vote.
+/// Stages a copy of the node's log.
+pub(super) fn stage_log(dir: &Path, staging: &Staging, node: NodeId) -> anyhow::Result<LogStore> {
+    let log = open_log(staging.copy(&dir.join("raft"), "old-raft")?, node)?;
+    ensure!(!log.is_pristine(), "{} holds no log", dir.join("raft").display());
+    Ok(log)
+}
+
+/// Stages a complete copy of the node's state with the whole log applied.
 pub(super) fn replay(
     dir: &Path,
     staging: &Staging,
     node: NodeId,
-    without_log: bool,
+    log: Option<&LogStore>,
     summary: &mut Summary,
-) -> anyhow::Result<(StateStore, u64)> {
-    let log = staging.copy(&dir.join("raft"), "old-raft").and_then(|copy| open_log(copy, node)).and_then(|log| {
-        ensure!(!log.is_pristine(), "{} holds no log", dir.join("raft").display());
-        Ok(log)
-    });
-    let log = match log {
-        Ok(log) => Some(log),
-        Err(error) if without_log => {
-            summary
-                .warnings
-                .push(format!("the Raft log is not used, so changes that only it holds are lost: {error:#}"));
-            None
-        }
-        Err(error) => bail!(
-            "the Raft log cannot be read ({error:#}). Check that its disk is mounted, or choose another node. As a last \
-             resort, --without-log recovers from the state alone"
-        ),
-    };
-    let purged = log.as_ref().and_then(LogStore::purged_index);
-    let copied = staging.copy(&dir.join("state"), "state").and_then(|_| open_state(staging, node)).and_then(|state| {
+) -> anyhow::Result<StateStore> {
+    let purged = log.and_then(LogStore::purged_index);
+    let copied = staging.copy(&dir.join("state"), "state").and_then(|copy| {
+        let verified = current_dir(&copy).and_then(|current| verify_blocks(&current));
+        // Its error comes first, because it says whether the state disagreed with the other nodes.
+        let state = open_state(staging, node)?;
         let applied = state.applied().index;
         ensure!(applied.is_some() && applied >= purged, "it is empty, or older than the start of the log");
-        Ok(state)
+        verified.map(|()| state)
     });
     let state = match copied {
         Ok(state) => state,
@@ -79,9 +75,14 @@ pub(super) fn replay(
             state
         }
     };
-    let applied = state.applied().index;
-    summary.committed_index = applied.max(log.as_ref().and_then(|log| Some(log.committed()?.index))).unwrap_or(0);
-    let Some(log) = log else { return Ok((state, 0)) };
+    apply_log(&state, log, summary)?;
+    Ok(state)
+}
+
+fn apply_log(state: &StateStore, log: Option<&LogStore>, summary: &mut Summary) -> anyhow::Result<()> {
+    let applied = state.db().applied_record()?.last.map(|last| last.index);
+    summary.committed_index = applied.max(log.and_then(|log| Some(log.committed()?.index))).unwrap_or(0);
+    let Some(log) = log else { return Ok(()) };
     let (mut next, end) = (applied.map_or(0, |index| index + 1), log.last_index().map_or(0, |index| index + 1));
     while next < end {
         let entries = log.read_batch(next, end)?;
@@ -89,7 +90,70 @@ pub(super) fn replay(
         ensure!(is_next, "entry {next} is missing from the log");
         next += apply_to(&state.db(), &machine(), &entries, Pace::Patient)?.answers.len() as u64;
     }
-    Ok((state, log.held().term))
+    Ok(())
+}
+
+/// Stages the readable rows of the node's newest database, applies the log, and makes the result consistent.
+pub(super) fn salvage(
+    (dir, staging): (&Path, &Staging),
+    identity: &Identity,
+    log: Option<&LogStore>,
+    wall: WallTime,
+    summary: &mut Summary,
+) -> anyhow::Result<StateStore> {
+    let cluster_id = identity.cluster.as_ref().context("the node never belonged to a cluster")?.id;
+    for source in databases(dir) {
+        ["state", "damaged"].into_iter().try_for_each(|name| files::remove_dir(&staging.join(name)))?;
+        let state = open_state(staging, identity.node_id)?;
+        let db = state.db();
+        let rows = &mut DirectWriter(&db);
+        let salvaged = match copy_readable(&staging.copy(&source, "damaged")?, &staging.join("sound"), rows) {
+            // A node that has moved its state aside leaves an empty one.
+            Ok(salvaged) if !salvaged.has_mark && salvaged.losses.is_empty() => continue,
+            Err(error) if error.is::<Damaged>() => {
+                summary.warnings.push(format!("{} cannot be salvaged: {error:#}", source.display()));
+                continue;
+            }
+            salvaged => salvaged?,
+        };
+        summary.warnings.push(format!("the index is salvaged from {}", source.display()));
+        summary.losses = salvaged.losses;
+        salvage::restore_identity(
+            rows,
+            &ClusterInfo { cluster_id, name: identity.cluster_name.clone() },
+            identity.promised,
+        )?;
+        let applied = db.applied_record()?.last.map(|last| last.index);
+        let continuing = log.filter(|log| salvaged.has_mark && applied >= log.purged_index());
+        if log.is_some() && continuing.is_none() {
+            summary
+                .losses
+                .push("the Raft log does not continue this state, so the latest changes may be lost".to_owned());
+        }
+        apply_log(&state, continuing, summary)?;
+        summary.losses.extend(salvage::reconcile(rows, wall)?);
+        return Ok(state);
+    }
+    anyhow::bail!(
+        "{} has no state or snapshot that can be salvaged: choose another node, or restore a backup",
+        dir.display()
+    )
+}
+
+/// The databases of a data directory, best first: the state, the last one that was moved aside, and then the snapshots.
+fn databases(dir: &Path) -> Vec<PathBuf> {
+    let numbered = |folder: &Path, prefix: &str| {
+        let number = |name: &String| name.strip_prefix(prefix)?.split('-').next()?.parse::<u64>().ok();
+        let mut names = files::list_names(folder).unwrap_or_default();
+        names.retain(|name| number(name).is_some());
+        names.sort_by_key(number);
+        names.last().map(|name| folder.join(name))
+    };
+    let aside = |folder: &Path| numbered(&numbered(folder, ASIDE)?, "");
+    let (state, snapshots) = (dir.join("state"), dir.join("snapshots"));
+    let states = [current_dir(&state).ok(), aside(&state).filter(|old| !fs::exists(old.join(DISAGREES)))];
+    let snapshots = [numbered(&snapshots, ""), aside(&snapshots)].map(|snapshot| Some(snapshot?.join("db")));
+    states.into_iter().chain(snapshots).flatten().collect()
 }
 
 /// Stages the newest snapshot of the data directory `dir` as the state, or an empty state without one.
@@ -100,9 +164,14 @@ fn rebuild(dir: Option<&Path>, staging: &Staging, node: NodeId, purged: Option<u
         && let Some(newest) = Snapshots::open(staging.copy(&snapshots, "old-snapshots")?)?.current()
     {
         let mark = AppliedRecord::new(newest.meta.last_log_id.as_ref(), &newest.meta.last_membership);
+        state.verify_checkpoint(&newest.snapshot.database(), &mark)?;
         state.replace(&newest.snapshot.database(), &mark, &machine())?;
     }
-    ensure!(state.applied().index >= purged, "no snapshot reaches the start of the log: choose another node");
+    let applied = state.applied().index;
+    ensure!(
+        applied >= purged && (dir.is_none() || applied.is_some()),
+        "no snapshot reaches the start of the log: choose another node"
+    );
     Ok(state)
 }
 

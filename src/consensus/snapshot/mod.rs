@@ -27,7 +27,7 @@ use super::{damage, files};
 use ringmaster_platform::fs;
 
 pub(crate) use self::receive::{Offer, Piece, Receiver};
-pub(crate) use self::send::{Destination, Pieces, send};
+pub(crate) use self::send::{Destination, Pieces, install_timeout, send};
 
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotFiles>;
 
@@ -56,20 +56,30 @@ struct Files {
     obsolete: AtomicBool,
     /// The node that it has just been received from.
     sender: Option<u64>,
+    verified: AtomicBool,
 }
 
 impl SnapshotFiles {
     fn new(dir: PathBuf) -> Self {
-        Self(Arc::new(Files { dir, obsolete: AtomicBool::new(false), sender: None }))
+        Self(Arc::new(Files { dir, obsolete: AtomicBool::new(false), sender: None, verified: false.into() }))
     }
 
     /// Files that are removed with their last holder, unless they are adopted.
     fn received(dir: PathBuf, sender: u64) -> Self {
-        Self(Arc::new(Files { dir, obsolete: AtomicBool::new(true), sender: Some(sender) }))
+        Self(Arc::new(Files { dir, obsolete: AtomicBool::new(true), sender: Some(sender), verified: false.into() }))
     }
 
     pub(crate) fn sender(&self) -> Option<u64> {
         self.0.sender
+    }
+
+    /// Runs `verify` unless it has passed since the last complete transfer, so that an interrupted one resumes at once.
+    pub(crate) fn verify_once(&self, verify: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
+        if !self.0.verified.load(Ordering::Acquire) {
+            verify()?;
+            self.0.verified.store(true, Ordering::Release);
+        }
+        Ok(())
     }
 
     /// Where the database is.
@@ -155,14 +165,14 @@ impl Snapshots {
         Ok(snapshot)
     }
 
-    /// Takes a snapshot of a rebuilt state. It replaces the current one even if that covers as much.
+    /// Takes a snapshot that replaces the current one even if that covers as much.
     ///
     /// # Errors
     /// When the disk fails.
-    pub(crate) fn retake(&self, db: &StateDb) -> anyhow::Result<()> {
+    pub(crate) fn retake(&self, db: &StateDb) -> anyhow::Result<Snapshot> {
         let dir = self.temporary_dir()?;
         let mark = db.checkpoint(&dir.join(DATABASE))?;
-        self.finish_unless(&dir, &mark, |_| false).map(drop)
+        self.finish_unless(&dir, &mark, |_| false)
     }
 
     /// Makes a snapshot that was received here, or that another node keeps, one of this node's.

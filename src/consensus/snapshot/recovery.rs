@@ -14,10 +14,11 @@ use super::super::hooks::RarePath;
 use super::super::machine::Machine;
 use super::super::records::{self, AppliedRecord};
 use super::super::state::{self, StateStore};
-use super::{DATABASE, INCOMING, MARK, Snapshots, TEMPORARY};
+use super::{DATABASE, INCOMING, MARK, Snapshots, TEMPORARY, covered_index};
 use ringmaster_platform::fs;
 
-/// Opens the state in `state_root` with `open_state`, and the snapshots in `root`. The Raft log is purged up to `purged`.
+/// Opens the state in `state_root` with `open_state`, and the snapshots in `root`. The Raft log is purged up to `purged`,
+/// and ends at `last`.
 ///
 /// A damaged state is moved aside. If the log cannot bring the returned state up to date, it
 /// [is damaged](StateStore::is_damaged).
@@ -27,11 +28,23 @@ use ringmaster_platform::fs;
 pub(crate) fn open(
     (state_root, root): (&Path, &Path),
     open_state: impl Fn() -> anyhow::Result<StateStore>,
-    purged: Option<u64>,
+    (purged, last): (Option<u64>, Option<u64>),
     machine: &dyn Machine,
 ) -> anyhow::Result<(StateStore, Snapshots)> {
     files::make_dir(root)?;
-    let state = match open_state() {
+    let opened = open_state().and_then(|state| {
+        if !state.db().is_corrupt() {
+            return Ok(state);
+        }
+        // A corrupt state is kept for its readable rows, unless this node can rebuild all of them.
+        let is_usable = |name: &String| covered_index(name) >= purged && verify(&root.join(name), &state, None).is_ok();
+        if state.applied().index <= last && (purged.is_none() || finished(root)?.iter().any(is_usable)) {
+            return Err(Damaged::at(state_root, "it has a checksum error"));
+        }
+        tracing::error!("the state in {} has a checksum error, so check its disk", state_root.display());
+        Ok(state)
+    });
+    let state = match opened {
         Ok(state) => state,
         Err(error) => {
             let Some(damaged) = error.downcast_ref::<Damaged>() else { return Err(error) };
@@ -48,7 +61,7 @@ pub(crate) fn open(
     let needs_snapshot = state.applied().index < purged;
     for name in finished(root)? {
         let dir = root.join(&name);
-        let Err(error) = verify(&dir, &state) else { continue };
+        let Err(error) = verify(&dir, &state, state.applied().index) else { continue };
         if !needs_snapshot {
             tracing::warn!("the snapshot in {} is replaced by a new one: {error:#}", dir.display());
             files::remove_dir(&dir)?;
@@ -83,13 +96,17 @@ fn finished(root: &Path) -> anyhow::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Checks that the database of a snapshot opens and holds what its mark says.
-fn verify(dir: &Path, state: &StateStore) -> anyhow::Result<()> {
+/// Checks that the database of a snapshot opens and holds what its mark says. One that is newer than `applied` will
+/// replace the state, so all its blocks are read.
+fn verify(dir: &Path, state: &StateStore, applied: Option<u64>) -> anyhow::Result<()> {
     let path = dir.join(MARK);
     let bytes = match fs::read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Err(Damaged::at(&path, "it is missing")),
         read => read.with_context(|| format!("cannot read {}", path.display()))?,
     };
-    let mark = records::open(MARK.as_bytes(), &bytes).map_err(|error| Damaged::at(&path, error))?;
-    state.verify_checkpoint(&dir.join(DATABASE), &mark)
+    let mark: AppliedRecord = records::open(MARK.as_bytes(), &bytes).map_err(|error| Damaged::at(&path, error))?;
+    if mark.last.as_ref().map(|last| last.index) > applied {
+        return state.verify_checkpoint(&dir.join(DATABASE), &mark);
+    }
+    state.verify_mark(&dir.join(DATABASE), &mark)
 }

@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
@@ -56,8 +57,17 @@ pub(crate) async fn send(
     // All are waited for: a piece that came after the next offer would not be what the other side expects then.
     let results: Vec<anyhow::Result<()>> = sent.collect().await;
     results.into_iter().collect::<anyhow::Result<()>>()?;
+    source.0.verified.store(false, Ordering::Release);
     RarePath::SnapshotSent.reached();
     Ok(offer.name)
+}
+
+/// How long the receiver may take to verify and install `source`: two minutes, and a second for each MiB.
+pub(crate) async fn install_timeout(source: &SnapshotFiles, tasks: &Tasks) -> Duration {
+    let files = source.clone();
+    let offer = blocking(tasks, move || offer_of(&files)).await;
+    let bytes: u64 = offer.iter().flat_map(|offer| &offer.files).map(|file| file.size).sum();
+    Duration::from_secs(120 + (bytes >> 20))
 }
 
 struct Transfer<'a> {

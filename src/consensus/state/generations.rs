@@ -20,6 +20,7 @@ use anyhow::Context;
 
 use super::super::damage::{self, Damaged};
 use super::super::files;
+use super::super::hooks::Bug;
 use super::medium::{Access, Rows};
 use super::on_disk;
 use ringmaster_platform::fs;
@@ -28,7 +29,11 @@ const CURRENT: &str = "current";
 
 /// The note of a generation that disagrees with a quorum. It holds the reason. Such a generation is never opened again,
 /// and is moved aside instead of deleted.
-pub(super) const DISAGREES: &str = "DISAGREES";
+pub(crate) const DISAGREES: &str = "DISAGREES";
+
+/// The empty note of a generation that had a checksum error. Such a generation is verified whenever it is opened, and is
+/// moved aside instead of deleted.
+pub(super) const CORRUPT: &str = "CORRUPT";
 
 /// A directory with generations.
 pub(super) struct Generations {
@@ -44,6 +49,8 @@ pub(super) struct Generation {
     /// Taken when this is dropped, so that the database closes before its files are removed.
     rows: Option<Box<dyn Rows>>,
     obsolete: AtomicBool,
+    access: Access,
+    corrupt: AtomicBool,
 }
 
 impl Generations {
@@ -87,7 +94,22 @@ impl Generations {
             files::make_dir(&dir)?;
         }
         self.generation.store(generation, Ordering::Relaxed);
-        Generation::open(&self.shared, dir, Access::Write)
+        if read_file(&dir.join(CORRUPT))?.is_some() {
+            match verify_blocks(&dir) {
+                // The error was in memory or on the way from the disk, or the file was restored.
+                Ok(()) => fs::remove_file(dir.join(CORRUPT))?,
+                Err(error) if is_bad_block(&error) => return Generation::open(&self.shared, dir, Access::Corrupt),
+                Err(error) => return Err(error),
+            }
+        }
+        match Generation::open(&self.shared, dir.clone(), Access::Write) {
+            Err(error) if is_bad_block(&error) => {
+                let generation = Generation::open(&self.shared, dir, Access::Corrupt)?;
+                generation.set_note(CORRUPT, &[])?;
+                Ok(generation)
+            }
+            opened => opened,
+        }
     }
 
     /// Removes the other generations. To be called once the current one is known to be sound.
@@ -97,9 +119,9 @@ impl Generations {
         others.try_for_each(|generation| discard(&self.root.join(generation.to_string())))
     }
 
-    /// Opens a checkpoint without changing it. Only `Table::Meta` may be read.
-    pub(super) fn read(&self, checkpoint: &Path) -> anyhow::Result<Generation> {
-        Generation::open(&self.shared, checkpoint.to_owned(), Access::Verify)
+    /// Opens a checkpoint without changing it.
+    pub(super) fn read(&self, checkpoint: &Path, access: Access) -> anyhow::Result<Generation> {
+        Generation::open(&self.shared, checkpoint.to_owned(), access)
     }
 
     /// Builds the generation after the current one from a checkpoint, which stays as it is.
@@ -123,11 +145,11 @@ impl Generations {
 /// # Errors
 /// When there is none, or it cannot be read.
 pub(super) fn look(shared: &ringmaster_rocks::Shared, root: &Path) -> anyhow::Result<Generation> {
-    Generation::open(shared, current(root)?, Access::Read)
+    Generation::open(shared, current_dir(root)?, Access::Read)
 }
 
 /// The folder of the current generation in `root`.
-fn current(root: &Path) -> anyhow::Result<PathBuf> {
+pub(crate) fn current_dir(root: &Path) -> anyhow::Result<PathBuf> {
     let path = root.join(CURRENT);
     let text = fs::read_to_string(&path).with_context(|| {
         format!("cannot read {}, which points to the state: is this the data_dir of a directory node?", path.display())
@@ -146,12 +168,22 @@ fn current(root: &Path) -> anyhow::Result<PathBuf> {
 /// When there is no state, or the disk fails.
 #[cfg(feature = "simulation")]
 pub fn lose_writes(data_dir: &Path, pick: impl FnOnce(usize) -> std::ops::Range<usize>) -> anyhow::Result<()> {
-    Ok(ringmaster_rocks::model::lose_writes(&current(&data_dir.join("state"))?, pick)?)
+    Ok(ringmaster_rocks::model::lose_writes(&current_dir(&data_dir.join("state"))?, pick)?)
 }
 
 impl Generation {
     fn open(shared: &ringmaster_rocks::Shared, dir: PathBuf, access: Access) -> anyhow::Result<Self> {
-        Ok(Self { rows: Some(open_rows(shared, &dir, access)?), dir, obsolete: AtomicBool::new(false) })
+        let (rows, corrupt) = (Some(open_rows(shared, &dir, access)?), AtomicBool::new(access == Access::Corrupt));
+        Ok(Self { rows, dir, obsolete: AtomicBool::new(false), access, corrupt })
+    }
+
+    pub(super) fn is_corrupt(&self) -> bool {
+        self.corrupt.load(Ordering::Acquire)
+    }
+
+    /// Returns whether the mark is new. A read-only generation is never marked.
+    pub(super) fn set_corrupt(&self) -> bool {
+        self.access == Access::Write && !self.corrupt.swap(true, Ordering::AcqRel)
     }
 
     /// Its folder, for messages.
@@ -182,6 +214,23 @@ fn open_rows(shared: &ringmaster_rocks::Shared, dir: &Path, access: Access) -> a
         return super::model::open(dir, access);
     }
     on_disk::open(shared, dir, access)
+}
+
+/// Reads every block of the closed database in `dir`.
+pub(crate) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
+    if Bug::NoBlockVerification.is_injected() {
+        return Ok(());
+    }
+    #[cfg(feature = "simulation")]
+    if ringmaster_platform::host::is_simulated() {
+        return super::model::verify_blocks(dir);
+    }
+    on_disk::verify_blocks(dir)
+}
+
+/// Whether the damage is confined to a block of a table file.
+fn is_bad_block(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<Damaged>().is_some_and(|damaged| damaged.what.contains("block checksum mismatch"))
 }
 
 impl Deref for Generation {
@@ -218,12 +267,12 @@ fn generations(root: &Path) -> anyhow::Result<Vec<u64>> {
     Ok(files::list_names(root)?.iter().filter_map(|name| name.parse().ok()).collect())
 }
 
-/// Removes a closed generation that is not current, or moves it aside if it disagreed with a quorum.
+/// Removes a closed generation that is not current, or moves it aside if it is corrupt or disagreed with a quorum.
 fn discard(dir: &Path) -> anyhow::Result<()> {
-    match (read_file(&dir.join(DISAGREES))?, dir.parent(), dir.file_name()) {
+    match (read_file(&dir.join(DISAGREES))?.or(read_file(&dir.join(CORRUPT))?), dir.parent(), dir.file_name()) {
         (Some(_), Some(root), Some(name)) => {
             let aside = damage::move_aside(root, &[name.to_string_lossy().into_owned()])?;
-            tracing::warn!("the state that disagreed with the other nodes was moved to {}", aside.display());
+            tracing::warn!("the damaged state was moved to {}", aside.display());
             Ok(())
         }
         _ => files::remove_dir(dir),

@@ -19,6 +19,8 @@ pub(super) enum Walk {
     Cached,
     /// It comes to each row once: what it reads must not drive out what others read again and again.
     Everywhere,
+    /// For the simulator's checks, which see through simulated damage.
+    Observer,
 }
 
 /// Whether the disk is waited for.
@@ -34,6 +36,8 @@ pub(crate) enum Pace {
 pub(super) enum Access {
     /// It is created if it does not exist.
     Write,
+    /// As `Write`, for a database with a damaged block: table files are neither checked nor compacted.
+    Corrupt,
     /// Nothing in its folder changes.
     Read,
     /// As `Read`, but it may lack tables, so only `Table::Meta` may be read.
@@ -59,6 +63,19 @@ pub(super) trait Rows: Send + Sync + 'static {
     fn background_errors(&self) -> u64;
 
     fn backlog(&self) -> Backlog;
+
+    /// Starts no further compaction while the database is open.
+    fn stop_compactions(&self) {}
+
+    /// Gives the keys from `first` to `last` a simulated checksum error.
+    fn damage_block(&self, _: Table, _first: &[u8], _last: &[u8]) -> Result<(), Fault> {
+        Err(Fault("only a simulated state can be damaged".to_owned()))
+    }
+
+    /// Whether there is a simulated checksum error.
+    fn has_damaged_block(&self) -> bool {
+        false
+    }
 
     /// Writes a table's memtable to a file, where there are such things.
     #[cfg(test)]

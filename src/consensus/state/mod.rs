@@ -2,6 +2,7 @@
 
 mod cache;
 mod continuity;
+mod corruption;
 mod full_check;
 mod generations;
 mod medium;
@@ -10,6 +11,7 @@ mod model;
 mod observed;
 mod on_disk;
 pub(crate) mod running_hash;
+pub(crate) mod salvage;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -22,12 +24,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use anyhow::Context;
 
 use self::cache::{BesideHeld, Held};
+use self::corruption::Reads;
 use self::full_check::Checks;
 pub(crate) use self::full_check::{CheckResult, Verification};
+pub(crate) use self::generations::DISAGREES;
 #[cfg(feature = "simulation")]
 pub use self::generations::lose_writes;
-pub(crate) use self::generations::move_aside;
-use self::generations::{DISAGREES, Generation, Generations};
+use self::generations::{Generation, Generations};
+pub(crate) use self::generations::{current_dir, move_aside, verify_blocks};
 pub(crate) use self::medium::Pace;
 use self::medium::{Change, Walk};
 pub(crate) use self::observed::report_change;
@@ -38,8 +42,7 @@ use super::machine::{CHECK_KEY, Machine};
 use super::published::Published;
 use super::records::{self, AppliedRecord, CheckRecord, UsedRecord};
 use super::types::{LogId, StoredMembership};
-use ringmaster_domain::store::Row;
-use ringmaster_domain::{ClusterTime, Fault, ReadStore, Schema, Scope, Table};
+use ringmaster_domain::{ClusterTime, Fault, ReadStore, Schema, Table};
 use ringmaster_platform::hashing::Hasher;
 use ringmaster_rocks::Backlog;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
@@ -100,23 +103,6 @@ pub(crate) struct StateDb {
     damaged: AtomicBool,
 }
 
-/// Reads of a generation.
-pub(crate) struct Reads<'a>(Box<dyn ReadStore + 'a>);
-
-impl ReadStore for Reads<'_> {
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        self.0.get(table, key)
-    }
-
-    fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
-        self.0.scan(table, from, to, limit)
-    }
-
-    fn scope(&self) -> Option<&Scope> {
-        self.0.scope()
-    }
-}
-
 impl StateStore {
     /// Opens the state in the directory `root` with RocksDB, or makes an empty one.
     ///
@@ -166,10 +152,6 @@ impl StateStore {
         self.applied.publish(applied);
     }
 
-    pub(crate) fn background_errors(&self) -> u64 {
-        self.db().rows.background_errors()
-    }
-
     pub(crate) fn backlog(&self) -> Backlog {
         self.db().rows.backlog()
     }
@@ -185,22 +167,6 @@ impl StateStore {
             Pace::AtOnce => self.writer.try_lock().ok(),
             Pace::Patient => Some(self.writer.lock().unwrap_or_else(PoisonError::into_inner)),
         }
-    }
-
-    /// Checks that a checkpoint opens and holds what `expected` says.
-    ///
-    /// # Errors
-    /// [`Damaged`], or the reason why it cannot be read.
-    pub(crate) fn verify_checkpoint(&self, dir: &Path, expected: &AppliedRecord) -> anyhow::Result<()> {
-        let checkpoint = self.generations.read(dir)?;
-        let copy = checkpoint.latest(Pace::Patient);
-        let classify = |fault: Fault| damage::classify(dir, &fault.0);
-        let mark = copy.get(Table::Meta, APPLIED_KEY).map_err(classify)?;
-        let mark = mark.map_or(Ok(AppliedRecord::default()), |bytes| records::open(APPLIED_KEY, &bytes));
-        if mark.is_ok_and(|mark| mark == *expected) && continuity::last(&*copy).map_err(classify)?.is_some() {
-            return Ok(());
-        }
-        Err(Damaged::at(dir, "its contents do not match its applied mark"))
     }
 
     /// Goes over to this node's own checkpoint in `source`, which stays as it is.
@@ -331,28 +297,28 @@ impl StateDb {
 
     /// One consistent state to run a query on.
     pub(crate) fn view(&self) -> Reads<'_> {
-        Reads(self.rows.view(Walk::Here))
+        Reads(self, self.rows.view(Walk::Here))
     }
 
     /// The same, which fails where it would have to read from the disk.
     pub(crate) fn view_cached(&self) -> Reads<'_> {
-        Reads(self.rows.view(Walk::Cached))
+        Reads(self, self.rows.view(Walk::Cached))
     }
 
     /// The same for a walk over everything: what it reads does not drive out of the cache what others read again and
     /// again.
     pub(crate) fn view_once(&self) -> Reads<'_> {
-        Reads(self.rows.view(Walk::Everywhere))
+        Reads(self, self.rows.view(Walk::Everywhere))
     }
 
     /// The latest state, for the one thread that applies and so knows that nothing changes beneath it.
     pub(crate) fn latest(&self, pace: Pace) -> Reads<'_> {
-        Reads(Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(pace), applies: true }))
+        Reads(self, Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(pace), applies: true }))
     }
 
     /// The same for anybody else, to whom two rows may be of two moments. It fails where it would have to read from the disk.
     pub(crate) fn changing(&self) -> Reads<'_> {
-        Reads(Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(Pace::AtOnce), applies: false }))
+        Reads(self, Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(Pace::AtOnce), applies: false }))
     }
 
     /// Writes rows and the mark that goes with them, all or nothing.
@@ -377,7 +343,9 @@ impl StateDb {
             }
         });
         // Tokens are read only when a generation is opened, so the cache does not follow them.
-        self.rows.write(&mut changes.chain(continuity::next(token)), pace)?;
+        self.rows
+            .write(&mut changes.chain(continuity::next(token)), pace)
+            .inspect_err(|fault| self.note_fault(fault))?;
         self.token.store(token + 1, Ordering::Relaxed);
         self.held.follow(held);
         Ok(())
@@ -387,7 +355,7 @@ impl StateDb {
     /// some moment between two batches. What is copied is durable here, too, which is why the log may be purged up to a
     /// snapshot.
     pub(crate) fn checkpoint(&self, dir: &Path) -> anyhow::Result<AppliedRecord> {
-        let copy = self.rows.checkpoint(dir)?;
+        let copy = self.rows.checkpoint(dir).inspect_err(|error| self.note_fault(&Fault(format!("{error:#}"))))?;
         Ok(self.record_in(&*copy.latest(Pace::Patient))?)
     }
 
@@ -425,10 +393,16 @@ impl StateDb {
 
     pub(crate) fn roster(&self) -> Result<Roster, Fault> {
         // Both of one moment: a newcomer that is used and no member yet would be told that it was removed.
-        let view = self.view();
-        let (_, membership) = self.record_in(&view)?.into_parts().map_err(|error| self.unreadable(&error))?;
+        // If that block is damaged, the rows in memory keep the node answering status calls, which its rebuild needs.
+        self.roster_in(&self.view()).or_else(|_| self.roster_in(&self.changing()))
+    }
+
+    /// Reads the used ids first, so that a concurrent write cannot make a new member look removed.
+    fn roster_in(&self, view: &dyn ReadStore) -> Result<Roster, Fault> {
+        let used = view.get(Table::Meta, USED_KEY)?;
+        let (_, membership) = self.record_in(view)?.into_parts().map_err(|error| self.unreadable(&error))?;
         let members: BTreeSet<u64> = membership.nodes().map(|(id, _)| *id).collect();
-        let mut used = match view.get(Table::Meta, USED_KEY)? {
+        let mut used = match used {
             Some(bytes) => records::open::<UsedRecord>(USED_KEY, &bytes)
                 .map_err(|error| Fault(format!("the used node ids in {}: {error}", self.rows.place().display())))?
                 .ids

@@ -15,6 +15,19 @@ use ringmaster_rocks::Backlog;
 use ringmaster_rocks::model::{Batch, Database, Snapshot};
 use ringmaster_types::simulation::tuned;
 
+/// The table of simulated damage. It has the first and last key of at most one block for each table of the state.
+const DAMAGE: &str = "damaged_blocks";
+const CHECKSUM_ERROR: &str = "Corruption: block checksum mismatch";
+
+fn damage_keys(table: Table) -> [[u8; 2]; 2] {
+    [[table as u8, 0], [table as u8, 1]]
+}
+
+/// As [`on_disk::verify_blocks`](super::on_disk::verify_blocks).
+pub(super) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
+    if open(dir, Access::Read)?.has_damaged_block() { Err(damage::classify(dir, CHECKSUM_ERROR)) } else { Ok(()) }
+}
+
 struct Model {
     db: Database,
     dir: PathBuf,
@@ -24,14 +37,18 @@ struct Model {
 
 /// As [`on_disk::open`](super::on_disk::open).
 pub(super) fn open(dir: &Path, access: Access) -> anyhow::Result<Box<dyn Rows>> {
-    let db = if access == Access::Write { Database::open(dir) } else { Database::open_read_only(dir) };
+    let db = if matches!(access, Access::Write | Access::Corrupt) {
+        Database::open(dir)
+    } else {
+        Database::open_read_only(dir)
+    };
     let db = db.map_err(|error| damage::classify_model(dir, &error))?;
     Ok(Box::new(Model { db, dir: dir.to_owned(), hurried: AtomicU64::new(0) }))
 }
 
 impl Model {
     /// Some of the readers that must not wait for the disk miss the cache after a few reads, so that both paths run.
-    fn reader(&self, snapshot: Option<Snapshot>, is_hurried: bool) -> Box<dyn ReadStore + '_> {
+    fn reader(&self, snapshot: Option<Snapshot>, is_hurried: bool) -> Reader<'_> {
         let mut cached_reads = u64::MAX;
         if is_hurried {
             let number = self.hurried.fetch_add(1, Ordering::Relaxed);
@@ -40,17 +57,18 @@ impl Model {
                 cached_reads = number / period % 4;
             }
         }
-        Box::new(Reader { db: &self.db, snapshot, cached_reads: Cell::new(cached_reads) })
+        Reader { db: &self.db, snapshot, cached_reads: Cell::new(cached_reads), ignores_damage: false }
     }
 }
 
 impl Rows for Model {
     fn view(&self, walk: Walk) -> Box<dyn ReadStore + '_> {
-        self.reader(Some(self.db.snapshot()), walk == Walk::Cached)
+        let reader = self.reader(Some(self.db.snapshot()), walk == Walk::Cached);
+        Box::new(Reader { ignores_damage: walk == Walk::Observer, ..reader })
     }
 
     fn latest(&self, pace: Pace) -> Box<dyn ReadStore + '_> {
-        self.reader(None, pace == Pace::AtOnce)
+        Box::new(self.reader(None, pace == Pace::AtOnce))
     }
 
     fn write(&self, changes: &mut dyn Iterator<Item = Change>, _: Pace) -> Result<(), Fault> {
@@ -72,6 +90,18 @@ impl Rows for Model {
         open(dir, Access::Read)
     }
 
+    fn damage_block(&self, table: Table, first: &[u8], last: &[u8]) -> Result<(), Fault> {
+        let mut batch = Batch::default();
+        for (key, bound) in damage_keys(table).into_iter().zip([first, last]) {
+            batch.put(DAMAGE, key, bound);
+        }
+        self.db.write(batch).and_then(|()| self.db.sync()).map_err(|error| Fault(error.to_string()))
+    }
+
+    fn has_damaged_block(&self) -> bool {
+        self.db.snapshot().range(DAMAGE, Bound::Included(&[][..]), Bound::Unbounded).next().is_some()
+    }
+
     fn background_errors(&self) -> u64 {
         0
     }
@@ -87,9 +117,19 @@ struct Reader<'a> {
     snapshot: Option<Snapshot>,
     /// The number of reads that succeed.
     cached_reads: Cell<u64>,
+    ignores_damage: bool,
 }
 
 impl Reader<'_> {
+    /// Fails if a read from `from` on meets the damaged block. `reaches` says whether the read gets as far as a key.
+    fn check_block(&self, table: Table, from: &[u8], reaches: impl FnOnce(&[u8]) -> bool) -> Result<(), Fault> {
+        let [first, last] = damage_keys(table);
+        let is_hit = !self.ignores_damage
+            && self.db.get(DAMAGE, first).is_some_and(|first| reaches(&first))
+            && self.db.get(DAMAGE, last).is_some_and(|last| from <= &last[..]);
+        if is_hit { Err(Fault(format!("cannot read table {}: {CHECKSUM_ERROR}", table.name()))) } else { Ok(()) }
+    }
+
     fn count_read(&self) -> Result<(), Fault> {
         let left = self.cached_reads.get().checked_sub(1).ok_or_else(|| Fault("the row is not cached".to_owned()))?;
         self.cached_reads.set(left);
@@ -100,6 +140,7 @@ impl Reader<'_> {
 impl ReadStore for Reader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.count_read()?;
+        self.check_block(table, key, |first| first <= key)?;
         let value = match &self.snapshot {
             Some(snapshot) => snapshot.get(table.name(), key),
             None => self.db.get(table.name(), key),
@@ -112,7 +153,12 @@ impl ReadStore for Reader<'_> {
         let snapshot = self.snapshot.clone().unwrap_or_else(|| self.db.snapshot());
         let end = to.map_or(Bound::Unbounded, |to| Bound::Excluded(to.max(from)));
         let rows = snapshot.range(table.name(), Bound::Included(from), end);
-        Ok(rows.take(limit).map(|(key, value)| (key.to_vec(), value.to_vec())).collect())
+        let rows: Vec<Row> = rows.take(limit).map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
+        self.check_block(table, from, |first| match rows.last() {
+            Some((last, _)) if rows.len() == limit => first <= &last[..],
+            _ => to.is_none_or(|to| first < to),
+        })?;
+        Ok(rows)
     }
 
     fn scope(&self) -> Option<&Scope> {

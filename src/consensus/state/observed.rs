@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::medium::Pace;
+use super::medium::{Pace, Walk};
 use super::{StateDb, is_local};
 use ringmaster_domain::{Fault, MemoryStore, ReadStore, Store, Table};
 use ringmaster_types::simulation::observe;
@@ -39,8 +39,26 @@ impl State {
         Self(db)
     }
 
+    fn view(&self) -> Box<dyn ReadStore + '_> {
+        self.0.rows.view(Walk::Observer)
+    }
+
+    /// Makes the node's reads of the keys from `first` to `last` fail with a checksum error, also after a restart and in
+    /// later snapshots. To be called within the node's process.
+    ///
+    /// # Errors
+    /// When the storage fails.
+    pub fn damage_block(&self, table: Table, first: &[u8], last: &[u8]) -> Result<(), Fault> {
+        self.0.rows.damage_block(table, first, last)
+    }
+
+    /// Whether the state has such a block, whether or not the node has noticed it.
+    pub fn has_damaged_block(&self) -> bool {
+        self.0.rows.has_damaged_block()
+    }
+
     pub fn applied_index(&self) -> Option<u64> {
-        StateDb::applied_index(&self.0.view()).ok().flatten()
+        StateDb::applied_index(&*self.view()).ok().flatten()
     }
 
     /// Whether the node refuses to serve this state.
@@ -55,7 +73,7 @@ impl State {
 
     /// Runs a query on one consistent view.
     pub fn read<T>(&self, query: impl FnOnce(&dyn ReadStore) -> T) -> T {
-        query(&self.0.view())
+        query(&*self.view())
     }
 
     /// A copy of the replicated rows.
@@ -63,7 +81,7 @@ impl State {
     /// # Errors
     /// When the storage fails.
     pub fn rows(&self) -> Result<MemoryStore, Fault> {
-        let (view, mut copy) = (self.0.view(), MemoryStore::new());
+        let (view, mut copy) = (self.view(), MemoryStore::new());
         for table in Table::KNOWN {
             for (key, value) in view.scan(table, &[], None, usize::MAX)? {
                 if !is_local(table, &key) {
@@ -80,7 +98,7 @@ impl State {
     /// # Errors
     /// When the storage fails.
     pub fn lose_rows(&self, table: Table, mut pick: impl FnMut(&[u8]) -> bool) -> Result<usize, Fault> {
-        let keys = self.0.view().scan(table, &[], None, usize::MAX)?.into_iter().map(|(key, _)| key);
+        let keys = self.view().scan(table, &[], None, usize::MAX)?.into_iter().map(|(key, _)| key);
         let lost: Vec<_> =
             keys.filter(|key| !is_local(table, key) && pick(key)).map(|key| (table, key, None)).collect();
         let count = lost.len();

@@ -4,7 +4,9 @@ use std::path::Path;
 
 use anyhow::Context;
 use rocksdb::checkpoint::Checkpoint;
-use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, WriteBatch};
+use rocksdb::{
+    BlockBasedOptions, BlockBasedTablePinningTier, ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, WriteBatch,
+};
 
 use super::super::damage;
 use super::medium::{Access, Change, Pace, Rows, Walk};
@@ -21,6 +23,9 @@ const WRITE_BUFFER: usize = 16 << 20;
 /// the memtable is flushed. Eyeballed: some 30,000 rows, which take a few milliseconds to pass over.
 const JOB_BUFFER: usize = 1 << 20;
 
+/// Each open file of a verification pins about a megabyte of index and filters.
+const VERIFY_OPEN_FILES: i32 = 32;
+
 struct OnDisk {
     shared: ringmaster_rocks::Shared,
     db: DB,
@@ -31,12 +36,12 @@ struct OnDisk {
 /// # Errors
 /// [`Damaged`](damage::Damaged), or the reason why it cannot be read.
 pub(super) fn open(shared: &ringmaster_rocks::Shared, dir: &Path, access: Access) -> anyhow::Result<Box<dyn Rows>> {
-    let known = || families(shared).chain(strangers(shared, dir));
+    let known = || families(shared, access).chain(strangers(shared, dir));
     if access != Access::Verify {
         damage::check_manifest(dir)?;
     }
     let db = match access {
-        Access::Write => DB::open_cf_descriptors(&options(shared), dir, known()),
+        Access::Write | Access::Corrupt => DB::open_cf_descriptors(&options(shared), dir, known()),
         Access::Read => {
             // A folder of an earlier release lacks the tables of later schemas, which then read as empty.
             let names = DB::list_cf(&Options::default(), dir).unwrap_or_default();
@@ -57,20 +62,48 @@ pub(super) fn open(shared: &ringmaster_rocks::Shared, dir: &Path, access: Access
         }
     };
     let db = db.map_err(|error| damage::classify(dir, error.as_ref()))?;
-    if access == Access::Write {
+    if matches!(access, Access::Write | Access::Corrupt) {
         damage::record_manifest(dir);
     }
-    if access != Access::Read {
+    if matches!(access, Access::Write | Access::Verify) {
         open_table_files(&db)?;
     }
     Ok(Box::new(OnDisk { shared: shared.clone(), db }))
+}
+
+/// Reads every block of the closed database in `dir` from its files.
+///
+/// # Errors
+/// As [`open`].
+pub(super) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
+    let classify = |error: rocksdb::Error| damage::classify(dir, error.as_ref());
+    // These options have their own cache. The node's cache would answer for files that are linked to the state's.
+    let mut blocks = BlockBasedOptions::default();
+    // A scan needs no filters. Pinning makes RocksDB read them, and the whole index, when it opens a file.
+    blocks.set_bloom_filter(10.0, false);
+    blocks.set_partition_pinning_tier(BlockBasedTablePinningTier::All);
+    let mut options = Options::default();
+    options.set_block_based_table_factory(&blocks);
+    options.set_max_open_files(VERIFY_OPEN_FILES);
+    let names = DB::list_cf(&options, dir).map_err(classify)?;
+    let families = names.iter().map(|name| ColumnFamilyDescriptor::new(name, options.clone()));
+    let db = DB::open_cf_descriptors_read_only(&options, dir, families, false).map_err(classify)?;
+    for family in names.iter().filter_map(|name| db.cf_handle(name)) {
+        let mut rows = db.raw_iterator_cf(family);
+        rows.seek_to_first();
+        while rows.valid() {
+            rows.next();
+        }
+        rows.status().map_err(classify)?;
+    }
+    Ok(())
 }
 
 impl Rows for OnDisk {
     fn view(&self, walk: Walk) -> Box<dyn ReadStore + '_> {
         let view = View::new(&self.db);
         Box::new(match walk {
-            Walk::Here => view,
+            Walk::Here | Walk::Observer => view,
             Walk::Cached => view.cached(),
             Walk::Everywhere => view.once(),
         })
@@ -115,6 +148,13 @@ impl Rows for OnDisk {
         ringmaster_rocks::backlog(&self.db, Table::KNOWN.iter().map(|table| table.name()))
     }
 
+    fn stop_compactions(&self) {
+        for table in Table::KNOWN {
+            // After a failure, the worst outcome is that the node stops and starts again without compactions.
+            _ = self.db.set_options_cf(Families::new(&self.db).of(table), &[("disable_auto_compactions", "true")]);
+        }
+    }
+
     #[cfg(test)]
     fn flush(&self, table: Table) {
         self.db.flush_cf(Families::new(&self.db).of(table)).unwrap();
@@ -129,13 +169,14 @@ impl Rows for OnDisk {
     }
 }
 
-fn families(shared: &ringmaster_rocks::Shared) -> impl Iterator<Item = ColumnFamilyDescriptor> {
-    let tables = Table::KNOWN.into_iter().map(|table| {
-        let options = match table {
+fn families(shared: &ringmaster_rocks::Shared, access: Access) -> impl Iterator<Item = ColumnFamilyDescriptor> {
+    let tables = Table::KNOWN.into_iter().map(move |table| {
+        let mut options = match table {
             Table::Repairs | Table::Garbage => shared.queue(JOB_BUFFER),
             table if is_queue(table) => shared.queue(WRITE_BUFFER),
             _ => shared.column_family(WRITE_BUFFER),
         };
+        options.set_disable_auto_compactions(access == Access::Corrupt);
         ColumnFamilyDescriptor::new(table.name(), options)
     });
     std::iter::once(ColumnFamilyDescriptor::new("default", shared.column_family(WRITE_BUFFER))).chain(tables)
@@ -233,7 +274,7 @@ mod tests {
     fn tables_of_later_schemas_read_as_empty_in_a_folder_of_the_first() {
         let (shared, dir) = (ringmaster_rocks::Shared::new(), tempfile::tempdir().unwrap());
         let is_old = |name: &str| Table::named(name).is_none_or(|table| table.since() == Schema::FIRST);
-        let old = families(&shared).filter(|family| is_old(family.name()));
+        let old = families(&shared, Access::Write).filter(|family| is_old(family.name()));
         drop(DB::open_cf_descriptors(&options(&shared), dir.path(), old).unwrap());
         let rows = open(&shared, dir.path(), Access::Read).unwrap();
         for store in [rows.view(Walk::Everywhere), rows.latest(Pace::Patient)] {

@@ -28,7 +28,7 @@ use std::time::Duration;
 
 pub(crate) use self::addresses::{AddressBook, KnownAddresses};
 pub(crate) use self::distances::Distances;
-pub(crate) use self::network::{Finish, Introduction, Network, Sending};
+pub(crate) use self::network::{Finish, Introduction, Network, Sending, SnapshotGuard};
 pub(crate) use self::pacing::Pacing;
 pub use self::server::{AnswerBody, MemberCalls};
 use ringmaster_domain::{ClusterId, NodeId};

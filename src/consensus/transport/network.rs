@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::super::acknowledged::{Acknowledged, Recollections};
 use super::super::log::LogStore;
-use super::super::snapshot::{Destination, Offer, Piece, Pieces, Snapshot, SnapshotFiles, send};
+use super::super::snapshot::{Destination, Offer, Piece, Pieces, Snapshot, SnapshotFiles, install_timeout, send};
 use super::super::tasks::Tasks;
 use super::super::types::{PeerNode, SnapshotMeta, TypeConfig, Vote};
 use super::pipeline::{self, Answers};
@@ -34,8 +34,6 @@ use ringmaster_domain::NodeId;
 /// noticed by the heartbeats.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(3);
 const PIECE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The other side opens the database before it answers.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 type C = TypeConfig;
 
@@ -106,12 +104,18 @@ pub(crate) trait Introduction: Send + Sync + 'static {
     fn introduce(self: Arc<Self>, to: Target) -> BoxFuture<'static, Result<(), String>>;
 }
 
+/// Decides whether a snapshot may leave this node.
+pub(crate) trait SnapshotGuard: Send + Sync + 'static {
+    fn may_send(self: Arc<Self>, to: Target, snapshot: Snapshot) -> BoxFuture<'static, anyhow::Result<()>>;
+}
+
 /// Makes openraft's clients.
 pub(crate) struct Network {
     pub peers: Arc<dyn Peers>,
     pub addresses: Arc<KnownAddresses>,
     /// Not held: the node holds openraft, which holds this.
     pub introduction: Weak<dyn Introduction>,
+    pub guard: Weak<dyn SnapshotGuard>,
     pub tasks: Tasks,
     pub sending: Sending,
     /// What the others acknowledge is noted here.
@@ -128,6 +132,7 @@ pub(crate) struct Client {
     peers: Arc<dyn Peers>,
     addresses: Arc<KnownAddresses>,
     introduction: Weak<dyn Introduction>,
+    guard: Weak<dyn SnapshotGuard>,
     tasks: Tasks,
     sending: Sending,
     recollections: Arc<Recollections>,
@@ -154,6 +159,7 @@ impl Network {
             peers: Arc::clone(&self.peers),
             addresses: Arc::clone(&self.addresses),
             introduction: Weak::clone(&self.introduction),
+            guard: Weak::clone(&self.guard),
             tasks: self.tasks.clone(),
             sending: self.sending.clone(),
             recollections: Arc::clone(&self.recollections),
@@ -309,11 +315,15 @@ impl RaftNetworkV2<C> for Client {
 
 impl Client {
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        let name = send(&snapshot.snapshot, self.snapshot_pieces, &self.tasks, self)
-            .await
-            .map_err(|error| StreamingError::Unreachable(Unreachable::from_string(format!("{error:#}"))))?;
+        let sent = async {
+            self.guard.upgrade().context("the node has stopped")?.may_send(self.target(), snapshot.clone()).await?;
+            send(&snapshot.snapshot, self.snapshot_pieces, &self.tasks, self).await
+        };
+        let name =
+            sent.await.map_err(|error| StreamingError::Unreachable(Unreachable::from_string(format!("{error:#}"))))?;
+        let timeout = install_timeout(&snapshot.snapshot, &self.tasks).await;
         let finish = Finish { name, vote, meta: snapshot.meta };
-        let answer: SnapshotResponse<C> = self.call(Call::SnapshotFinish, &finish, INSTALL_TIMEOUT).await?;
+        let answer: SnapshotResponse<C> = self.call(Call::SnapshotFinish, &finish, timeout).await?;
         if answer.vote == finish.vote {
             self.acknowledged(&finish.vote, finish.meta.last_log_id.map(|id| id.index));
         }

@@ -1,9 +1,10 @@
-//! Two machines with `serve` lose the first one, which is the only voter.
+//! Two machines with `serve` lose the first one, which is the only voter, or a part of its index.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
+use rocksdb::{DB, IteratorMode, Options};
 use serde_json::Value;
 
 use ringmaster_harness::{Port, RESERVE, this_release, until};
@@ -20,6 +21,7 @@ fn command(home: &Path, arguments: &str) -> Command {
     let mut command = Command::new(this_release());
     command.args(arguments.split(' ')).current_dir(home).env("HOME", home).env_remove("XDG_CONFIG_HOME");
     command.env("RINGMASTER__STORAGE__RESERVE", RESERVE);
+    command.env("RINGMASTER__RAFT__SNAPSHOT_AFTER", "20").env("RINGMASTER__RAFT__KEEP_LOG", "0");
     command
 }
 
@@ -34,6 +36,21 @@ fn serve(home: &Path, arguments: &str) -> (Serve, Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_second_of_two_machines_is_recovered_with_the_files() {
+    recover_the_second(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_second_machine_refuses_a_snapshot_that_has_lost_a_row() {
+    recover_the_second(Some(|db| {
+        let contents = db.cf_handle("contents").expect("the table exists");
+        let (key, _) = db.iterator_cf(contents, IteratorMode::Start).next().expect("a file").expect("it is read");
+        db.delete_cf(contents, key).expect("it is deleted");
+    }))
+    .await;
+}
+
+/// With `damage`, the first machine's index is changed, and the second machine falls so far behind that it needs a snapshot.
+async fn recover_the_second(damage: Option<fn(&DB)>) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let (home, ports) = (folder.path(), [(); 2].map(|()| Port::take_all(&[0, 1, 2, 3, 100, 103])));
     let (first_port, second_port) = (ports[0][0].number(), ports[1][0].number());
@@ -60,6 +77,20 @@ async fn the_second_of_two_machines_is_recovered_with_the_files() {
     assert_eq!(succeed("cat /file"), "content");
 
     drop((first, second));
+    if let Some(damage) = damage {
+        let (state, options) = (home.join("first/directory/state/1"), Options::default());
+        damage(&DB::open_cf(&options, &state, DB::list_cf(&options, &state).expect("a state")).expect("it opens"));
+        let _first = serve(home, "first");
+        let at_first = |arguments: &str| run(&format!("--url {} {arguments}", founded["url"].as_str().expect("a URL")));
+        assert!(at_first("login admin").status.success());
+        (0..50).for_each(|folder| assert!(at_first(&format!("mkdir /{folder}")).status.success()));
+        // Two rounds of maintenance, in which the log is purged.
+        tokio::time::sleep(std::time::Duration::from_millis(2_500)).await;
+        let _second = Serve(command(home, "serve second").stdout(Stdio::null()).spawn().expect("it starts"));
+        let is_refused =
+            async || String::from_utf8_lossy(&at_first("safe-mode status").stdout).contains("keeps its older");
+        until("the snapshot is refused", is_refused).await;
+    }
     succeed("cluster recover second --yes");
     let _second = serve(home, "second");
     until("the file is readable", async || run("cat /file").stdout == b"content").await;

@@ -10,16 +10,16 @@ use super::{Files, generation, make_leader, with_quick_garbage};
 use ringmaster_harness::{Cluster, Setup, noise, until, within};
 
 const DISAGREEMENTS: &str = "ringmaster_replica_disagreements_total";
-const REBUILT: &str = "was rebuilt from a snapshot of node";
+pub(super) const REBUILT: &str = "was rebuilt from a snapshot of node";
 
 /// The state database of a stopped node.
-fn open_state(data: &Path) -> DB {
+pub(super) fn open_state(data: &Path) -> DB {
     let dir = generation(data);
     DB::open_cf(&Options::default(), &dir, DB::list_cf(&Options::default(), &dir).unwrap()).unwrap()
 }
 
 /// Deletes the record of one file behind the back of a node, and starts the node again.
-async fn lose_a_row(cluster: &mut Cluster, node: usize) {
+pub(super) async fn lose_a_row(cluster: &mut Cluster, node: usize) {
     cluster.nodes[node].kill();
     let db = open_state(&cluster.nodes[node].data);
     let contents = db.cf_handle("contents").unwrap();
@@ -45,7 +45,7 @@ async fn check(cluster: &Cluster, node: usize) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
-async fn expect_agreement(cluster: &Cluster) {
+pub(super) async fn expect_agreement(cluster: &Cluster) {
     until("a full check finds no difference", async || {
         let (code, output) = check(cluster, 0).await;
         code == Some(0) && output.contains("all nodes agree")

@@ -1,5 +1,6 @@
 //! A directory node's storage: damaged files, power cuts, and replicas that disagree.
 
+mod corruption;
 mod disagreement;
 mod power;
 mod sweep;

@@ -46,6 +46,7 @@ struct Source {
     dropped_nodes: Vec<u64>,
     file_servers: Vec<Surveyed>,
     warnings: Vec<String>,
+    losses: Vec<String>,
 }
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
@@ -87,8 +88,12 @@ async fn recover(
     standing: &Standing,
     (dir, config): (PathBuf, Option<Config>),
 ) -> Result<(Source, Option<Recovered>), CliError> {
-    let (preparing, without_log) = (dir.clone(), args.without_log);
-    let recovery = blocking(move || Recovery::of_node(&preparing, without_log)).await?;
+    let (without_log, salvage, now) = (args.without_log, args.salvage, || WallTime(SharedClock::system().wall_ms()));
+    let path = dir.clone();
+    let recovery = blocking(move || {
+        if salvage { Recovery::salvage(&path, without_log, now()) } else { Recovery::of_node(&path, without_log) }
+    })
+    .await?;
     let Summary { last_entry, committed_index, members, servers, counter, is_freshly_recovered, mut warnings, .. } =
         recovery.summary().clone();
     let cluster_id = standing.cluster_id.ok_or_else(|| CliError::refused("the node has just changed: try again"))?;
@@ -133,12 +138,12 @@ async fn recover(
         dropped_nodes: others.iter().map(|member| member.id.0).collect(),
         file_servers,
         warnings,
+        losses: recovery.summary().losses.clone(),
     };
     if !args.yes {
         return Ok((source, None));
     }
-    let now = WallTime(SharedClock::system().wall_ms());
-    Ok((source, Some(blocking(move || recovery.commit(generation, own, now)).await?)))
+    Ok((source, Some(blocking(move || recovery.commit(generation, own, now())).await?)))
 }
 
 /// The node's data directory, and its configuration if one is given or found.
@@ -196,6 +201,7 @@ fn describe(report: &Report) -> String {
             text += &format!("may be lost: changes after entry {last_log_index} that only those nodes hold\n");
         }
         text.extend(source.warnings.iter().map(|warning| format!("warning: {warning}\n")));
+        text.extend(source.losses.iter().map(|loss| format!("loss: {}\n", loss.replace(char::is_control, " "))));
     }
     if !report.recovered {
         return text

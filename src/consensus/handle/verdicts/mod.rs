@@ -32,8 +32,17 @@ pub(crate) struct Report {
     pub unverified: bool,
     /// It does not serve, and waits for a snapshot.
     pub damaged: bool,
+    /// Its state has a checksum error.
+    pub corrupt: bool,
     pub wants: Option<Want>,
     pub purged_index: Option<u64>,
+}
+
+impl Report {
+    /// Whether the state counts as independent evidence.
+    pub(crate) const fn is_witness(&self) -> bool {
+        !self.unverified && !self.damaged && !self.corrupt
+    }
 }
 
 /// A request for a snapshot.
@@ -84,10 +93,6 @@ impl Peer {
         self.differs_at.map(Mismatch::RunningHash).or(check)
     }
 
-    const fn is_witness(&self) -> bool {
-        !self.report.unverified && !self.report.damaged
-    }
-
     /// Whether it is known to have had this node's state where another node did not.
     fn confirms(&self, mismatch: Mismatch) -> bool {
         let equal = match mismatch {
@@ -134,6 +139,7 @@ impl Verdicts {
         }
         if let (Some(ours), Some(theirs)) = (own.check, &report.check)
             && ours.index == theirs.index
+            && !report.corrupt
         {
             peer.checked = Some((ours.index, ours.matches(theirs)));
         }
@@ -163,7 +169,7 @@ impl Verdicts {
     /// A quorum of witnesses that agree with one another and not with this node. `voters` has two sets while the
     /// membership changes.
     pub(crate) fn outvoted_by(&self, voters: &[BTreeSet<u64>]) -> Option<(BTreeSet<u64>, Mismatch)> {
-        let witnesses = || self.peers.iter().filter(|(_, peer)| peer.is_witness());
+        let witnesses = || self.peers.iter().filter(|(_, peer)| peer.report.is_witness());
         witnesses().find_map(|(id, peer)| {
             let mismatch = peer.mismatch()?;
             let others = witnesses().filter(|(other, its)| peer.sides_with((**other, its), mismatch));
@@ -176,17 +182,17 @@ impl Verdicts {
     pub(crate) fn is_disputed(&self, own: u64, voters: &[BTreeSet<u64>]) -> bool {
         let mut open = self.peers.values().filter(|peer| !peer.report.damaged).filter_map(Peer::mismatch);
         open.any(|mismatch| {
-            let others = self.peers.iter().filter(|(_, peer)| peer.is_witness() && peer.confirms(mismatch));
+            let others = self.peers.iter().filter(|(_, peer)| peer.report.is_witness() && peer.confirms(mismatch));
             !decides(&others.map(|(id, _)| *id).chain([own]).collect(), voters)
         })
     }
 
-    /// Whether a full check has matched a member other than the snapshot's `sender`. Where there is no such member among
-    /// `others`, the sender counts.
+    /// Whether a full check has matched all `others`, or a verified one that is not the snapshot's `sender`. Two unverified
+    /// states may have the same origin, so their agreement proves nothing.
     pub(crate) fn verifies(&self, others: &BTreeSet<u64>, sender: Option<u64>) -> bool {
-        let has_third = others.iter().any(|id| Some(*id) != sender);
         let matched = |id: &u64| self.peers.get(id).is_some_and(|peer| matches!(peer.checked, Some((_, true))));
-        others.is_empty() || others.iter().filter(|id| !has_third || Some(**id) != sender).any(matched)
+        let is_verified = |id: &u64| self.peers.get(id).is_some_and(|peer| !peer.report.unverified);
+        others.iter().all(matched) || others.iter().any(|id| Some(*id) != sender && is_verified(id) && matched(id))
     }
 }
 

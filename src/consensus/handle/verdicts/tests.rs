@@ -88,3 +88,12 @@ fn the_sender_of_a_snapshot_verifies_it_only_where_there_is_no_third_node() {
     hear(&mut verdicts, 9, 3, checked("ours"));
     assert!(verdicts.verifies(&[2, 3].into(), Some(2)));
 }
+
+#[test]
+fn two_states_from_snapshots_do_not_verify_each_other_while_an_independent_one_is_absent() {
+    let mut verdicts = Verdicts::default();
+    hear(&mut verdicts, 9, 2, checked("ours"));
+    hear(&mut verdicts, 9, 3, Report { unverified: true, ..checked("ours") });
+    assert!(!verdicts.verifies(&[2, 3, 4, 5].into(), Some(2)));
+    assert!(verdicts.verifies(&[2, 3].into(), Some(2)));
+}

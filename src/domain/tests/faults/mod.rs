@@ -7,6 +7,7 @@ mod keys;
 mod reads;
 mod recount;
 mod restored;
+mod salvage;
 mod source;
 mod stage;
 

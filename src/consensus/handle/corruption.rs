@@ -1,0 +1,152 @@
+//! Keeps a checksum error on the node that has it.
+//!
+//! Both sides of a transfer verify the snapshot. A corrupt node sends none, and asks a sound member for one
+//! (`rebuild.rs`). Without such a member it turns safe mode on and keeps serving the rows that it can read.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use futures_util::future::BoxFuture;
+use tokio::time::Instant;
+
+use super::super::damage::Damaged;
+use super::super::records::AppliedRecord;
+use super::super::snapshot::Snapshot;
+use super::super::state::Pace;
+use super::super::transport::{Call, SnapshotGuard, Target, encode};
+use super::comparison::MOST_REBUILDS;
+use super::node::Node;
+use super::peer_status::REACHABLE;
+use ringmaster_domain::safe_mode::{self, SafeModeReason};
+use ringmaster_domain::{Fault, NodeId, Schema};
+
+/// How long a corrupt node looks for a sound member before it turns safe mode on. Members report once a second.
+const SEARCH: Duration = Duration::from_secs(5);
+/// How long a node refuses further snapshots of a state that broke invariants. Each would cost a full transfer.
+const REFUSAL: Duration = Duration::from_secs(600);
+
+fn mark_of(snapshot: &Snapshot) -> AppliedRecord {
+    AppliedRecord::new(snapshot.meta.last_log_id.as_ref(), &snapshot.meta.last_membership)
+}
+
+impl Node {
+    /// The reachable members whose state can replace this node's.
+    pub(super) fn sound_members(&self) -> BTreeSet<u64> {
+        let (words, purged, (_, members)) = (self.words.all(), self.storage.log.purged_index(), self.electorate());
+        let (_, comparison) = self.comparison();
+        let is_sound = |id: &u64| {
+            words.get(&NodeId(*id)).filter(|word| word.is_fresh()).is_some_and(|word| {
+                let (report, applied) = (&word.status.replica, word.status.applied_index);
+                !report.damaged && !report.corrupt && applied.is_some() && applied >= purged
+            })
+        };
+        members.into_iter().filter(is_sound).filter(|id| comparison.verdicts.mismatch(*id).is_none()).collect()
+    }
+
+    /// Chooses the sources for the rebuild of a corrupt state, or asks for safe mode. To be called once a second.
+    pub(super) fn settle_corruption(self: &Arc<Self>) {
+        if !self.storage.state.db().is_corrupt() {
+            return;
+        }
+        let sources = self.sound_members();
+        let (db, mut comparison) = self.comparison();
+        if !db.is_corrupt() {
+            return;
+        }
+        if comparison.rebuild.corrupt_since.is_none() {
+            comparison.rebuilds += 1;
+            let db = Arc::clone(&db);
+            drop(self.environment.tasks.query(move || db.stop_compactions()));
+        }
+        let since = *comparison.rebuild.corrupt_since.get_or_insert_with(Instant::now);
+        let problem = format!("the state of node {} has a checksum error", self.id());
+        if comparison.rebuilds > MOST_REBUILDS && !sources.is_empty() {
+            self.stopper.stop(format!(
+                "{problem}, although it was rebuilt {MOST_REBUILDS} times. Check the machine's disk and memory before you \
+                 restart this node"
+            ));
+        }
+        let is_reported = safe_mode::causes(&db.changing())
+            .is_ok_and(|causes| causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree));
+        let has_safe_mode = self.storage.state.applied().schema >= Schema::SECOND;
+        if sources.is_empty() && since.elapsed() > SEARCH && has_safe_mode && !is_reported {
+            comparison.alarm.get_or_insert(format!("{problem}, and no other node can replace it"));
+        }
+        comparison.rebuild.source.take_if(|source| !sources.contains(source));
+        comparison.rebuild.sources = sources;
+    }
+
+    /// Verifies a snapshot of this node before it is sent. Blocks.
+    ///
+    /// # Errors
+    /// When it must not be sent. If only the snapshot was damaged, a new one has replaced it.
+    pub(super) fn verify_outgoing(&self, snapshot: &Snapshot) -> anyhow::Result<()> {
+        let (state, db) = (&self.storage.state, self.storage.state.db());
+        let verify =
+            |it: &Snapshot| it.snapshot.verify_once(|| state.verify_checkpoint(&it.snapshot.database(), &mark_of(it)));
+        ensure!(!db.needs_rebuild(), "node {} sends no snapshot, because its state is damaged", self.id());
+        let Err(error) = verify(snapshot) else { return Ok(()) };
+        if error.is::<Damaged>() {
+            tracing::warn!("a snapshot of this node is not sent: {error:#}");
+            // The state may no longer use the damaged file.
+            let retaken = {
+                let _writer = state.lock_writer(Pace::Patient);
+                ensure!(state.db().number() == db.number(), "the state was replaced");
+                self.storage.snapshots.retake(&db)
+            };
+            if let Err(error) = retaken.and_then(|new| verify(&new)) {
+                db.note_fault(&Fault(format!("{error:#}")));
+            }
+        }
+        Err(error)
+    }
+
+    /// Verifies a received snapshot before it may replace the state. Blocks.
+    ///
+    /// # Errors
+    /// When it must not be installed.
+    pub(super) fn verify_incoming(&self, from: NodeId, snapshot: &Snapshot) -> anyhow::Result<()> {
+        let (state, dir) = (&self.storage.state, snapshot.snapshot.database());
+        let verified = state.verify_checkpoint(&dir, &mark_of(snapshot));
+        verified.inspect_err(|error| tracing::error!("the snapshot of node {from} was not installed: {error:#}"))?;
+        // With fewer than three voters, this state may be the only one that is independent of the sender's.
+        let is_last_witness = snapshot.meta.last_membership.voter_ids().count() < 3
+            && state.applied().schema >= Schema::SECOND
+            && !state.db().needs_rebuild();
+        if is_last_witness && let Some(invariant) = state.new_violation(&dir, &*self.machine)? {
+            let detail = format!(
+                "node {} keeps its older state, because the snapshot of node {from} breaks the invariant {invariant}: see \
+                 \"Comparing replicas\" in docs/operate/recovery.md",
+                self.id()
+            );
+            let refused = (self.lineage_of(from), Instant::now());
+            let (_, mut comparison) = self.comparison();
+            comparison.refused = Some(refused);
+            comparison.raise(detail.clone());
+            bail!(detail);
+        }
+        Ok(())
+    }
+
+    /// Whether a snapshot of the state that `sender` has now was refused recently.
+    pub(super) fn has_refused(&self, sender: NodeId) -> bool {
+        let refused = self.comparison().1.refused;
+        refused.is_some_and(|(lineage, at)| lineage == self.lineage_of(sender) && at.elapsed() < REFUSAL)
+    }
+
+    fn lineage_of(&self, member: NodeId) -> Option<u64> {
+        self.words.all().get(&member).map(|word| word.status.replica.lineage)
+    }
+}
+
+impl SnapshotGuard for Node {
+    fn may_send(self: Arc<Self>, to: Target, snapshot: Snapshot) -> BoxFuture<'static, anyhow::Result<()>> {
+        Box::pin(async move {
+            // Raft offers every new snapshot to a node that is down, and verifying one reads all of it.
+            self.environment.peers.call(&to, Call::Hello, encode(&()), REACHABLE).await?;
+            self.blocking(move |node| node.verify_outgoing(&snapshot)).await
+        })
+    }
+}
