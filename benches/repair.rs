@@ -43,6 +43,8 @@ use tokio::time::sleep;
 const MAX_READ_BYTES: u64 = 1 << 20;
 const FILL_TIME: Duration = Duration::from_secs(30);
 const MAX_FILL_BYTES: u64 = 6 << 30;
+/// Between the starts of two clients, so that their connections are not all opened at once.
+const STAGGER: Duration = Duration::from_millis(25);
 const POLL: Duration = Duration::from_millis(100);
 
 struct Scenario {
@@ -184,7 +186,6 @@ async fn measure(cluster: &mut Cluster, scenario: &Scenario, files: Files, is_co
     sleep(if number("COPIES", 2) > 2 { turn } else { turn / 6 }).await;
     let normal = began..Instant::now();
 
-    let copied = async |cluster: &Cluster| cluster.metric(leader, "ringmaster_repair_bytes_total").await;
     cluster.servers[0].kill();
     until("the file server is declared down", async || {
         let ring = cluster.get(leader, "/ring").await.1;
@@ -205,6 +206,12 @@ async fn measure(cluster: &mut Cluster, scenario: &Scenario, files: Files, is_co
     let samples = join_all(clients).await.into_iter().flat_map(|samples| samples.expect("a client ends")).collect();
     let bytes_per_second = (total - before) as f64 / (repair.end - repair.start).as_secs_f64();
     Measurement { bytes_per_second, samples, normal, repair, had_election: term(cluster).await != first_term }
+}
+
+/// The bytes that repair has copied under any leader.
+async fn copied(cluster: &Cluster) -> u64 {
+    let of_node = |node| cluster.metric(node, "ringmaster_repair_bytes_total");
+    join_all((0..cluster.nodes.len()).map(of_node)).await.into_iter().sum()
 }
 
 /// Starts the stopped cluster from its saved folders.
@@ -298,20 +305,22 @@ fn forget(dir: &Path) {
 }
 
 async fn fill(cluster: &Cluster, size: u64) -> Files {
-    let (body, next) = (bytes::Bytes::from(noise(1, size as usize)), AtomicU64::new(0));
+    let (body, next) = (noise(1, size as usize), AtomicU64::new(0));
     let (most, limit) = match number("FILES", 0) {
         0 => (MAX_FILL_BYTES.div_ceil(size), FILL_TIME),
         count => (count, Duration::MAX),
     };
-    let (url, began) = (cluster.url(cluster.leader().await), Instant::now());
-    let writer = async |_| {
+    let (leader, began) = (cluster.leader().await, Instant::now());
+    let writer = async |position: u32| {
+        sleep(STAGGER * position).await;
         while began.elapsed() < limit {
             let file = next.fetch_add(1, Ordering::Relaxed);
             if file >= most {
                 return;
             }
-            let request = cluster.http.put(format!("{url}/write?path=/f{file}")).bearer_auth(&cluster.admin.token);
-            send(request.body(body.clone())).await.expect("the file is stored");
+            let (status, response) =
+                cluster.insist_put(&cluster.admin, leader, &format!("/write?path=/f{file}"), &body).await;
+            assert!((200..300).contains(&status), "cannot store a file: {response}");
         }
     };
     join_all((0..if size > MAX_READ_BYTES { 8 } else { 48 }).map(writer)).await;
@@ -344,6 +353,7 @@ fn user(
         (state >> 33) % limit
     };
     tokio::spawn(async move {
+        sleep(STAGGER * client as u32).await;
         let mut samples = Vec::new();
         while !stop.load(Ordering::Relaxed) {
             let request = if is_write {
