@@ -10,15 +10,15 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
 mod sizes;
+mod small_files;
 
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use ringmaster_harness::{Cluster, Setup};
 use serde_json::Value;
 use sizes::number;
+use small_files::fill;
 
 const FEW: u64 = 200;
 const HEARTBEAT: Duration = Duration::from_millis(200);
@@ -126,31 +126,5 @@ async fn quiet(cluster: &Cluster, leader: usize) {
             (last, since) = (now, Instant::now());
         }
         tokio::time::sleep(HEARTBEAT / 4).await;
-    }
-}
-
-async fn fill(cluster: &Cluster, files: u64, writers: u64) {
-    let next = Arc::new(AtomicU64::new(0));
-    let leader = cluster.leader().await;
-    let tasks: Vec<_> = (0..writers)
-        .map(|_| {
-            let (http, token) = (cluster.http.clone(), cluster.admin.token.clone());
-            let (next, url) = (next.clone(), cluster.url(leader).to_owned());
-            tokio::spawn(async move {
-                loop {
-                    let number = next.fetch_add(1, Ordering::Relaxed);
-                    if number >= files {
-                        return;
-                    }
-                    let call = format!("{url}/write?path=/{}/{number}", number / 1000);
-                    let answer = http.put(call).bearer_auth(&token).body(number.to_string()).send().await;
-                    let answer = answer.expect("an answer");
-                    assert!(answer.status().is_success(), "{}", answer.status());
-                }
-            })
-        })
-        .collect();
-    for task in tasks {
-        task.await.expect("a writer ends");
     }
 }

@@ -44,6 +44,20 @@ groups:
         annotations:
           summary: "A file has been under-replicated for {{ $value | humanizeDuration }}"
 
+      - alert: RingmasterFilesAreEndangered
+        expr: max(max_over_time(ringmaster_endangered_files[5m])) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} files are on fewer disks, machines or zones than the policy requires"
+
+      - alert: RingmasterHealthIsUnknown
+        expr: min(ringmaster_health_measuring) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "No directory node has a current count of the copies of all files"
+
       - alert: RingmasterDiskGoesBad
         expr: sum(increase(ringmaster_damaged_copies_total[1h])) > 0
         labels: {severity: warning}

@@ -20,6 +20,7 @@ tell(async (page) => {
   check((await servers.count()) === 4, 'four servers are drawn');
 
   step('machines, addresses and free space');
+  await page.locator('.repairs').getByText('free for new files').waitFor();
   const { machines, servers: [first], free_bytes: free } = await api(page, '/ring');
   const cells = await page.locator('.servers tbody tr').filter({ hasText: new URL(first.url).host }).innerText();
   check(cells.includes(machines.find(({ servers: ids }) => ids.includes(first.server_id)).name), `no machine in ${cells}`);
@@ -47,13 +48,20 @@ tell(async (page) => {
     };
     const single = ({ ring }) => Object.assign(ring, { copies: 1 });
     const drained = ({ ring }) => Object.assign(ring.servers[0], { drained: true });
-    return [[loseNode, loseServer], [single], [single, loseServer], [drained, loseNode]].map((changes) => after((status) => changes.map((change) => change(status))));
+    const measuring = ({ health }) => Object.assign(health.data, { measuring: true });
+    const unreadable = ({ replication }) => Object.assign(replication, { by_copies: [3] });
+    const writtenOff = ({ health }) => Object.assign(health.data, { written_off_files: 2 });
+    const cases = [[loseNode, loseServer], [single], [single, loseServer, measuring], [drained, loseNode], [measuring], [loseServer, unreadable], [writtenOff]];
+    return cases.map((changes) => after((status) => changes.map((change) => change(status))));
   });
   const truths = [
     /^care .* is down.*Node \d is not responding.*stops the cluster.*can make files unreadable/,
     /^whole .*No redundancy/,
     /^broken .*may be unreadable/,
     /^care \| Node \d is not responding.*stops the cluster/,
+    /^care .*being counted/,
+    /^broken .*3 files are unreadable.*lost list/,
+    /^care .*2 files were written off/,
   ];
   for (const [at, truth] of truths.entries()) check(truth.test(verdicts[at]), verdicts[at]);
 

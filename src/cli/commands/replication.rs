@@ -2,6 +2,9 @@ use crate::error::CliError;
 use crate::session::Session;
 use crate::table::{Table, counted, human_seconds, human_size, or_dash};
 use ringmaster_protocol::api::{FileAtRisk, Replication, SweepName, SweepState, ToDelete};
+use ringmaster_protocol::cluster_health::MEASURING;
+
+const SEE_LOST: &str = "see `ringmaster lost list`";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -23,7 +26,11 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
 fn describe(replication: &Replication) -> String {
     let mut table = Table::new(&[]);
     let mut line = |name: &str, value: String| table.row(vec![format!("{name}:"), value]);
-    line("under-replicated files", replication.pending.to_string());
+    let (unreadable, under_replicated) = short_files(replication);
+    line("under-replicated files", under_replicated.to_string());
+    if unreadable > 0 {
+        line("unreadable files", format!("{unreadable} ({SEE_LOST})"));
+    }
     line("by remaining copies", by_copies(&replication.by_copies));
     line("servers down", replication.servers_down.to_string());
     line("copies to verify", replication.to_verify.to_string());
@@ -50,9 +57,21 @@ fn describe(replication: &Replication) -> String {
         line(&format!("on file server {}", listed.server_id), waiting(listed));
     }
     if let Some(why) = &replication.held_up {
-        line("blocked", why.clone());
+        line(hindrance_label(why), why.clone());
     }
     table.render() + &at_risk(&replication.at_risk)
+}
+
+fn hindrance_label(why: &str) -> &'static str {
+    if why == MEASURING { "not known yet" } else { "blocked" }
+}
+
+/// The unreadable and the under-replicated files. Until they are measured, the pending copies stand in for the latter.
+fn short_files(replication: &Replication) -> (u64, u64) {
+    match replication.by_copies.split_first().map(|(unreadable, others)| (*unreadable, others.iter().sum())) {
+        None | Some((0, 0)) => (0, replication.pending),
+        Some(measured) => measured,
+    }
 }
 
 fn by_copies(counts: &[u64]) -> String {
@@ -91,13 +110,18 @@ pub(super) fn summary(replication: &Replication) -> String {
 /// One line on what lacks copies.
 fn lacking(replication: &Replication) -> String {
     let Replication { pending, to_move, in_flight, bytes_per_second, .. } = replication;
-    let held_up = replication.held_up.as_ref().map_or_else(String::new, |why| format!("blocked: {why}\n"));
+    let held_up =
+        replication.held_up.as_ref().map_or_else(String::new, |why| format!("{}: {why}\n", hindrance_label(why)));
     if *pending == 0 && *to_move == 0 {
         return if held_up.is_empty() { "all files are fully replicated\n".to_owned() } else { held_up };
     }
     let mut parts = Vec::new();
-    if *pending > 0 {
-        parts.push(counted(*pending, "file is under-replicated", "files are under-replicated"));
+    let (unreadable, under_replicated) = short_files(replication);
+    if unreadable > 0 {
+        parts.push(format!("{} ({SEE_LOST})", counted(unreadable, "file is unreadable", "files are unreadable")));
+    }
+    if under_replicated > 0 {
+        parts.push(counted(under_replicated, "file is under-replicated", "files are under-replicated"));
     }
     if *to_move > 0 {
         parts.push(counted(*to_move, "copy to move", "copies to move"));

@@ -3,7 +3,7 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::health::{STALE, level_name};
+use super::health::{STALE, data_problems, level_name};
 use crate::error::{CliError, Exit};
 use crate::session::{EXIT_DEGRADED, Session};
 use crate::table::{Table, human_size, or_dash};
@@ -22,8 +22,9 @@ const MAX_ROWS: usize = 10;
 ///
 /// Shows the verdict, the directory nodes, the file servers, copies, space, safe mode and what to do.
 ///
-/// Exit codes: 0 healthy; 4 degraded (a process is down, files lack copies, writes are refused, or safe mode is on);
-/// 3 unavailable (no leader, unreadable files, or no response within 10 s or --timeout); 1 not logged in.
+/// Exit codes: 0 healthy; 4 degraded (a process is down, files lack copies or are still being counted, writes are refused,
+/// or safe mode is on); 3 unavailable (no leader, unreadable files, or no response within 10 s or --timeout); 1 not
+/// logged in.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {}
 
@@ -115,8 +116,10 @@ fn overview(status: &Status) -> String {
     });
     let space = status.ring.as_ref().map(|report| {
         let stored = report.status.ring.servers.iter().map(|server| server.bytes).fold(0, u64::saturating_add);
-        match report.free_bytes.values().copied().reduce(u64::saturating_add) {
-            Some(free) => format!("{} stored; {} free", human_size(stored), human_size(free)),
+        match health.data.and_then(|data| data.usable_free_bytes) {
+            Some(free) => {
+                format!("{} stored in all copies; {} free for new files", human_size(stored), human_size(free))
+            }
             None => format!("{} stored", human_size(stored)),
         }
     });
@@ -133,6 +136,9 @@ fn overview(status: &Status) -> String {
         ("Safe mode", safe_mode),
     ] {
         table.row(vec![label.to_owned(), value.unwrap_or_else(|| "unknown".to_owned())]);
+    }
+    for (label, value) in health.data.iter().flat_map(data_problems) {
+        table.row(vec![label.to_owned(), value]);
     }
     table.render()
 }

@@ -36,14 +36,16 @@ impl Drop for Watch {
 }
 
 async fn page(node: &Node) -> String {
+    let redundancy = node.redundancy().await;
     if let Ok(upkeep) = node.handle().read_local_as(QueryKind::Listing, |store| query::upkeep(store)).await {
-        node.counters.upkeep.set(&upkeep, node.handle().cluster_time());
+        node.counters.upkeep.set(&upkeep, &redundancy, node.handle().cluster_time());
     }
     if let Ok(on) = node.handle().read_local(|store| safe_mode::is_on(store)).await {
         node.counters.safe_mode.set(on.into());
     }
-    if let Ok(health) = node.health().await {
-        node.counters.health.set(&health);
+    match node.health_with(redundancy).await {
+        Ok(health) => node.counters.health.set(&health),
+        Err(_) => node.counters.health.set_unknown(),
     }
     node.counters.refusals.set(&node.servers.refusals());
     node.counters.step_downs.set(&node.handle().metrics());

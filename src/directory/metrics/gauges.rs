@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use ringmaster_consensus::{Handle, StepDownReason};
+use ringmaster_domain::health::RedundancyReport;
 use ringmaster_domain::query::Maintenance;
 use ringmaster_domain::{ClusterTime, ServerId};
-use ringmaster_protocol::cluster_health::ClusterHealth;
+use ringmaster_protocol::cluster_health::{ClusterHealth, DataHealth, HealthLevel};
 use ringmaster_telemetry::{Counter, Family, Gauge, Metrics};
 
 type Labels = Vec<(String, String)>;
@@ -82,10 +83,8 @@ impl MaintenanceGauges {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self {
             under_replicated: metrics.gauge("ringmaster_under_replicated_files", "Files with a pending repair"),
-            repairs: metrics.gauges(
-                "ringmaster_repairs_pending",
-                "Files in the repair queue, by number of valid copies; counted up to 10,000",
-            ),
+            repairs: metrics
+                .gauges("ringmaster_repairs_pending", "Files that lack redundancy, by number of valid copies"),
             oldest_seconds: metrics
                 .gauge("ringmaster_repair_oldest_age_seconds", "Age of the oldest pending repair, 0 if there is none"),
             to_move: metrics.gauge("ringmaster_copies_to_move", "Copies on file servers that are being drained"),
@@ -96,13 +95,13 @@ impl MaintenanceGauges {
         }
     }
 
-    pub(crate) fn set(&self, upkeep: &Maintenance, now: ClusterTime) {
+    pub(crate) fn set(&self, upkeep: &Maintenance, redundancy: &RedundancyReport, now: ClusterTime) {
         let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-        self.under_replicated.set(number(upkeep.pending()));
+        self.under_replicated.set(number(redundancy.pending(upkeep)));
         // A file with as many copies as one can have is owed none.
-        for (copies, files) in upkeep.by_copies.iter().take(5).enumerate() {
+        for (copies, amount) in redundancy.by_copies.iter().take(5).enumerate() {
             let labels = vec![("copies".to_owned(), copies.to_string())];
-            self.repairs.get_or_create(&labels).set(number(*files));
+            self.repairs.get_or_create(&labels).set(number(amount.files));
         }
         self.oldest_seconds.set(number(upkeep.oldest_age_ms(now).unwrap_or(0) / 1000));
         self.to_move.set(number(upkeep.to_move));
@@ -110,11 +109,39 @@ impl MaintenanceGauges {
     }
 }
 
+/// A gauge's name, its description, and its value if that is known.
+type DataGauge = (&'static str, &'static str, fn(&DataHealth) -> Option<u64>);
+
+const DATA_GAUGES: [DataGauge; 9] = [
+    ("ringmaster_health_measuring", "1 while this node has not counted the copies of all files", |data| {
+        Some(data.measuring.into())
+    }),
+    ("ringmaster_unreadable_files", "Files with data that has no valid copy on a running file server", |data| {
+        Some(data.unreadable_files)
+    }),
+    ("ringmaster_unreadable_bytes", "Size of the unreadable data", |data| Some(data.unreadable_bytes)),
+    ("ringmaster_endangered_files", "Readable files on fewer disks, machines or zones than required", |data| {
+        Some(data.endangered_files)
+    }),
+    ("ringmaster_endangered_bytes", "Size of the endangered data", |data| Some(data.endangered_bytes)),
+    ("ringmaster_written_off_files", "Files with lost data that an admin has written off", |data| {
+        Some(data.written_off_files)
+    }),
+    ("ringmaster_written_off_bytes", "Size of the written-off data", |data| Some(data.written_off_bytes)),
+    ("ringmaster_repair_remaining_seconds", "Estimated time to repair the endangered data; -1 if unknown", |data| {
+        if data.endangered_files == 0 && !data.measuring { Some(0) } else { data.repair_seconds_left }
+    }),
+    ("ringmaster_usable_free_bytes", "Size of the files that still fit with all copies; -1 if unknown", |data| {
+        data.usable_free_bytes
+    }),
+];
+
 /// The figures of `GET /health`.
 pub(crate) struct HealthGauges {
     level: Gauge,
     node_failures: Gauge,
     machine_failures: Gauge,
+    data: [Gauge; DATA_GAUGES.len()],
 }
 
 impl HealthGauges {
@@ -130,6 +157,7 @@ impl HealthGauges {
                 "ringmaster_tolerated_machine_failures",
                 "How many more machines with file servers may fail without making a file unreadable; a lower bound",
             ),
+            data: DATA_GAUGES.map(|(name, help, _)| metrics.gauge(name, help)),
         }
     }
 
@@ -137,5 +165,16 @@ impl HealthGauges {
         self.level.set(health.level as i64);
         self.node_failures.set(health.tolerated_node_failures.into());
         self.machine_failures.set(health.tolerated_machine_failures.into());
+        for (gauge, (.., value)) in self.data.iter().zip(DATA_GAUGES) {
+            gauge.set(health.data.as_ref().and_then(value).map_or(-1, |value| value.try_into().unwrap_or(i64::MAX)));
+        }
+    }
+
+    /// Withdraws the last report, for a node that cannot read its state.
+    pub(crate) fn set_unknown(&self) {
+        let (mut health, mut data) = (ClusterHealth::default(), DataHealth::default());
+        data.measuring = true;
+        (health.level, health.data) = (HealthLevel::Degraded, Some(data));
+        self.set(&health);
     }
 }

@@ -12,6 +12,8 @@ use ringmaster_telemetry::{Counter, Gauge, Histogram, Metrics};
 
 /// The rate is that of the last so many seconds.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
+/// Copies within this time share one entry, which bounds the window at about a hundred entries.
+const RATE_STEP: Duration = Duration::from_millis(100);
 
 /// What only the leader knows of the job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +70,7 @@ impl Progress {
             ),
             idle_servers: metrics.gauge(
                 "ringmaster_repair_idle_servers",
-                "File servers without user traffic, which repair at full speed",
+                "File servers with little or no user traffic, which repair at full speed",
             ),
             compacted_bytes: metrics.counter(
                 "ringmaster_compacted_bytes_total",
@@ -90,9 +92,11 @@ impl Progress {
         self.copied.inc();
         self.copied_bytes.inc_by(bytes);
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        recent.push_back((Instant::now(), bytes));
-        // A thousand copies in ten seconds tell the rate as well as a million.
-        while recent.len() > 4096 || recent.front().is_some_and(|(at, _)| at.elapsed() > RATE_WINDOW) {
+        match recent.back_mut().filter(|(at, _)| at.elapsed() < RATE_STEP) {
+            Some((_, sum)) => *sum += bytes,
+            None => recent.push_back((Instant::now(), bytes)),
+        }
+        while recent.front().is_some_and(|(at, _)| at.elapsed() > RATE_WINDOW) {
             recent.pop_front();
         }
     }
@@ -117,5 +121,17 @@ impl Progress {
             bytes_per_second: bytes / RATE_WINDOW.as_secs(),
             last_run_at_wall_ms: Some(self.last_run.load(Ordering::Relaxed)).filter(|at| *at > 0),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_rate_includes_every_small_copy() {
+        let progress = Progress::new(&Metrics::new());
+        (0..10_000).for_each(|_| progress.copied(10));
+        assert_eq!(progress.status().bytes_per_second, 10_000);
     }
 }

@@ -12,8 +12,14 @@ use crate::{ClusterTime, ContentId, ExtentAt, Fault, ReadStore, ServerId};
 /// The most extents, parts and contents that are read. The others count as pending until they are released.
 const MAX_ROWS: usize = 10_000;
 
+/// The dead contents, and the parts that only they refer to.
+pub(crate) fn deleted_contents(store: &dyn ReadStore) -> Result<BTreeSet<ContentId>, Fault> {
+    Ok(DeletedExtents::read(store, &[])?.contents)
+}
+
 #[derive(Default)]
 pub(super) struct DeletedExtents {
+    contents: BTreeSet<ContentId>,
     tallies: BTreeMap<ServerId, Tally>,
     /// Keys of the table `Repairs`.
     repairs: BTreeSet<Vec<u8>>,
@@ -24,12 +30,12 @@ impl DeletedExtents {
         let servers: BTreeMap<ServerId, &Server> = servers.iter().map(|server| (server.server_id, server)).collect();
         let dead = tables::dead(store, ClusterTime(u64::MAX), ClusterTime(0), MAX_ROWS / 2)?;
         let mut contents: Vec<ContentId> = dead.into_iter().rev().map(|(_, id, _)| id).collect();
-        let (mut deleted, mut seen, mut left) = (Self::default(), BTreeSet::new(), MAX_ROWS);
+        let (mut deleted, mut left) = (Self::default(), MAX_ROWS);
         while left > 0
             && let Some(id) = contents.pop()
         {
             left -= 1;
-            let Some(content) = tables::content(store, id)?.filter(|_| seen.insert(id)) else { continue };
+            let Some(content) = tables::content(store, id)?.filter(|_| deleted.contents.insert(id)) else { continue };
             let extents = match content.layout {
                 Layout::One(extent) => vec![(id.start(), extent)],
                 Layout::Many(_) => tables::extents_of(store, id, 0, left)?,

@@ -1,12 +1,12 @@
-//! How much of what should be there is not, for people and for monitoring.
+//! The work that the background jobs have pending, from their queues and the servers' counters.
 //!
-//! What the counters of the servers know is exact. What would take a walk over all files is looked for in a bounded part
-//! of them, the nearest to danger first.
+//! An empty queue is no evidence that the data is safe; the `health` module measures that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::deleted::DeletedExtents;
 use crate::record::Record;
+use crate::redundancy::RedundancyModel;
 use crate::rows::{Entry, Repair, Server, ServerState, Sweep, SweepKind};
 use crate::stop::settle;
 use crate::tables::{self, MAX_COPIES};
@@ -171,24 +171,35 @@ impl Maintenance {
     }
 }
 
+/// Whether a sweep of this kind is running.
+///
+/// # Errors
+/// When the storage fails.
+pub fn is_sweeping(store: &dyn ReadStore, kind: SweepKind) -> Result<bool, Fault> {
+    Ok(tables::sweep(store, kind)?.is_some_and(|sweep| !sweep.resting))
+}
+
 /// Files with too few copies, the fewest first.
 ///
 /// # Errors
 /// When the storage fails.
 pub fn at_risk(store: &dyn ReadStore, viewer: Viewer) -> Result<Vec<AtRisk>, Fault> {
-    let servers: BTreeMap<ServerId, Server> =
-        tables::servers(store)?.into_iter().map(|server| (server.server_id, server)).collect();
-    let wanted = usize::try_from(tables::policy(store)?.copies).unwrap_or(usize::from(MAX_COPIES));
+    at_risk_with(store, viewer, &[])
+}
+
+/// As [`at_risk`], and also considers the extents that a scan has `measured` as short.
+///
+/// # Errors
+/// When the storage fails.
+pub fn at_risk_with(store: &dyn ReadStore, viewer: Viewer, measured: &[ExtentAt]) -> Result<Vec<AtRisk>, Fault> {
+    let model = RedundancyModel::read(store)?;
     let mut found = BTreeSet::new();
-    for at in suspects(store, &servers)? {
-        // A repair may be owed to what is gone; its row goes when the content is reaped.
-        let Some(extent) = tables::live_extent(store, at)? else { continue };
-        let counts = |id: &ServerId| servers.get(id);
-        let copies =
-            extent.replicas.iter().filter(|replica| counts(&replica.server_id).is_some_and(|at| at.counts(replica)));
-        let copies = copies.count();
-        if copies < wanted {
-            found.insert((copies, at));
+    for at in suspects(store)?.iter().chain(measured) {
+        // The repair of a deleted content stays queued until the content is reaped.
+        let Some(extent) = tables::live_extent(store, *at)? else { continue };
+        let margin = model.margin(&extent);
+        if !margin.covers(model.target()) && (margin.is_readable() || !extent.lost) {
+            found.insert((margin.disks, *at));
         }
     }
     let (mut files, mut named) = (Vec::new(), BTreeSet::new());
@@ -225,11 +236,11 @@ pub(super) fn file_at(
 }
 
 /// Extents of which some copy may not count.
-fn suspects(store: &dyn ReadStore, servers: &BTreeMap<ServerId, Server>) -> Result<BTreeSet<ExtentAt>, Fault> {
+fn suspects(store: &dyn ReadStore) -> Result<BTreeSet<ExtentAt>, Fault> {
     let mut extents: BTreeSet<ExtentAt> =
         tables::repairs_from(store, &[], SEARCHED_ROWS)?.into_iter().map(|(_, at, _)| at).collect();
-    let unsound: Vec<&Server> = servers
-        .values()
+    let unsound: Vec<Server> = tables::servers(store)?
+        .into_iter()
         .filter(|server| server.stale > 0 || (server.state == ServerState::Down && server.named() > 0))
         .collect();
     for server in &unsound {

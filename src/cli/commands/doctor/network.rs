@@ -12,12 +12,14 @@ use url::Url;
 use super::machine::RENEW;
 use super::report::{Check, Report, parts};
 use super::servers::{Node, Servers};
+use crate::commands::health::amount;
 use crate::error::{CliError, Exit};
 use crate::session::{Session, operator_credentials};
 use ringmaster_client::{Directory, Limits};
 use ringmaster_domain::NodeId;
 use ringmaster_platform::clock::{SharedClock, WRONG_MS};
 use ringmaster_protocol::api::{Cluster, NodeRoom, ServerInfo, ServerState};
+use ringmaster_protocol::cluster_health::{ClusterHealth, DataHealth, MEASURING};
 use ringmaster_trust::{Credentials, Identity};
 
 /// The time that one address gets to respond.
@@ -144,7 +146,13 @@ async fn ask_cluster(servers: &Servers, session: &Session, targets: &mut Targets
     cluster.nodes.iter().for_each(|node| targets.add_node(node.node_id, &node.url, &node.peer));
     let election_min = servers.nodes.first().map(|node| node.config.raft.election_min);
     judge_nodes(&cluster, election_min, report);
-    match timeout(PROBE_TIMEOUT, directory.ring()).await {
+    let (ring, health) =
+        tokio::join!(timeout(PROBE_TIMEOUT, directory.ring()), timeout(PROBE_TIMEOUT, directory.health()));
+    match health {
+        Ok(Ok(ClusterHealth { data: Some(data), stale: false, .. })) => judge_data(&data, report),
+        _ => report.skipped(Check::Data, "the copies of files are not checked: the node has no current report"),
+    }
+    match ring {
         Ok(Ok(ring)) => ring.servers.iter().for_each(|server| {
             targets.add(Port::FileServer(server.server_id), &server.url);
             judge_file_server(server, report);
@@ -152,6 +160,27 @@ async fn ask_cluster(servers: &Servers, session: &Session, targets: &mut Targets
         _ => report.skipped(Check::Network, "file servers are not checked: the cluster did not list them in time"),
     }
     true
+}
+
+fn judge_data(data: &DataHealth, report: &mut Report) {
+    if data.unreadable_files > 0 {
+        let message = format!("unreadable: {}", amount(data.unreadable_files, data.unreadable_bytes));
+        report.failed(Check::Data, message, "start the file servers that are down, or see `ringmaster lost list`");
+    }
+    if data.endangered_files > 0 {
+        let message = format!("under-replicated: {}", amount(data.endangered_files, data.endangered_bytes));
+        report.warning(Check::Data, message, "`ringmaster replication status` shows the repairs and what blocks them");
+    }
+    if data.written_off_files > 0 {
+        let message = format!("written off as lost: {}", amount(data.written_off_files, data.written_off_bytes));
+        report.warning(Check::Data, message, "restore them with `ringmaster lost refill`, or delete them permanently");
+    }
+    if data.measuring {
+        report.warning(Check::Data, MEASURING, "check again in a minute");
+    }
+    if !report.has(Check::Data) {
+        report.ok(Check::Data, "all files are fully replicated");
+    }
 }
 
 /// Adds the members that a running node knows, or else the first members, which its configuration lists.

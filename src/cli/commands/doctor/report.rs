@@ -22,6 +22,7 @@ pub(super) enum Check {
     Sync,
     Clocks,
     Network,
+    Data,
 }
 
 impl Check {
@@ -34,6 +35,7 @@ impl Check {
             Self::Sync => "sync",
             Self::Clocks => "clocks",
             Self::Network => "network",
+            Self::Data => "data",
         }
     }
 }

@@ -1,16 +1,23 @@
 //! The cluster's health, computed once for the command line, the web page and the metrics.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use super::replication::job_status;
 use crate::error::{ApiResult, SAFE_MODE_IS_ON};
 use crate::node::Node;
 use crate::placement::machines::copies_share_a_machine;
 use crate::service::caller::Caller;
 use ringmaster_consensus::{QueryKind, Status};
-use ringmaster_domain::query::{self, Maintenance, Ring};
-use ringmaster_domain::rows::{Server, ServerState, SweepKind};
-use ringmaster_domain::{ServerId, placement, safe_mode};
-use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
+use ringmaster_domain::health::{RedundancyReport, usable_free_bytes};
+use ringmaster_domain::query::{self, Ring};
+use ringmaster_domain::redundancy::{Margin, RedundancyModel};
+use ringmaster_domain::rows::{Server, ServerState};
+use ringmaster_domain::{ServerId, safe_mode};
+use ringmaster_protocol::cluster_health::{ClusterHealth, DataHealth, HealthLevel, MEASURING};
+
+/// How long the leader is asked for the rate of repairs. The report must not depend on a leader.
+const RATE_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Caller {
     /// The cluster's health as this node sees it. It needs no leader.
@@ -25,10 +32,16 @@ impl Caller {
 
 impl Node {
     pub(crate) async fn health(&self) -> ApiResult<ClusterHealth> {
+        self.health_with(self.redundancy().await).await
+    }
+
+    pub(crate) async fn health_with(&self, redundancy: RedundancyReport) -> ApiResult<ClusterHealth> {
         let read = self.handle().read_local_as(QueryKind::Listing, |store| {
-            Ok((query::ring(store)?, query::upkeep(store)?, safe_mode::is_on(store)?))
+            let target = RedundancyModel::read(store)?.target();
+            Ok((query::ring(store)?, target, query::upkeep(store)?.pending(), safe_mode::is_on(store)?))
         });
-        let (ring, maintenance, is_safe_mode) = read.await?;
+        let (ring, target, pending_repairs, is_safe_mode) = read.await?;
+        let repair_seconds_left = self.seconds_to_copy(redundancy.bytes_to_copy).await;
         let silent = self.suspects(&ring.servers);
         let is_silent = |server: &&Server| server.is_serving() && silent.contains(&server.server_id);
         let facts = Facts {
@@ -36,10 +49,32 @@ impl Node {
             silent_servers: ring.servers.iter().filter(is_silent).map(|server| server.server_id).collect(),
             is_safe_mode,
             writes_refused: self.writes_refused(&ring),
+            usable_free_bytes: self.usable_free_bytes(&ring, target),
             ring,
-            maintenance,
+            redundancy,
+            pending_repairs,
+            repair_seconds_left,
         };
         Ok(assess(&facts))
+    }
+
+    async fn seconds_to_copy(&self, bytes: u64) -> Option<u64> {
+        if bytes == 0 || self.handle().leader().is_none() {
+            return None;
+        }
+        let job = tokio::time::timeout(RATE_TIMEOUT, job_status(self)).await.ok()?.ok()?;
+        (job.bytes_per_second > 0).then(|| bytes.div_ceil(job.bytes_per_second))
+    }
+
+    /// `None` until this node has a heartbeat of every server that accepts files.
+    fn usable_free_bytes(&self, ring: &Ring, target: Margin) -> Option<u64> {
+        let mut free = Vec::new();
+        for server in ring.servers.iter().filter(|server| server.is_eligible()) {
+            let heartbeat = self.servers.last(server.server_id)?;
+            let reserve = heartbeat.capacity / 100 * (100 - self.settings.high_water);
+            free.push((server, heartbeat.free.saturating_sub(reserve)));
+        }
+        Some(usable_free_bytes(&free, target))
     }
 }
 
@@ -48,10 +83,12 @@ struct Directory {
     has_leader: bool,
     is_current: bool,
     voters: usize,
+    /// Voters that respond.
+    reachable: usize,
     /// Voters that respond and take part.
     working: usize,
-    /// The ids of all members that do not.
-    failed: Vec<u64>,
+    /// The ids of all members that do not, each with the fault that it reports.
+    failed: Vec<(u64, Option<String>)>,
     slow_disks: Option<String>,
 }
 
@@ -63,8 +100,12 @@ impl Directory {
             has_leader: status.leader.is_some(),
             is_current: status.ready,
             voters: status.members.iter().filter(|member| member.voter).count(),
+            reachable: status.members.iter().filter(|member| member.voter && member.reachable).count(),
             working: working.iter().filter(|member| member.voter).count(),
-            failed: failed.iter().map(|member| member.id.0).collect(),
+            failed: failed
+                .iter()
+                .map(|member| (member.id.0, member.trouble.clone().filter(|_| member.reachable)))
+                .collect(),
             slow_disks: status.slow_disks.clone(),
         }
     }
@@ -74,7 +115,10 @@ impl Directory {
 struct Facts {
     directory: Directory,
     ring: Ring,
-    maintenance: Maintenance,
+    redundancy: RedundancyReport,
+    pending_repairs: u64,
+    repair_seconds_left: Option<u64>,
+    usable_free_bytes: Option<u64>,
     /// File servers that have stopped responding and are not declared down yet.
     silent_servers: BTreeSet<ServerId>,
     is_safe_mode: bool,
@@ -82,19 +126,21 @@ struct Facts {
 }
 
 fn assess(facts: &Facts) -> ClusterHealth {
-    let Facts { directory, ring, maintenance, .. } = facts;
+    let Facts { directory, ring, .. } = facts;
+    let data = data_health(facts);
     let quorum = directory.voters / 2 + 1;
     let mut problems: Vec<(HealthLevel, String, String)> = Vec::new();
     let mut report = |level, summary: String, action: &str| problems.push((level, summary, action.to_owned()));
-    if !directory.has_leader || directory.working < quorum {
+    if !directory.has_leader || directory.reachable < quorum {
         let action =
             "start the directory nodes that are down; if most of them are lost, see `ringmaster cluster recover`";
         let action = directory.slow_disks.as_deref().unwrap_or(action);
         report(HealthLevel::Unavailable, "the directory has no leader".to_owned(), action);
     }
-    if maintenance.by_copies[0] > 0 {
-        let action = "bring back the file servers that are down, or restore the files that `ringmaster replication status` lists";
-        report(HealthLevel::Unavailable, format!("files without a usable copy: {}", maintenance.by_copies[0]), action);
+    if data.unreadable_files > 0 {
+        let action = "`ringmaster lost list` shows the unreadable files: bring back their file servers, refill them from a \
+                      backup with `ringmaster lost refill`, or give them up with `ringmaster lost write-off`";
+        report(HealthLevel::Unavailable, format!("files without a usable copy: {}", data.unreadable_files), action);
     }
     if ring.servers.is_empty() {
         report(HealthLevel::Degraded, "there is no file server".to_owned(), "add a file server");
@@ -111,15 +157,23 @@ fn assess(facts: &Facts) -> ClusterHealth {
         let action = "start the file servers that `ringmaster ring status` shows as down or suspect, or remove them";
         report(HealthLevel::Degraded, format!("file servers that do not respond: {absent}"), action);
     }
-    if maintenance.pending() > 0 {
-        let action = "wait for the repairs; `ringmaster replication status` shows their progress and what blocks them";
-        report(HealthLevel::Degraded, format!("under-replicated files: {}", maintenance.pending()), action);
+    let wait = "wait for the repairs; `ringmaster replication status` shows their progress and what blocks them";
+    if data.endangered_files > 0 {
+        let unblock = "repairs have no space for the missing copies: start or add a file server, free some space, or lower \
+                       `copies`; see `ringmaster replication status`";
+        let action = if data.usable_free_bytes == Some(0) { unblock } else { wait };
+        report(HealthLevel::Degraded, format!("under-replicated files: {}", data.endangered_files), action);
+    } else if facts.pending_repairs > 0 && data.unreadable_files == 0 {
+        report(HealthLevel::Degraded, format!("pending repairs: {}", facts.pending_repairs), wait);
     }
-    if is_raise_blocked(facts) {
-        let action = "add a file server, free some space, or lower `copies`: see `ringmaster replication status`";
-        report(HealthLevel::Degraded, format!("some files have fewer than {} copies", ring.copies), action);
+    if data.measuring {
+        report(HealthLevel::Degraded, MEASURING.to_owned(), "check again when the node has counted all copies");
     }
-    for id in &directory.failed {
+    for (id, fault) in &directory.failed {
+        if let Some(fault) = fault {
+            report(HealthLevel::Degraded, format!("directory node {id} has a fault"), &format!("node {id}: {fault}"));
+            continue;
+        }
         let action = format!("start or replace directory node {id}: see `ringmaster cluster status`");
         report(HealthLevel::Degraded, format!("directory node {id} is not participating"), &action);
     }
@@ -127,10 +181,14 @@ fn assess(facts: &Facts) -> ClusterHealth {
     let mut health = ClusterHealth::default();
     health.stale = !directory.is_current;
     health.level = problems.first().map_or(HealthLevel::Healthy, |(level, ..)| *level);
+    health.data = Some(data);
+    let copies = if ring.copies == 1 { "1 copy".to_owned() } else { format!("{} copies", ring.copies) };
     health.summary = match problems.first() {
         Some((_, summary, _)) => summary.clone(),
-        None if ring.copies == 1 => "every file has 1 copy".to_owned(),
-        None => format!("every file has {} copies", ring.copies),
+        None if data.written_off_files > 0 => {
+            format!("every file has {copies}, except {} written off as lost", data.written_off_files)
+        }
+        None => format!("every file has {copies}"),
     };
     if !health.stale {
         let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
@@ -141,36 +199,24 @@ fn assess(facts: &Facts) -> ClusterHealth {
     health
 }
 
-/// Whether `copies` was raised and no file server could take some of the new copies. These files are not pending: their sweep
-/// rests until the servers change.
-fn is_raise_blocked(facts: &Facts) -> bool {
-    let Facts { ring, maintenance, .. } = facts;
-    let is_resting = maintenance.sweeps.iter().any(|(kind, sweep)| *kind == SweepKind::Copies && sweep.resting);
-    let sum = |count: fn(&Server) -> u64| ring.servers.iter().map(count).fold(0, u64::saturating_add);
-    // Any stale copy may be the first one of its extent.
-    let most_extents = sum(|server| server.primaries.saturating_add(server.stale));
-    is_resting && sum(Server::named) < most_extents.saturating_mul(ring.copies.into())
+fn data_health(facts: &Facts) -> DataHealth {
+    let redundancy = &facts.redundancy;
+    let mut data = DataHealth::default();
+    data.measuring = !redundancy.is_current;
+    (data.unreadable_files, data.unreadable_bytes) = (redundancy.unreadable().files, redundancy.unreadable().bytes);
+    (data.endangered_files, data.endangered_bytes) = (redundancy.endangered().files, redundancy.endangered().bytes);
+    (data.written_off_files, data.written_off_bytes) = (redundancy.written_off.files, redundancy.written_off.bytes);
+    data.last_copy_files = redundancy.last_copy().files;
+    data.repair_seconds_left = facts.repair_seconds_left;
+    data.usable_free_bytes = facts.usable_free_bytes;
+    data
 }
 
 /// A lower bound for the number of working machines that hold any one file.
 fn fewest_machines(facts: &Facts) -> usize {
-    let Facts { ring, maintenance, .. } = facts;
-    let copies = usize::try_from(ring.copies).unwrap_or(usize::MAX);
-    let has_shared = ring.machines(|_| true) < ring.servers.len();
-    let is_sweeping = maintenance.sweeps.iter().any(|(kind, sweep)| *kind == SweepKind::Copies && !sweep.resting);
-    // The counters do not say how many copies these files have, or on which machines.
-    if maintenance.pending() > maintenance.to_replace || (has_shared && is_sweeping) || is_raise_blocked(facts) {
-        return 1;
-    }
-    if ring.servers.iter().any(|server| server.recount.is_some()) {
-        return 1;
-    }
-    let is_down = |server: &Server| server.state == ServerState::Down && server.named() > 0;
-    let is_working = if has_shared { Server::is_eligible } else { Server::is_serving };
-    let machines = placement::machines(ring.servers.iter().filter(|server| is_working(server) || is_down(server)));
-    // One failed disk may hold the only copy that a file has on its machine.
-    let has_failed = |server: &&Server| is_down(server) || facts.silent_servers.contains(&server.server_id);
-    copies.min(machines.len()).saturating_sub(placement::machines(ring.servers.iter().filter(has_failed)).len())
+    // One silent disk may hold the only copy that a file has on its machine.
+    let silent = facts.ring.servers.iter().filter(|server| facts.silent_servers.contains(&server.server_id));
+    facts.redundancy.weakest.machines.saturating_sub(Margin::of_copies(silent).machines)
 }
 
 /// What would make a cluster safer although nothing has failed.
@@ -187,6 +233,11 @@ fn improvements(facts: &Facts) -> Vec<String> {
             "during failures a write may be acknowledged with one copy: run `ringmaster policy set min_copies=2`";
         actions.push(action.to_owned());
     }
+    if facts.redundancy.written_off.files > 0 {
+        let action =
+            "some files were written off: restore them with `ringmaster lost refill`, or delete them permanently";
+        actions.push(action.to_owned());
+    }
     actions.extend(copies_share_a_machine(ring));
     if directory.voters < 3 {
         actions.push("the directory needs three nodes to survive the failure of one: add nodes".to_owned());
@@ -197,19 +248,27 @@ fn improvements(facts: &Facts) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ringmaster_domain::rows::Sweep;
     use ringmaster_domain::{ClusterTime, ServerUuid};
 
     /// Three directory nodes, and one file server on each of `machines`.
     fn cluster(copies: u32, machines: &[&str]) -> Facts {
         let server = |(id, machine): (u64, &&str)| Server {
             named_machine: (*machine).to_owned(),
-            primaries: 1,
             ..Server::new(ServerId(id), ServerUuid(id.into()), ClusterTime(0))
         };
-        let servers = (1..).zip(machines).map(server).collect();
-        let directory = Directory { has_leader: true, is_current: true, voters: 3, working: 3, ..Directory::default() };
-        Facts { directory, ring: Ring { copies, required_machines: 2, order: Vec::new(), servers }, ..Facts::default() }
+        let servers: Vec<Server> = (1..).zip(machines).map(server).collect();
+        let weakest = RedundancyModel::new(servers.clone(), copies as usize, 1).target();
+        let redundancy = RedundancyReport { is_current: true, weakest, ..RedundancyReport::default() };
+        let directory = Directory {
+            has_leader: true,
+            is_current: true,
+            voters: 3,
+            reachable: 3,
+            working: 3,
+            ..Directory::default()
+        };
+        let ring = Ring { copies, required_machines: 2, order: Vec::new(), servers };
+        Facts { directory, ring, redundancy, ..Facts::default() }
     }
 
     fn tolerated(facts: &Facts) -> (HealthLevel, u32, u32) {
@@ -226,10 +285,10 @@ mod tests {
     }
 
     #[test]
-    fn disks_that_are_down_count_against_their_machine_once() {
-        let tolerated_without = |machines: &[&str], down: &[usize]| {
+    fn silent_disks_count_against_their_machine_once() {
+        let tolerated_without = |machines: &[&str], silent: &[usize]| {
             let mut facts = cluster(3, machines);
-            down.iter().for_each(|at| facts.ring.servers[*at].state = ServerState::Down);
+            facts.silent_servers = silent.iter().map(|at| facts.ring.servers[*at].server_id).collect();
             tolerated(&facts).2
         };
         assert_eq!(tolerated_without(&["a", "a", "b", "b"], &[2]), 0, "a file may have its other copies on a");
@@ -249,43 +308,35 @@ mod tests {
         let mut facts = cluster(3, &["a", "b", "c"]);
         facts.silent_servers.insert(ServerId(1));
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 1));
-        (facts.silent_servers, facts.ring.servers[0].state, facts.maintenance.to_replace) =
-            (BTreeSet::new(), ServerState::Down, 1);
-        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 1));
-        (facts.maintenance.to_raise, facts.directory.working, facts.directory.failed) = (1, 2, vec![3]);
+        (facts.redundancy.weakest.machines, facts.directory.working, facts.directory.failed) = (2, 2, vec![(3, None)]);
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 0, 0));
     }
 
     #[test]
-    fn copies_that_no_server_can_take_are_not_reported_as_present() {
+    fn the_level_follows_the_measurement_although_nothing_is_queued() {
         let mut facts = cluster(2, &["a", "b"]);
-        let sweep =
-            Sweep { since: ClusterTime(0), through: None, short: true, resting: true, again: false, mixed: false };
-        facts.maintenance.sweeps.push((SweepKind::Copies, sweep));
-        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
-        facts.ring.servers.iter_mut().for_each(|server| server.backups = 1);
-        assert_eq!(tolerated(&facts), (HealthLevel::Healthy, 1, 1));
+        facts.redundancy.written_off.files = 3;
+        assert_eq!(assess(&facts).level, HealthLevel::Healthy);
+        assert_eq!(assess(&facts).summary, "every file has 2 copies, except 3 written off as lost");
+        facts.redundancy.by_copies[1].files = 1;
+        assert_eq!(assess(&facts).level, HealthLevel::Degraded);
+        facts.redundancy.by_copies[0].files = 1;
+        assert_eq!(assess(&facts).level, HealthLevel::Unavailable);
     }
 
     #[test]
-    fn a_stale_first_copy_does_not_hide_a_copy_that_no_server_can_take() {
-        let mut facts = cluster(3, &["a", "b", "c"]);
-        let sweep =
-            Sweep { since: ClusterTime(0), through: None, short: true, resting: true, again: false, mixed: false };
-        facts.maintenance.sweeps.push((SweepKind::Copies, sweep));
-        let servers = &mut facts.ring.servers;
-        servers.iter_mut().for_each(|server| server.primaries = 0);
-        (servers[0].state, servers[0].stale, servers[1].backups) = (ServerState::Down, 1, 1);
-        facts.maintenance.to_replace = 1;
+    fn a_node_that_has_not_measured_promises_nothing() {
+        let facts = Facts { redundancy: RedundancyReport::default(), ..cluster(2, &["a", "b", "c"]) };
         assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
     }
 
     #[test]
-    fn counters_that_are_being_recounted_promise_nothing() {
-        let mut facts = cluster(2, &["a", "b", "c"]);
-        let server = &mut facts.ring.servers[0];
-        (server.state, server.primaries, server.recount) = (ServerState::Down, 0, Some(Default::default()));
-        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
+    fn faulty_nodes_with_a_leader_are_not_reported_as_a_lost_quorum() {
+        let mut facts = cluster(2, &["a", "b"]);
+        facts.directory.working = 1;
+        facts.directory.failed = [1, 2].map(|id| (id, Some("checksum error".to_owned()))).into();
+        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 0, 1));
+        assert_eq!(assess(&facts).actions[0], "node 1: checksum error");
     }
 
     #[test]

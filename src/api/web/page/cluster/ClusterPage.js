@@ -52,7 +52,7 @@ function State({ admin }) {
         <${RingView} ...${known} chosen=${chosen} choose=${choose} />
         <div class="beside">
           <${SafeMode} state=${known.safeMode} admin=${admin} />
-          <${Repairs} replication=${known.replication} ring=${known.ring} admin=${admin} />
+          <${Repairs} data=${known.health?.data} replication=${known.replication} ring=${known.ring} admin=${admin} />
           <${Nodes} cluster=${known.cluster} ring=${known.ring} admin=${admin} />
           <${Events} />
         </div>

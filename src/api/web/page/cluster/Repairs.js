@@ -10,10 +10,14 @@ import { look } from './watch.js';
 
 const Number = ({ value, name }) => html`<div><dd>${value}</dd><dt>${name}</dt></div>`;
 
-export function Repairs({ replication, ring, admin }) {
+const Amount = ({ files, size, name }) => files > 0 && html`<${Number} value=${`${number(files)} (${bytes(size)})`} name=${name} />`;
+
+export function Repairs({ data, replication, ring, admin }) {
   if (!replication) return null;
   const { pending, in_flight: running, bytes_per_second: speed, seconds_left: seconds, to_move: moving, to_delete: deleted, at_risk: risk, sweeps } = replication;
   const busy = pending + moving > 0;
+  const isComplete = !busy && data && !data.measuring && data.written_off_files === 0;
+  const isCounted = data && data.unreadable_files + data.endangered_files > 0;
   const waste = deleted.reduce((sum, row) => sum + (row.bytes ?? 0), 0);
   const balance = sweeps.find(({ kind }) => kind === 'balance');
   const level = () =>
@@ -28,13 +32,18 @@ export function Repairs({ replication, ring, admin }) {
         <h2>${say('repairs')}</h2>
         ${admin && ring.servers.length > 2 && html`<button type="button" class="link" onClick=${level}>${say(balance ? 'repairs.stopLevel' : 'repairs.level')}</button>`}
       </header>
-      ${!busy && html`<p class="fine">${say(ring.copies === 1 ? 'repairs.single' : 'repairs.none')}</p>`}
+      ${data?.measuring && html`<p class="fine">${say('verdict.measuring')}</p>`}
+      ${isComplete && html`<p class="fine">${say(ring.copies === 1 ? 'repairs.single' : 'repairs.none')}</p>`}
       <dl class="numbers">
-        ${busy && html`<${Number} value=${number(pending)} name=${say('repairs.pending')} />`}
+        <${Amount} files=${data?.unreadable_files} size=${data?.unreadable_bytes} name=${say('repairs.unreadable')} />
+        <${Amount} files=${data?.endangered_files} size=${data?.endangered_bytes} name=${say('repairs.endangered')} />
+        <${Amount} files=${data?.written_off_files} size=${data?.written_off_bytes} name=${say('repairs.writtenOff')} />
+        ${busy && !isCounted && html`<${Number} value=${number(pending)} name=${say('repairs.pending')} />`}
         ${moving > 0 && html`<${Number} value=${number(moving)} name=${say('repairs.moving')} />`}
         ${busy && html`<${Number} value=${speed > 0 ? rate(speed) : number(running)} name=${say(speed > 0 ? 'repairs.speed' : 'repairs.running')} />`}
         ${busy && seconds !== null && html`<${Number} value=${duration(seconds)} name=${say('repairs.left')} />`}
         ${waste > 0 && html`<${Number} value=${bytes(waste)} name=${say('repairs.deleted')} />`}
+        ${typeof data?.usable_free_bytes === 'number' && html`<${Number} value=${bytes(data.usable_free_bytes)} name=${say('repairs.usable')} />`}
       </dl>
       ${risk.length > 0 && html`
         <ul class="risk" aria-label=${say('repairs.risk')}>

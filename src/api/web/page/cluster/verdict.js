@@ -23,7 +23,7 @@ export function verdict({ cluster, ring, replication, safeMode, health, stale, o
 const unknown = () => answer('care', 'unknown');
 
 function withLeader(cluster, ring, replication, health) {
-  const [servers, nodes] = [ofServers(ring, replication), ofNodes(cluster)];
+  const [servers, nodes] = [ofServers(ring, replication, health?.data), ofNodes(cluster)];
   const [worst, other] = servers && servers.level !== 'whole' ? [servers, nodes] : [nodes, null];
   if (!worst) return (health?.level === 'healthy' && servers) || whole(ring, health);
   const risks = worst.level === 'broken' ? [] : risksOf(cluster, ring, health);
@@ -50,16 +50,18 @@ function ofDirectory({ leader_id: leader, nodes, directory_full: full }) {
   return null;
 }
 
-function ofServers({ servers, copies }, replication) {
+function ofServers({ servers, copies }, replication, data) {
   const named = (state) => servers.filter((server) => server.state === state).map(({ server_id: id }) => id);
   const down = named('down');
   const lost = replication.by_copies[0] ?? 0;
   if (lost > 0 && down.length > 0) return answer('broken', 'lost', { count: lost, ids: list(down), servers: down.length });
+  if (lost > 0 && replication.to_verify > 0) return answer('broken', 'unverified', { count: lost });
   if (lost > 0) return answer('broken', 'damaged', { count: lost });
-  // Files without a copy are counted only once their repair starts, which waits for a grace period.
+  // Until the node has counted the copies, the servers that are down are the only evidence.
   const absent = servers.filter(({ state, primaries, backups }) => state === 'down' && primaries + backups > 0).map(({ server_id: id }) => id);
-  if (absent.length >= copies) return answer('broken', 'unsure', { ids: list(absent), servers: absent.length });
-  const owed = replication.pending;
+  if ((data?.measuring ?? true) && absent.length >= copies) return answer('broken', 'unsure', { ids: list(absent), servers: absent.length });
+  const owed = data?.endangered_files || replication.pending;
+  if (data?.measuring && owed === 0) return answer('care', 'measuring');
   const left = replication.seconds_left === null ? '' : say('verdict.left', { time: duration(replication.seconds_left) });
   const held = replication.held_up && sentence(replication.held_up);
   if (down.length > 0 && owed > 0) return answer(held ? 'care' : 'mending', 'down', { ids: list(down), servers: down.length, count: owed, left }, held);
@@ -90,6 +92,7 @@ function whole({ servers, copies, min_copies: least, machines = [] }, health) {
   if (servers.length === 0) return answer('care', 'noServers');
   if (!health || health.stale) return unknown();
   if (health.level !== 'healthy') return answer('care', 'degraded', {}, [health.summary, ...health.actions.slice(0, 1)].map(sentence).join(' '));
+  if (health.data?.written_off_files > 0) return answer('care', 'writtenOff', { count: health.data.written_off_files });
   if (copies === 1) return answer('whole', 'whole', {}, say(machines.length > 1 ? 'advice.raise' : 'advice.single'));
   const advice = least < 2 && machines.length > 2 ? say('advice.minCopies') : '';
   const tolerated = { nodes: health.tolerated_node_failures, machines: health.tolerated_machine_failures };

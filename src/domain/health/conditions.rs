@@ -1,0 +1,46 @@
+//! The conditions under which a measurement stays valid.
+
+use crate::redundancy::{Margin, RedundancyModel};
+use crate::rows::{Server, Sweep, SweepKind, Tally};
+use crate::{Fault, ReadStore, query, tables};
+
+/// Everything whose change can leave an existing extent short of the target. While it is unchanged, only background jobs
+/// change the copies of an extent, and they do not lower its margin below the target.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Conditions {
+    /// Without their counters, which every write changes.
+    servers: Vec<Server>,
+    target: Margin,
+    /// Rises when a copy is reported as damaged or missing, among other events.
+    losses: u64,
+    /// Without its progress. It reveals a change of the policy that was reverted.
+    sweep: Option<Sweep>,
+    is_restoring: bool,
+}
+
+impl Conditions {
+    pub(super) fn read(store: &dyn ReadStore, model: &RedundancyModel) -> Result<Self, Fault> {
+        let mut servers = tables::servers(store)?;
+        for server in &mut servers {
+            server.set_tally(Tally::default());
+            (server.recount, server.doubt, server.awaited_until) = (None, None, None);
+        }
+        Ok(Self {
+            servers,
+            target: model.target(),
+            losses: tables::losses(store)?,
+            sweep: tables::sweep(store, SweepKind::Copies)?.map(|sweep| Sweep { through: None, short: false, ..sweep }),
+            is_restoring: query::is_restoring(store)?,
+        })
+    }
+
+    /// The servers that accept new copies.
+    pub(super) fn accepting(&self) -> impl Iterator<Item = &Server> {
+        self.servers.iter().filter(|server| server.is_eligible())
+    }
+
+    /// The part of the target that the serving servers can provide. It is the margin of a cluster without data.
+    pub(super) fn best_margin(&self) -> Margin {
+        Margin::of_copies(self.servers.iter().filter(|server| server.is_serving())).weakest(self.target)
+    }
+}
