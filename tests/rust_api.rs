@@ -30,3 +30,7 @@ fn includes_every_frozen_release() {
 #[rustfmt::skip]
 #[path = "compat/releases/33ec411/rust_api.rs"]
 mod release_33ec411;
+
+#[rustfmt::skip]
+#[path = "compat/releases/547e35b/rust_api.rs"]
+mod release_547e35b;

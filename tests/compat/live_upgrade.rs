@@ -193,6 +193,8 @@ async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
         let policy = json!({"extent_bytes": EXTENT_BYTES});
         assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
         assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/patched", b"old ").await.0, 201);
+        let old_schema = cluster.get(0, "/cluster").await.1["schema"].as_u64().expect("a schema");
+        let mut patched = b"old ".to_vec();
         let load = Load::start(&cluster);
         load.make_progress("the start").await;
 
@@ -217,7 +219,13 @@ async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
             cluster.wait_ready_after("its upgrade").await;
             transfer_leadership(&cluster, index).await;
             load.make_progress(&format!("the upgrade of node {}", index + 1)).await;
-            if index == 0 {
+            if index < 2 {
+                assert_eq!(cluster.get(0, "/cluster").await.1["schema"], old_schema);
+            }
+            if old_schema >= 2 {
+                assert_eq!(mount_calls(&cluster).await.map(|(status, _)| status), [200; 4]);
+                patched.extend(br#""x""#);
+            } else if index == 0 {
                 for (status, problem) in mount_calls(&cluster).await {
                     assert!(status == 400 && problem.to_string().contains("upgrade"), "{status}: {problem}");
                 }
@@ -239,6 +247,7 @@ async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
         assert!(output(&mut check).contains("all nodes agree"));
         assert_eq!(cluster.get(0, "/safe-mode").await.1["on"], false);
         assert_eq!(mount_calls(&cluster).await.map(|(status, _)| status), [200; 4]);
-        assert_eq!(cluster.read(&cluster.admin, 0, "/patched").await.expect("it is readable"), &br#"old "x""#[..]);
+        patched.extend(br#""x""#);
+        assert_eq!(cluster.read(&cluster.admin, 0, "/patched").await.expect("it is readable"), &patched[..]);
     }
 }

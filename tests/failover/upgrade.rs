@@ -13,6 +13,9 @@ use ringmaster_harness::{Cluster, this_release, until};
 use ringmaster_testkit::skip::skip;
 
 const CLIENTS: usize = 8;
+/// The schemas of this release and of the next one.
+const CURRENT: u64 = ringmaster::domain::Schema::NEWEST.0;
+const NEXT: u64 = CURRENT + 1;
 
 /// The release after this one.
 fn next_release() -> Option<PathBuf> {
@@ -70,7 +73,7 @@ async fn a_cluster_is_upgraded_under_clients_and_back_until_the_last_node() {
     work.goes_on().await;
     for (status, said) in use_the_next_schema(&cluster, first).await {
         assert_eq!(status, 400, "{said}");
-        assert!(said.contains("schema 3") && said.contains("upgrade all directory nodes"), "{said}");
+        assert!(said.contains(&format!("schema {NEXT}")) && said.contains("upgrade all directory nodes"), "{said}");
     }
 
     // And back: nothing was promised, and nothing of the next schema was written.
@@ -78,16 +81,16 @@ async fn a_cluster_is_upgraded_under_clients_and_back_until_the_last_node() {
         change_release(&mut cluster, node, &this_release()).await;
     }
     work.goes_on().await;
-    assert_eq!(schema(&cluster, third).await, Some(2));
+    assert_eq!(schema(&cluster, third).await, Some(CURRENT));
 
     // In another order, and to the last one: then it rises by itself.
     for node in [third, first, second] {
-        assert_eq!(schema(&cluster, third).await, Some(2));
+        assert_eq!(schema(&cluster, third).await, Some(CURRENT));
         change_release(&mut cluster, node, &next).await;
         work.goes_on().await;
     }
     for node in 0..3 {
-        until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(3)).await;
+        until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(NEXT)).await;
     }
     // The cluster is less than a day old, and nobody has asked for a check.
     until("a full check follows the raise", async || cluster.get(first, "/admin/check").await.1["agree"] == true).await;
@@ -115,17 +118,27 @@ async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
         change_release(&mut cluster, node, &next).await;
     }
     for node in 0..3 {
-        until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(3)).await;
+        until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(NEXT)).await;
     }
 
     // A member that promised and comes back older.
     stop(&mut cluster.nodes[0]).await;
-    refuses_to_start(&mut cluster, 0, this_release(), "must support schema 3 for its cluster").await;
+    refuses_to_start(&mut cluster, 0, this_release(), &format!("must support schema {NEXT} for its cluster")).await;
     // Were the promise lost with node.json's field, the state and the log would say it.
     let identity = cluster.nodes[0].data.join("node.json");
     let text = std::fs::read_to_string(&identity).expect("node.json");
-    std::fs::write(&identity, text.replace("\"promised_schema\": 3", "\"promised_schema\": 2")).expect("it is written");
-    refuses_to_start(&mut cluster, 0, this_release(), "uses schema 3, but this release supports schema 2").await;
+    std::fs::write(
+        &identity,
+        text.replace(&format!("\"promised_schema\": {NEXT}"), &format!("\"promised_schema\": {CURRENT}")),
+    )
+    .expect("it is written");
+    refuses_to_start(
+        &mut cluster,
+        0,
+        this_release(),
+        &format!("uses schema {NEXT}, but this release supports schema {CURRENT}"),
+    )
+    .await;
     cluster.nodes[0].binary.clone_from(&next);
     cluster.nodes[0].start();
     cluster.wait_ready_after("its return to the next release").await;
@@ -135,11 +148,14 @@ async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
     cluster.nodes[3].binary = this_release();
     cluster.nodes[3].start();
     let (code, said) = members::add(&cluster, 4).await;
-    assert!(code != 0 && said.contains("supports only schema 2, but the cluster uses schema 3"), "{code} {said}");
+    assert!(
+        code != 0 && said.contains(&format!("supports only schema {CURRENT}, but the cluster uses schema {NEXT}")),
+        "{code} {said}"
+    );
     cluster.nodes[3].kill();
     cluster.nodes[3].binary = next;
     cluster.nodes[3].start();
     let (code, said) = members::add(&cluster, 4).await;
     assert_eq!(code, 0, "{said}");
-    until("the new node is at the cluster's schema", async || schema(&cluster, 3).await == Some(3)).await;
+    until("the new node is at the cluster's schema", async || schema(&cluster, 3).await == Some(NEXT)).await;
 }

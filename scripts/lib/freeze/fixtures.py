@@ -19,6 +19,8 @@ from interfaces import parse_metrics
 from node_client import PASSWORD, Client, FreezeError, wait_until
 from processes import Cluster, Server, free_ports, run, supervised, wait_for_file_servers
 from workload import HOUR_MS, MULTI_EXTENT_FILE, POLICY, Workload
+from workload_buckets import WEBHOOK, buckets
+from workload_mounts import advisory_lock, inodes_and_draft, patched_files, wait_for_compaction
 
 # While the cluster fixture is written: early snapshots, so that it contains one, and a leader that keeps accepting
 # writes for some seconds after it loses its quorum.
@@ -74,6 +76,13 @@ def make_leader(admin: Client) -> None:
         return bool(admin.get("/cluster")["leader_id"] == 1)
 
     wait_until("node 1 leads", leads)
+
+
+def sign_up_admin(node: Server) -> Client:
+    """Create the first account and return a session of it."""
+    code = run(node.binary, node.folder, "setup-code", "--secret-file", "cluster.secret").strip()
+    Client(node.port).post("/signup", {"username": "admin", "password": PASSWORD, "setup_code": code})
+    return Client(node.port).login("admin")
 
 
 def scrape(server: Server) -> str:
@@ -138,10 +147,9 @@ class ClusterFixture:
     def populate(self) -> tuple[Workload, Client]:
         """Start the cluster and run the workload. Return it with a session of its main user."""
         provider = IdentityProvider(self.work)
-        self.cluster.start(WRITING | provider.node_environment())
-        code = run(self.binary, self.cluster.folder, "setup-code", "--secret-file", "cluster.secret").strip()
-        Client(self.leader.port).post("/signup", {"username": "admin", "password": PASSWORD, "setup_code": code})
-        admin = Client(self.leader.port).login("admin")
+        webhooks = f'[{{name="{WEBHOOK}", url="http://127.0.0.1:{self.leader.port}/unused"}}]'
+        self.cluster.start(WRITING | provider.node_environment() | {"RINGMASTER__S3__WEBHOOKS": webhooks})
+        admin = sign_up_admin(self.leader)
         make_leader(admin)
         wait_for_file_servers(admin, 2)
         admin.post("/admin/secret", {})
@@ -153,11 +161,16 @@ class ClusterFixture:
         ann, bob = workload.sign_up("ann"), workload.sign_up("bob")
         bob.post("/oidc/link", {"token": provider.token("subject-of-bob")})
         workload.expect("bob", "/oidc/identity")
+        mount = patched_files(workload)
         workload.files(ann, "ann")
         workload.sharing(ann, bob)
         workload.accounts(ann)
         workload.locks(ann, "ann")
         workload.unfinished_uploads(ann, "ann")
+        buckets(workload, self.cluster.s3_port)
+        wait_for_compaction(mount)
+        inodes_and_draft(workload, mount)
+        advisory_lock(mount)
         workload.garbage(ann)
         return workload, ann
 
@@ -270,6 +283,8 @@ def freeze_serve(binary: Path, work: Path, output: Path) -> dict[str, object]:
         hold = {"hold_id": "2" * 32, "ttl_ms": HOUR_MS}
         admin.post("/admin/backup/hold", hold)
         workload.transient.append(Check("/admin/backup/hold", "admin", "POST", body=hold | {"renew": True}, status=204))
+        # These come last, so that the files still await compaction and the lease has most of its time left.
+        lock = advisory_lock(patched_files(workload))
         # One file server cannot hold two copies, so the sweep that this starts never ends.
         admin.post("/admin/policy", {"copies": 2})
         server.stop()
@@ -279,5 +294,40 @@ def freeze_serve(binary: Path, work: Path, output: Path) -> dict[str, object]:
         server.start()
         server.wait_ready()
         wait_for_file_servers(admin, 1)
-        checks = record(server.port, workload.durable + workload.transient)
+        checks = record(server.port, [lock, *workload.durable, *workload.transient])
     return {"ports": ports, "servers": [describe(server)], "checks": checks}
+
+
+def freeze_recovered(binary: Path, work: Path, output: Path) -> dict[str, object]:
+    """Write the archive of a recovered cluster with two disks on each of two machines, and an index-only backup of it.
+
+    A recovery raises the formats of `node.json` and `server.json`, and leaves safe mode on.
+    """
+    cluster = Cluster(binary, work / "recovered", 1, disks=2)
+    [node] = cluster.nodes
+    with supervised(cluster.servers):
+        cluster.start()
+        admin = sign_up_admin(node)
+        wait_for_file_servers(admin, 4)
+        admin.post("/admin/policy", POLICY | {"min_copies": 2})
+        workload = Workload(admin)
+        workload.files(admin, "admin")
+        node.stop()
+        run(binary, cluster.folder, "cluster", "recover", node.name, "--yes")
+        node.start()
+        node.wait_ready()
+        identities = list(cluster.folder.glob("*/server.json"))
+        wait_until("every disk has rejoined", lambda: all("generation" in path.read_text() for path in identities))
+        wait_for_file_servers(admin, 4)
+        patched_files(workload)
+        workload.expect("admin", "/admin/policy")
+        session = {"RINGMASTER_URL": f"http://127.0.0.1:{node.port}", "RINGMASTER_TOKEN": admin.token or ""}
+        run(binary, cluster.folder, "backup", "index-backup", "--index-only", env=session)
+        for server in cluster.servers:
+            server.stop()
+        archive(cluster.folder, output / "recovered.tar.gz")
+
+        cluster.start()
+        wait_for_file_servers(admin, 4)
+        checks = record(node.port, workload.durable + workload.transient)
+    return {"ports": cluster.ports, "servers": [describe(server) for server in cluster.servers], "checks": checks}

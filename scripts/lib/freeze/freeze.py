@@ -11,7 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from fixtures import ClusterFixture, freeze_serve
+from fixtures import ClusterFixture, freeze_recovered, freeze_serve
 from interfaces import command_tree, configuration_keys, source_aliases, source_names
 from node_client import PASSWORD, FreezeError
 
@@ -35,19 +35,17 @@ def freeze(binary: Path, checkout: Path, output: Path) -> None:
 
     shutil.copyfile(checkout / "docs/openapi.json", output / "openapi.json")
     for name in ("records.txt", "requests.txt"):
-        [golden] = [*checkout.glob(f"tests/golden/{name}"), *checkout.glob(f"src/domain/tests/golden/{name}")]
-        shutil.copyfile(golden, output / name)
+        shutil.copyfile(checkout / "src/domain/tests/golden" / name, output / name)
     write("cli.json", command_tree(binary, source_aliases(checkout)), 1)
-    # Release 33ec411 has the page at the second path.
-    pages = (checkout / "docs/operate/configuration.md", checkout / "docs/CONFIGURATION.md")
-    write("config.json", configuration_keys(next(page for page in pages if page.exists()).read_text()), 1)
+    write("config.json", configuration_keys((checkout / "docs/operate/configuration.md").read_text()), 1)
     write("names.json", source_names(checkout), 1)
 
     with tempfile.TemporaryDirectory() as work:
         manifest, metrics = ClusterFixture(binary, Path(work), output).freeze()
         serve = freeze_serve(binary, Path(work), output)
+        recovered = freeze_recovered(binary, Path(work), output)
     write("metrics.json", metrics, 2)
-    write("manifest.json", {"password": PASSWORD, **manifest, "serve": serve}, 3)
+    write("manifest.json", {"password": PASSWORD, **manifest, "serve": serve, "recovered": recovered}, 3)
 
 
 if __name__ == "__main__":

@@ -29,6 +29,7 @@ VALUE_TYPES = {
     "duration": "Duration",
     "size": "Size",
     "list of `{id, url, peer}`": "Members",
+    "list of `{name, url, token_file, ca_file, users}`": "Webhooks",
     "list of addresses and networks": "Networks",
     "list of origins": "Origins",
 }

@@ -114,8 +114,8 @@ def wait_for_file_servers(client: Client, count: int) -> None:
 class Cluster:
     """Directory nodes and two file servers, with their configuration and data in one folder."""
 
-    def __init__(self, binary: Path, folder: Path, node_count: int) -> None:
-        """Write the configuration files, the cluster secret and the join tokens."""
+    def __init__(self, binary: Path, folder: Path, node_count: int, disks: int = 1) -> None:
+        """Write the configuration files, the cluster secret and the join tokens. `disks` is per file server."""
         folder.mkdir()
         self.folder = folder
         self.ports = free_ports(list(range(4 * node_count + 4)))
@@ -125,6 +125,7 @@ class Cluster:
         (folder / "cluster.secret").write_text(os.urandom(32).hex())
 
         node_ports = [self.ports[4 * index : 4 * index + 4] for index in range(node_count)]
+        self.s3_port = node_ports[0][2]
         members = "".join(
             f'\n[[cluster.members]]\nid = {number}\nurl = "http://127.0.0.1:{http}"\npeer = "https://127.0.0.1:{peer}"\n'
             for number, (http, peer, _, _) in enumerate(node_ports, 1)
@@ -145,8 +146,14 @@ class Cluster:
             name = f"fileserver-{number}"
             listen, metrics = self.ports[4 * node_count + 2 * (number - 1) :][:2]
             run(binary, folder, "join-token", "--secret-file", "cluster.secret", "--out", f"{name}.token")
+            storage = f'data_dir = "{name}"'
+            if disks > 1:
+                folders = [f"{name}-disk-{disk}" for disk in range(1, disks + 1)]
+                for disk_folder in folders:
+                    (folder / disk_folder).mkdir()
+                storage = f'data_dirs = {folders}\nallow_shared_file_system = true\nmachine = "machine-{number}"'
             (folder / f"{name}.toml").write_text(
-                f'[server]\ndata_dir = "{name}"\nlisten = "127.0.0.1:{listen}"\nzone = "zone-{number}"\n\n'
+                f'[server]\n{storage}\nlisten = "127.0.0.1:{listen}"\nzone = "zone-{number}"\n\n'
                 f'[metrics]\nlisten = "127.0.0.1:{metrics}"\n\n'
                 f'[cluster]\ndirectory = [{peers}]\njoin_token_file = "{name}.token"\n'
             )

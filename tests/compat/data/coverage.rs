@@ -15,7 +15,10 @@ fn tables(data_dir: &Path) -> Vec<(String, bool)> {
     let state = data_dir.join("state");
     let database = state.join(read(&state.join("current")).trim());
     let mut names = DB::list_cf(&Options::default(), &database).expect("a RocksDB database");
-    let db = DB::open_cf_for_read_only(&Options::default(), &database, &names, false).expect("the state opens");
+    let mut options = Options::default();
+    // Without this, RocksDB crashes in a read-only open if the manifest tracks a write-ahead log.
+    options.set_track_and_verify_wals_in_manifest(true);
+    let db = DB::open_cf_for_read_only(&options, &database, &names, false).expect("the state opens");
     names.retain(|name| name != rocksdb::DEFAULT_COLUMN_FAMILY_NAME);
     let has_rows = |name: &str| {
         let family = db.cf_handle(name).expect("a listed column family");

@@ -14,6 +14,8 @@ pub(super) struct Manifest {
     pub(super) cluster: Fixture,
     pub(super) serve: Fixture,
     pub(super) backup: Fixture,
+    /// A recovered cluster with four disks, and its index-only backup. Release 33ec411 has none of these features.
+    pub(super) recovered: Option<Fixture>,
     pub(super) credentials: Credentials,
 }
 
