@@ -195,7 +195,7 @@ fn run(
         rules::check_by_key(command, scope)?;
     }
     if let Some(operation) = operation
-        && is_for_admins(command)
+        && command.needs_admin_operation()
         && tables::schema(change.store)? >= Some(Schema::SECOND)
     {
         rules::admin(change.store, operation.user)?;
@@ -204,23 +204,4 @@ fn run(
     let outcome = command.act(&mut change)?;
     audit::note(&mut change, operation, command, &outcome)?;
     Ok(outcome)
-}
-
-/// The commands that only an admin may request and that have no field for that admin: the operation names the user. Nodes
-/// propose some of them on their own behalf, without an operation.
-const fn is_for_admins(command: &Command) -> bool {
-    matches!(
-        command,
-        Command::SetPolicy(_)
-            | Command::SetQuota(_)
-            | Command::Drain(_)
-            | Command::Undrain(_)
-            | Command::AwaitReturn(_)
-            | Command::RemoveServer(_)
-            | Command::StartSweep(_)
-            | Command::StopSweep(_)
-            | Command::Hold(_)
-            | Command::Release(_)
-            | Command::CheckState(_)
-    )
 }

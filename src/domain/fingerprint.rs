@@ -5,10 +5,10 @@
 //! where the command itself is made anew for each attempt, the request has a form of its own. `src/domain/tests/golden/requests.txt`
 //! holds them.
 
-use super::command::{Patch, PatchDraft};
+use super::command::{NewBlobs, Patch, PatchDraft};
 use super::record::Record;
 use super::record::declare::{choice, record};
-use super::terms::{FileRef, NewContent, NewExtent, Policy, SignupMode};
+use super::terms::{FileRef, NewContent, Policy, SignupMode};
 use super::{BlobId, Command, ContentId, Permission, Proposal, Schema, Sha256, WallTime};
 
 choice! {
@@ -141,26 +141,25 @@ impl Asked {
 }
 
 fn stripped(mut command: Command, strip: impl FnOnce(&mut NewContent)) -> Proposal {
+    match command.new_blobs() {
+        NewBlobs::None => {}
+        NewBlobs::Content(content) => strip(content),
+        NewBlobs::Extents(extents) => {
+            for extent in extents {
+                (extent.blob_id, extent.receipts) = (BlobId(0), Vec::new());
+            }
+        }
+    }
     match &mut command {
-        Command::Write(write) => strip(&mut write.content),
-        Command::Update(update) => strip(&mut update.content),
         // The node chooses these for each attempt.
         Command::BeginUpload(begin) => (begin.upload_id, begin.idle_ms, begin.hash) = (ContentId(0), 0, Vec::new()),
         Command::BeginParts(begin) => (begin.upload_id, begin.idle_ms) = (ContentId(0), 0),
-        Command::Patch(Patch { edit, .. }) | Command::PatchDraft(PatchDraft { edit, .. }) => {
-            edit.max_size = 0;
-            forget_copies(&mut edit.data);
-        }
-        Command::MakeInode(make) => forget_copies(&mut make.data),
+        // A node drops `seen` before schema 3, and the schema can rise between two attempts.
+        Command::Patch(Patch { edit, seen, .. }) => (edit.max_size, *seen) = (0, Vec::new()),
+        Command::PatchDraft(PatchDraft { edit, .. }) => edit.max_size = 0,
         _ => {}
     }
     Proposal { operation: None, key: None, session: None, permit: None, command }
-}
-
-fn forget_copies(data: &mut Option<NewExtent>) {
-    if let Some(data) = data {
-        (data.blob_id, data.receipts) = (BlobId(0), Vec::new());
-    }
 }
 
 #[cfg(test)]

@@ -8,6 +8,9 @@
 //! A row is judged as strictly as a user's request: a folder on a disk is nobody's word, and what gets in here is applied
 //! by all members.
 
+mod accounts;
+
+pub(crate) use self::accounts::{check_group, check_user};
 use super::ids::MAX_ID;
 use super::path::{self, MAX_COMPONENTS, MAX_PATH_BYTES};
 use super::record::{self, Record};
@@ -166,7 +169,53 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
         Table::Meta if key == keys::meta::NEXT_FILE_ID => Piece::NextFileId(number()?),
         Table::Meta if key == keys::meta::NEXT_USER_ID => Piece::NextUserId(number()?),
         Table::Meta if key == keys::meta::FENCE => Piece::Fence(number()?),
-        _ => Piece::Left,
+        // Rebuilt from the rows above. There is no default, so that a new table must choose.
+        Table::Names
+        | Table::Usernames
+        | Table::Identities
+        | Table::GrantsByFile
+        | Table::Expiries
+        | Table::Bare
+        | Table::Children
+        | Table::Extents
+        | Table::Pieces
+        | Table::AccessKeysByUser
+        | Table::GroupNames
+        | Table::GroupsOf
+        | Table::DeletedNames
+        | Table::Patched => Piece::Left,
+        // These belong to the old cluster.
+        Table::Placements
+        | Table::Servers
+        | Table::Ring
+        | Table::Repairs
+        | Table::Sweeps
+        | Table::Garbage
+        | Table::Tokens
+        | Table::Locks
+        | Table::LocksByOwner
+        | Table::LocksByTree
+        | Table::LockedDirectories
+        | Table::Operations
+        | Table::Meta
+        | Table::Holds
+        | Table::Dead
+        | Table::Uploads
+        | Table::Pins
+        | Table::MemberKeys
+        | Table::Parts
+        | Table::Sessions
+        | Table::Audit
+        | Table::Removals
+        | Table::Invites
+        | Table::Feeds
+        | Table::Events
+        | Table::Drafts
+        | Table::Leases
+        | Table::LostBlobs
+        | Table::RangeLocks => Piece::Left,
+        #[cfg(feature = "next-schema")]
+        Table::Labels => Piece::Left,
     })
 }
 
@@ -344,31 +393,10 @@ fn fit(holds: bool, what: &str) -> Result<(), Stop> {
 }
 
 /// Where a counter of the backup goes on.
-pub(crate) fn beyond(number: u64) -> Result<u64, Stop> {
+pub(crate) fn beyond(store: &dyn ReadStore, number: u64) -> Result<u64, Stop> {
     fit(number <= MAX_ID, "a counter is out of range")?;
-    Ok(number.saturating_add(GAP))
-}
-
-pub(crate) fn check_user(user: &User) -> Result<(), Stop> {
-    rules::check_username(&user.username)?;
-    rules::check_password_hash(&user.password_hash)?;
-    user.identity.as_ref().map_or(Ok(()), rules::check_identity)?;
-    let by_issuer = !user.admin_by_issuer || (user.admin && user.identity.is_some());
-    fit(
-        by_issuer,
-        "an account has the admin role from an identity provider, but is not an admin or has no linked identity",
-    )?;
-    fit((1..=MAX_ID).contains(&user.user_id.0), "an account has an invalid id")?;
-    fit(is_file_id(user.root), "an account's root directory has an invalid id")
-}
-
-/// What can be told from the row alone.
-pub(crate) fn check_group(id: GroupId, group: &Group) -> Result<(), Stop> {
-    rules::check_group_name(&group.name)?;
-    fit((1..=MAX_ID).contains(&id.0), "a group has an invalid id")?;
-    let listed =
-        group.members.len() <= rules::MAX_MEMBERS && group.members.is_sorted_by(|one, next| one.user < next.user);
-    fit(listed, "a group has too many members, or a duplicate member")
+    // The floor that ends the restore replaces the gap, which could put the counter ahead of the clock.
+    Ok(if super::id_floor::is_supported(store)? { number } else { number.saturating_add(GAP) })
 }
 
 /// What can be told from the row alone.

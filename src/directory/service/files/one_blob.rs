@@ -11,7 +11,6 @@ use crate::service::caller::{Actor, Caller, Known};
 use crate::transfer::retry::hash_only;
 use crate::transfer::store_file::{BlobWriter, Order, upload_error};
 use crate::transfer::upload::UploadError;
-use ringmaster_domain::command::{Patch, PatchDraft};
 use ringmaster_domain::posix::MAX_PATCH_BYTES;
 use ringmaster_domain::terms::{NewExtent, Receipt};
 use ringmaster_domain::{Asked, BlobId, Command, Outcome, Proposal, ReadStore, RejectionKind, Sha256, UserId, query};
@@ -95,13 +94,8 @@ impl Caller {
 }
 
 fn with_receipts(mut proposal: Proposal, receipts: Vec<Receipt>) -> Proposal {
-    let data = match &mut proposal.command {
-        Command::Patch(Patch { edit, .. }) | Command::PatchDraft(PatchDraft { edit, .. }) => edit.data.as_mut(),
-        Command::MakeInode(make) => make.data.as_mut(),
-        _ => None,
-    };
-    if let Some(data) = data {
-        data.receipts = receipts;
+    if let Some(slot) = proposal.command.receipts_mut() {
+        *slot = receipts;
     }
     proposal
 }
