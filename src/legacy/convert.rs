@@ -286,6 +286,7 @@ impl Converter<'_> {
             deleted: false,
             deletions: 0,
             posix: None,
+            moved_at: None,
         };
         self.set(Table::Entries, &keys::entry(file_id), &entry.to_bytes())?;
         if parent == NO_PARENT { Ok(()) } else { self.link(&entry) }
@@ -309,6 +310,7 @@ impl Converter<'_> {
             sha256: content.sha256,
             replicas: content.replicas.clone(),
             placement_rev: content.placement_rev,
+            lost: false,
             owed: repair.map(|(copies, _)| copies.into()),
         });
         let content = new::Content {
@@ -317,7 +319,7 @@ impl Converter<'_> {
             state: new::ContentState::Sealed,
             layout,
             part_of: None,
-            counted: None,
+            counted: None, written_at: Default::default(), replaced: None,
         };
         self.set(Table::Contents, &key, &content.to_bytes())
     }

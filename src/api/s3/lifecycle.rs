@@ -40,7 +40,9 @@ pub(super) async fn expiration(door: &S3Session, key: &str, stat: &Stat) -> Opti
     let lifecycle = door.caller.lifecycle_here(bucket).await.ok()??;
     let content = stat.content.as_ref();
     let tags = content.and_then(|content| content.attributes.as_ref()).map_or(&[][..], |attributes| &attributes.tags);
-    let (date, rule) = lifecycle.expiry(key, content.map_or(0, |content| content.size), tags, stat.modified_at)?;
+    let moved_at = door.caller.last_moved_here(stat.file_id).await.ok()?;
+    let since = moved_at.map_or(stat.modified_at, |moved_at| moved_at.max(stat.modified_at));
+    let (date, rule) = lifecycle.expiry(key, content.map_or(0, |content| content.size), tags, since)?;
     let mut text = Vec::new();
     stamp(date).format(TimestampFormat::HttpDate, &mut text).ok()?;
     let rule: String = url::form_urlencoded::byte_serialize(rule.as_bytes()).collect();

@@ -5,6 +5,9 @@ use crate::session::Session;
 use ringmaster_protocol::api::Delete;
 
 /// Move files and directories to the trash
+///
+/// Inside a versioned bucket, files get delete markers instead. Where `ringmaster retention` shows no trash, as in an
+/// unversioned bucket that was created through S3, they are deleted permanently.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Files or directories to delete

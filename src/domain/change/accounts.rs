@@ -48,6 +48,7 @@ impl Change<'_> {
             deleted: false,
             deletions: 0,
             posix: None,
+            moved_at: None,
         };
         tables::put_entry(self.store, &directory)?;
         Ok(Outcome::User { user_id, username: user.username, admin })

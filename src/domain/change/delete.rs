@@ -7,7 +7,7 @@ use crate::rows::{Entry, NO_PARENT};
 use crate::rules::Reached;
 use crate::stop::{Stop, require};
 use crate::terms::{LockProof, Precondition, Replace};
-use crate::{Fault, RejectionKind, UserId, rules, tables};
+use crate::{Fault, RejectionKind, Schema, UserId, rules, tables};
 
 /// An entry that was shared with more users than this is not removed in one go.
 const MAX_GRANTS_AT_ONCE: usize = 100;
@@ -83,7 +83,15 @@ impl Change<'_> {
         } else if filled && rules::check_manage(self.store).is_err() && self.contains_history(entry)? {
             rules::check_may_purge(self.store, reached.is_own)?;
         }
-        let trash_ms = self.retained(&reached)?.trash_ms;
+        let mut trash_ms = self.retained(&reached)?.trash_ms;
+        // A versioned bucket relies on delete markers instead of its own trash, but the bucket itself gets no marker.
+        if filled
+            && trash_ms < self.policy.trash_ms
+            && tables::schema(self.store)? >= Some(Schema::THIRD)
+            && (is_bucket || self.contains_history(entry)?)
+        {
+            trash_ms = self.policy.trash_ms;
+        }
         if !how.permanently && trash_ms > 0 && has_data {
             self.bin(reached.entry, reached.path, user, trash_ms)?;
         } else if filled {

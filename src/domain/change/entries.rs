@@ -7,7 +7,7 @@ use crate::rows::{BIN, DOOMED, Entry, EntryKind, NO_PARENT, Span, Trashed};
 use crate::rules::{Describer, Spot};
 use crate::stop::{Stop, astray, require};
 use crate::tables::{Counter, keys};
-use crate::{ClusterTime, Fault, FileId, FilePath, Outcome, RejectionKind, UserId, tables};
+use crate::{ClusterTime, Fault, FileId, FilePath, Outcome, RejectionKind, Schema, UserId, tables};
 
 impl Change<'_> {
     /// Makes an entry, and its parents where they are missing. A deleted directory of that name is revived instead; for a file,
@@ -50,6 +50,9 @@ impl Change<'_> {
         let taken = tables::deleted_child(self.store, entry.parent, &entry.name, entry.is_directory())?.is_some();
         let detail = "this name still has the versions of deleted files: choose another name, or copy the files";
         require(!taken, RejectionKind::AlreadyExists, detail)?;
+        if tables::schema(self.store)? >= Some(Schema::THIRD) {
+            entry.moved_at = Some(self.wall);
+        }
         Ok(tables::link(self.store, entry)?)
     }
 
@@ -120,6 +123,7 @@ impl Change<'_> {
             deleted: false,
             deletions: 0,
             posix: None,
+            moved_at: None,
         })
     }
 

@@ -3,10 +3,10 @@ use std::collections::BTreeSet;
 use super::{Act, Schema};
 use crate::change::{Change, Deletion};
 use crate::record::declare::record;
-use crate::rows::{Entry, Expired, LifecycleCursor, LifecycleDay};
+use crate::rows::{Entry, Expired, LifecycleCursor, LifecycleDay, LifecycleRule};
 use crate::rules::{self, Enforcement};
 use crate::stop::{Stop, reject, require, settle};
-use crate::{FileId, Outcome, Overlay, RejectionKind, Version, safe_mode, tables};
+use crate::{FileId, Outcome, Overlay, RejectionKind, Version, WallTime, audit, safe_mode, tables};
 
 const MAX_ITEMS: usize = 100;
 /// The command stops after the item that brings it to this many rows.
@@ -92,18 +92,24 @@ fn remove(
     item: Expired,
     newest: &mut Option<(FileId, Vec<Version>)>,
 ) -> Result<(), Stop> {
+    let record = |change: &mut Change<'_>, key: &str, version: Option<Version>, rule: &LifecycleRule| {
+        audit::note_lifecycle(change, rules.bucket.owner, &format!("/{}/{key}", rules.bucket.name), version, &rule.id)
+    };
     match item {
         Expired::Current { file_id, version } => {
-            let (entry, key) = find(change, rules, file_id)?;
-            match entry.file().filter(|file| file.current.version == version) {
-                Some(file) if rules.current(&key, &entry, file).is_none() => {}
-                Some(file) if file.current.marker => change.destroy_version(entry, version, false)?,
-                Some(_) => delete(change, &entry)?,
-                None => {}
+            let (entry, key, moves) = find(change, rules, file_id)?;
+            let Some(file) = entry.file().filter(|file| file.current.version == version) else { return Ok(()) };
+            let Some(rule) = rules.current(&key, &moves, &entry, file) else { return Ok(()) };
+            let is_marker = file.current.marker;
+            if is_marker {
+                change.destroy_version(entry, version, false)?;
+            } else {
+                delete(change, &entry)?;
             }
+            record(change, &key, is_marker.then_some(version), rule)?;
         }
         Expired::Noncurrent { file_id, version, successor } => {
-            let (entry, key) = find(change, rules, file_id)?;
+            let (entry, key, moves) = find(change, rules, file_id)?;
             let old = tables::version(change.store, file_id, version)?.filter(|_| version < successor);
             let superseded_at = rules::written_at(change.store, &entry, successor)?;
             let (Some(file), Some(old), Some(superseded_at)) = (entry.file(), old, superseded_at) else {
@@ -113,14 +119,16 @@ fn remove(
                 Some(known) => newest.insert(known),
                 None => newest.insert((file_id, rules.newest(change.store, &entry, file)?)),
             };
-            if rules.noncurrent(&key, &old.file, superseded_at, newest).is_some() {
+            if let Some(rule) = rules.noncurrent(&key, &moves, &old.file, superseded_at, newest) {
                 change.destroy_version(entry, version, false)?;
+                record(change, &key, Some(version), rule)?;
             }
         }
         Expired::Folder { file_id } => {
-            let (entry, key) = find(change, rules, file_id)?;
-            if rules.folder(change.store, &key, &entry)?.is_some() {
+            let (entry, key, moves) = find(change, rules, file_id)?;
+            if let Some(rule) = rules.folder(change.store, &key, &moves, &entry)? {
                 delete(change, &entry)?;
+                record(change, &key, None, rule)?;
             }
         }
         Expired::Upload { user, upload_id } => {
@@ -134,11 +142,11 @@ fn remove(
     Ok(())
 }
 
-/// An entry below the bucket, and its key.
-fn find(change: &Change<'_>, rules: &Enforcement, id: FileId) -> Result<(Entry, String), Stop> {
+/// An entry below the bucket, its key and its move times.
+fn find(change: &Change<'_>, rules: &Enforcement, id: FileId) -> Result<(Entry, String, Vec<WallTime>), Stop> {
     let entry = tables::entry(change.store, id)?.ok_or_else(rules::not_found)?;
     let key = rules.key_of(change.store, &entry)?.ok_or_else(rules::not_found)?;
-    Ok((entry, key))
+    Ok((entry, key, rules::move_times(change.store, id)?))
 }
 
 /// Deletes as the owner's `DeleteObject` does: with a delete marker or into the trash, if the bucket has these.

@@ -172,6 +172,8 @@ struct Scan<'a> {
     store: &'a dyn ReadStore,
     rules: &'a Enforcement,
     within: Option<ScanPosition>,
+    /// The move times of the entry that is being examined, and of the directories above it.
+    moves: Vec<WallTime>,
     due: Vec<Due>,
     /// A step may exceed this by the current version of its last file, and by that file's folder.
     max_items: usize,
@@ -188,7 +190,9 @@ impl<'a> Scan<'a> {
         reads_left: usize,
     ) -> Result<(Vec<Due>, Option<LifecycleCursor>), Fault> {
         let within = from.and_then(|from| from.within);
-        let mut scan = Self { store, rules, within, due: Vec::new(), max_items, reads_left, next: Default::default() };
+        let moves = Vec::from_iter(rules.bucket.moved_at);
+        let mut scan =
+            Self { store, rules, within, moves, due: Vec::new(), max_items, reads_left, next: Default::default() };
         let (levels, upload) = from.map_or((&[][..], &[][..]), |from| (&from.levels, &from.upload));
         let skips_tree = !upload.is_empty() || !rules.concerns("");
         let is_finished = (skips_tree || scan.directory(rules.bucket.file_id, "", levels)?)
@@ -232,9 +236,17 @@ impl<'a> Scan<'a> {
 
     fn entry(&mut self, id: FileId, prefix: &str, resume: &[ScanLevel]) -> Result<bool, Fault> {
         let Some(entry) = tables::entry(self.store, id)? else { return Ok(true) };
-        let key = [prefix, &rules::key_part(&entry)].concat();
+        let above = self.moves.len();
+        self.moves.extend(entry.moved_at);
+        let is_finished = self.examine(&entry, prefix, resume);
+        self.moves.truncate(above);
+        is_finished
+    }
+
+    fn examine(&mut self, entry: &Entry, prefix: &str, resume: &[ScanLevel]) -> Result<bool, Fault> {
+        let (id, key) = (entry.file_id, [prefix, &rules::key_part(entry)].concat());
         if let Some(file) = entry.file() {
-            return self.file(key, &entry, file);
+            return self.file(key, entry, file);
         }
         // Only a damaged index nests deeper.
         if !self.rules.concerns(&key) || key.matches('/').count() > MAX_COMPONENTS {
@@ -243,7 +255,7 @@ impl<'a> Scan<'a> {
         if !self.directory(id, &key, resume)? {
             return Ok(false);
         }
-        if let Some(rule) = self.rules.folder(self.store, &key, &entry)? {
+        if let Some(rule) = self.rules.folder(self.store, &key, &self.moves, entry)? {
             let (action, item) = (LifecycleAction::Expire, Expired::Folder { file_id: id });
             self.due.push(Due { key, action, version: None, size: 0, rule: rule.id.clone(), item });
         }
@@ -254,7 +266,7 @@ impl<'a> Scan<'a> {
         if file.kept > 0 && self.rules.concerns_noncurrent(&key) && !self.noncurrent(&key, entry, file)? {
             return Ok(false);
         }
-        if let Some(rule) = self.rules.current(&key, entry, file) {
+        if let Some(rule) = self.rules.current(&key, &self.moves, entry, file) {
             let (file_id, current) = (entry.file_id, &file.current);
             self.due.push(Due {
                 key,
@@ -287,7 +299,7 @@ impl<'a> Scan<'a> {
                     return Ok(false);
                 }
                 let version = old.file.version;
-                match self.rules.noncurrent(key, &old.file, superseded_at, &newest) {
+                match self.rules.noncurrent(key, &self.moves, &old.file, superseded_at, &newest) {
                     Some(rule) => self.due.push(Due {
                         key: key.to_owned(),
                         action: LifecycleAction::ExpireNoncurrent,
@@ -339,4 +351,12 @@ impl<'a> Scan<'a> {
 /// When the storage fails.
 pub fn bucket_lifecycle(store: &dyn ReadStore, bucket: FileId) -> Result<Option<Lifecycle>, Fault> {
     tables::bucket_lifecycle(store, bucket)
+}
+
+/// When an entry or a directory above it was last moved. The caller must have authorised access to the entry.
+///
+/// # Errors
+/// When the storage fails.
+pub fn last_moved_at(store: &dyn ReadStore, id: FileId) -> Result<Option<WallTime>, Fault> {
+    Ok(rules::move_times(store, id)?.into_iter().max())
 }

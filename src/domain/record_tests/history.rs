@@ -24,6 +24,8 @@ pub(super) fn records(golden: &mut Golden) {
     let marked = File::new(FileVersion::delete_marker(Version(4), user));
     let marked = File { highest: Some(Version(6)), null_version: Some(Version(1)), ..marked };
     golden.add("row.file.deleted", &Entry { deleted: true, deletions: 2, ..entry(EntryKind::File(Box::new(marked))) });
+    let directory = entry(EntryKind::Directory(crate::rows::Span::default()));
+    golden.add("row.directory.moved", &Entry { moved_at: Some(WallTime(7)), ..directory });
     golden.add("row.children.deleted", &Children { deleted: 3, ..Children::default() });
     golden.add("row.children.directories", &Children { all: 3, filled: 1, deleted: 0, directories: Some(2) });
 

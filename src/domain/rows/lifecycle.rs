@@ -54,7 +54,7 @@ impl Lifecycle {
         self
     }
 
-    /// The rule that first expires a current version that was written at `modified_at`, and the date.
+    /// The rule that first expires a current version that was written or moved at `modified_at`, and the date.
     pub fn expiry(&self, key: &str, size: u64, tags: &[NamedText], modified_at: WallTime) -> Option<(WallTime, &str)> {
         let dates = self.rules.iter().filter(|rule| rule.selects(key, size, tags)).filter_map(|rule| {
             let date = rule.expire_date.or_else(|| Some(LifecycleDay::REAL.after(modified_at, rule.expire_days?)))?;

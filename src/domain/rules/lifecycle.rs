@@ -78,7 +78,8 @@ fn check_actions(rule: &LifecycleRule) -> Result<(), Stop> {
 
 /// One bucket's rules at one moment. Each decision returns the rule that makes the item due.
 ///
-/// A period is over only if both the wall clock and cluster time say so: see [`ClockSteps`].
+/// A period is over only if both the wall clock and cluster time say so: see [`ClockSteps`]. It starts no earlier than
+/// the object got its key, so each decision takes the object's [`move_times`] as `moves`.
 pub(crate) struct Enforcement {
     pub(crate) bucket: Entry,
     /// The enabled ones.
@@ -143,29 +144,33 @@ impl Enforcement {
         Ok(None)
     }
 
-    fn is_older(&self, stamp: WallTime, days: u32) -> bool {
-        let end = self.day.after(stamp, days);
-        end <= self.clocks.wall && Some(end) <= self.steps.steady_since_stamp(stamp, self.clocks.now)
+    /// Each stamp is judged separately, because after a step of the wall clock the highest need not be the latest.
+    fn is_older(&self, written_at: WallTime, moves: &[WallTime], days: u32) -> bool {
+        [written_at].iter().chain(moves).all(|&stamp| {
+            let end = self.day.after(stamp, days);
+            end <= self.clocks.wall && Some(end) <= self.steps.steady_since_stamp(stamp, self.clocks.now)
+        })
     }
 
     fn has_passed(&self, date: WallTime) -> bool {
         date <= self.clocks.wall && Some(date) <= self.steps.steady_since(self.saved_at, self.clocks.now)
     }
 
-    fn expires(&self, rule: &LifecycleRule, modified_at: WallTime) -> bool {
-        rule.expire_days.is_some_and(|days| self.is_older(modified_at, days))
+    fn expires(&self, rule: &LifecycleRule, modified_at: WallTime, moves: &[WallTime]) -> bool {
+        rule.expire_days.is_some_and(|days| self.is_older(modified_at, moves, days))
             || rule.expire_date.is_some_and(|date| self.has_passed(date))
     }
 
     /// A delete marker is due only as the sole version: removing it earlier would bring an older version back.
-    pub(crate) fn current(&self, key: &str, entry: &Entry, file: &File) -> Option<&LifecycleRule> {
+    pub(crate) fn current(&self, key: &str, moves: &[WallTime], entry: &Entry, file: &File) -> Option<&LifecycleRule> {
         let current = &file.current;
         if current.marker && file.kept > 0 {
             return None;
         }
         self.rules.iter().find(|rule| {
             rule.selects(key, current.size, tags(current))
-                && ((current.marker && rule.expire_markers == Some(true)) || self.expires(rule, entry.modified_at))
+                && ((current.marker && rule.expire_markers == Some(true))
+                    || self.expires(rule, entry.modified_at, moves))
         })
     }
 
@@ -182,6 +187,7 @@ impl Enforcement {
     pub(crate) fn noncurrent(
         &self,
         key: &str,
+        moves: &[WallTime],
         old: &FileVersion,
         superseded_at: WallTime,
         newest: &[Version],
@@ -194,7 +200,7 @@ impl Enforcement {
             rule.expires_noncurrent()
                 && rule.selects(key, old.size, tags(old))
                 && rule.newer_noncurrent.is_none_or(|spared| newer >= spared as usize)
-                && rule.noncurrent_days.is_none_or(|days| self.is_older(superseded_at, days))
+                && rule.noncurrent_days.is_none_or(|days| self.is_older(superseded_at, moves, days))
         })
     }
 
@@ -203,6 +209,7 @@ impl Enforcement {
         &self,
         store: &dyn ReadStore,
         key: &str,
+        moves: &[WallTime],
         entry: &Entry,
     ) -> Result<Option<&LifecycleRule>, Fault> {
         if !entry.is_folder_object() || entry.deleted {
@@ -210,7 +217,8 @@ impl Enforcement {
         }
         let attributes = entry.folder.as_ref().and_then(|folder| folder.attributes.as_deref());
         let tags = attributes.map_or(&[][..], |attributes| &attributes.tags);
-        let rule = self.rules.iter().find(|rule| rule.selects(key, 0, tags) && self.expires(rule, entry.modified_at));
+        let rule =
+            self.rules.iter().find(|rule| rule.selects(key, 0, tags) && self.expires(rule, entry.modified_at, moves));
         if rule.is_none() || tables::has_children(store, entry.file_id)? || super::has_settings(store, entry)? {
             return Ok(None);
         }
@@ -244,6 +252,17 @@ pub(crate) fn lifecycle_bucket(store: &dyn ReadStore, id: FileId, revision: u64)
     let is_unchanged = tables::bucket(store, id)?.is_some_and(|row| row.has_lifecycle && row.revision <= revision);
     let Some(entry) = tables::entry(store, id)?.filter(|_| is_unchanged) else { return Ok(None) };
     Ok(super::is_top_level(store, &entry)?.then_some(entry))
+}
+
+/// When an entry, and each directory above it, was last moved. Those that never were are left out.
+pub(crate) fn move_times(store: &dyn ReadStore, mut id: FileId) -> Result<Vec<WallTime>, Fault> {
+    let mut moves = Vec::new();
+    for _ in 0..MAX_COMPONENTS {
+        let Some(entry) = tables::entry(store, id)?.filter(|entry| entry.parent != NO_PARENT) else { break };
+        moves.extend(entry.moved_at);
+        id = entry.parent;
+    }
+    Ok(moves)
 }
 
 /// When a version of a file was written, if it still exists.

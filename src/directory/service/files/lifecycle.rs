@@ -2,10 +2,10 @@
 
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
-use ringmaster_domain::FileId;
 use ringmaster_domain::query::{self, LifecyclePreview};
 use ringmaster_domain::rows::Lifecycle;
 use ringmaster_domain::terms::FileRef;
+use ringmaster_domain::{FileId, WallTime};
 
 impl Caller {
     /// A page of what the bucket's rules, or the given `rules` instead, would remove now.
@@ -32,5 +32,14 @@ impl Caller {
     /// When the node cannot read its state.
     pub async fn lifecycle_here(&self, bucket: FileId) -> ApiResult<Option<Lifecycle>> {
         Ok(self.node().handle().read_local(move |store| query::bucket_lifecycle(store, bucket)).await?)
+    }
+
+    /// When such an object last got another key through a move, as this node has applied it. No permission is checked.
+    ///
+    /// # Errors
+    /// When the node cannot read its state.
+    #[doc(hidden)]
+    pub async fn last_moved_here(&self, id: FileId) -> ApiResult<Option<WallTime>> {
+        Ok(self.node().handle().read_local(move |store| query::last_moved_at(store, id)).await?)
     }
 }

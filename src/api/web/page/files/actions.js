@@ -42,7 +42,9 @@ export async function remove(entries) {
     const { file_id } = entry;
     const folder = entry.kind === 'directory' ? entry.path : above(entry.path);
     if (!retentions.has(folder)) retentions.set(folder, get('/retention', { file_id }, { patience: 0 }).catch(() => null));
-    const retention = await retentions.get(folder);
+    let retention = await retentions.get(folder);
+    // A versioned bucket itself gets no delete marker: it uses the trash of the tree around it.
+    if (isVersioned(retention) && above(entry.path) === '/') retention = await get('/retention', { path: '/' }, { patience: 0 }).catch(() => null);
     await post('/delete', { file_id, recursive: true });
     if (retention?.effective.trash_ms === 0) (isVersioned(retention) ? marked : erased).add(entry);
   });

@@ -1,6 +1,7 @@
 //! Lifecycle rules: what they remove and when, the scan that finds it, and what stops it.
 
 mod clocks;
+mod moves;
 mod rules;
 mod scan;
 
