@@ -50,11 +50,12 @@ impl Inventory {
 
     /// Reports for as long as it is polled.
     pub(super) async fn run(mut self) {
+        // After a recovery the server may rejoin under a new id, whose epochs start again.
         let mut told = None;
         let mut begun = Instant::now();
         loop {
             let (server_id, epoch) = self.reporter.admitted().await;
-            if told == Some(epoch) {
+            if told == Some((server_id, epoch)) {
                 let due = begun + self.reporter.interval();
                 if Instant::now() < due {
                     tokio::select! {
@@ -66,8 +67,8 @@ impl Inventory {
             }
             begun = Instant::now();
             let misses = self.store.misses();
-            if self.round(server_id, epoch, told == Some(epoch)).await {
-                told = Some(epoch);
+            if self.round(server_id, epoch, told == Some((server_id, epoch))).await {
+                told = Some((server_id, epoch));
                 self.vouching.vouch(misses).await;
             }
         }

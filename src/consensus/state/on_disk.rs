@@ -85,6 +85,9 @@ pub(super) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
     let mut options = Options::default();
     options.set_block_based_table_factory(&blocks);
     options.set_max_open_files(VERIFY_OPEN_FILES);
+    // Without this, a read-only open crashes if the manifest tracks a write-ahead log.
+    options.set_track_and_verify_wals_in_manifest(true);
+    options.enable_statistics();
     let names = DB::list_cf(&options, dir).map_err(classify)?;
     let families = names.iter().map(|name| ColumnFamilyDescriptor::new(name, options.clone()));
     let db = DB::open_cf_descriptors_read_only(&options, dir, families, false).map_err(classify)?;
@@ -95,6 +98,11 @@ pub(super) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
             rows.next();
         }
         rows.status().map_err(classify)?;
+    }
+    // RocksDB continues without a filter whose top block is damaged, and only counts that.
+    let statistics = options.get_statistics().unwrap_or_default();
+    if statistics.lines().any(|line| line.starts_with("rocksdb.block.checksum.mismatch") && !line.ends_with(" 0")) {
+        return Err(damage::classify(dir, "Corruption: block checksum mismatch in a filter"));
     }
     Ok(())
 }

@@ -40,6 +40,7 @@ pub(crate) fn copy_readable(dir: &Path, scratch: &Path, target: &mut dyn Store) 
     options.set_paranoid_checks(false);
     options.set_disable_auto_compactions(true);
     options.set_max_open_files(256);
+    options.set_track_and_verify_wals_in_manifest(true);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     let open = |dir: &Path| {
         let mut names = DB::list_cf(&options, dir)?;

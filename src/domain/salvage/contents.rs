@@ -130,7 +130,12 @@ pub(super) fn name_or_remove(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
 /// Rebuilds the rows that are derived from contents and extents.
 pub(super) fn index(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     let (now, mut servers) = (salvage.now, BTreeMap::new());
-    for mut server in tables::servers(salvage.store)? {
+    for mut server in tables::servers(salvage.store)?.into_iter().rev() {
+        // The outdated row of a server that was removed and has joined again.
+        if servers.values().any(|newer: &Server| newer.uuid == server.uuid) {
+            tables::delete_server(salvage.store, server.server_id)?;
+            continue;
+        }
         server.set_tally(Tally::default());
         server.recount = None;
         server.doubt.iter_mut().for_each(|doubt| doubt.tally = None);
@@ -184,7 +189,7 @@ fn place(
         let id = replica.server_id;
         let server = servers.entry(id).or_insert_with(|| {
             salvage.report(format!("file server {id}: its record is lost, so it rejoins under a new id"));
-            let unknown = Server::new(id, ServerUuid(id.0.into()), salvage.now);
+            let unknown = Server::new(id, ServerUuid(u128::from(id.0) << 64), salvage.now);
             Server { state: ServerState::Down, down_since: Some(salvage.wall), ..unknown }
         });
         if replica.epoch > server.epoch {

@@ -84,7 +84,7 @@ fn recover(cluster: &Cluster, flags: &[&str]) -> Result<Value, String> {
 }
 
 async fn expect_safe_mode(cluster: &Cluster, cause: &str) {
-    until(cause, async || cluster.get(0, "/admin/safe-mode").await.1.to_string().contains(cause)).await;
+    until(cause, async || cluster.get(0, "/safe-mode").await.1.to_string().contains(cause)).await;
 }
 
 async fn expect_rebuild(cluster: &Cluster, files: &Files) {
@@ -94,7 +94,7 @@ async fn expect_rebuild(cluster: &Cluster, files: &Files) {
         files.expect_at(cluster, node, "after the rebuild").await;
     }
     expect_agreement(cluster).await;
-    assert_eq!(cluster.get(0, "/admin/safe-mode").await.1["on"], false);
+    assert_eq!(cluster.get(0, "/safe-mode").await.1["on"], false);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -118,7 +118,7 @@ async fn one_of_two_nodes_is_rebuilt_when_a_committed_entry_meets_the_damage() {
         purge_log(&cluster).await;
         make_leader(&cluster, leader).await;
         damage_properties(&cluster);
-        delete_folders(&cluster, 1).await;
+        until("the folders are deleted", async || delete_folders(&cluster, 1).await == 0).await;
         expect_rebuild(&cluster, &files).await;
     }
 }
@@ -152,8 +152,10 @@ async fn a_lone_node_serves_what_it_can_until_it_is_salvaged() {
 async fn a_lone_node_with_its_whole_log_is_rebuilt_at_its_next_start() {
     let (mut cluster, files) = filled(Setup::new(1, 2)).await;
     cluster.nodes[0].kill();
-    // This writes the table files.
-    drop(open_state(&cluster.nodes[0].data));
+    // A start writes the table files.
+    cluster.nodes[0].start();
+    cluster.wait_ready().await;
+    cluster.nodes[0].kill();
     let report = recover(&cluster, &["--without-log"]).unwrap().to_string();
     assert!(report.contains("the Raft log is not used"), "{report}");
     damage_properties(&cluster);

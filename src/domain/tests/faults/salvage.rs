@@ -18,7 +18,7 @@ fn damage(store: &mut MemoryStore, older: &MemoryStore, table: Table, stride: us
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: config().cases / 10, max_shrink_iters: 20, ..config() })]
+    #![proptest_config(ProptestConfig { cases: config().cases / 10, max_shrink_iters: 0, ..config() })]
 
     #[test]
     fn a_salvaged_state_keeps_every_invariant(before in steps(150), after in steps(150), stride in 1..4_usize) {
@@ -28,13 +28,17 @@ proptest! {
         after.iter().for_each(|step| stage.step(step, false));
         let sound = stage.counting.store.clone();
         let cluster = query::cluster_info(&sound).unwrap().unwrap();
+        let mut broken = Vec::new();
         for table in Table::KNOWN.into_iter().filter(|table| sound.rows().any(|row| row.0 == *table)) {
             for (kind, older) in [("lost", &MemoryStore::new()), ("outdated", &older)] {
                 let mut store = sound.clone();
                 damage(&mut store, older, table, stride);
                 salvage::restore_identity(&mut store, &cluster, Schema::NEWEST).unwrap();
                 salvage::reconcile(&mut store, WallTime(1)).unwrap();
-                assert_eq!(check(&store).unwrap(), [], "{kind} rows of {table:?}");
+                if let Some(violation) = check(&store).unwrap().first() {
+                    broken.push(format!("{kind} rows of {table:?}: {violation:?}"));
+                    continue;
+                }
                 if salvage::role(table) != salvage::TableRole::Primary {
                     let mut kept = sound.rows().filter(|row| matches!(row.0, Table::Entries | Table::Versions));
                     assert!(kept.all(|(table, key, _)| store.get(table, key).unwrap().is_some()), "{table:?}");
@@ -47,5 +51,6 @@ proptest! {
                 }
             }
         }
+        assert!(broken.is_empty(), "{broken:#?}");
     }
 }
