@@ -3,6 +3,8 @@
 //! No table leads from an extent to the files that use it, so the list of files examines every version of every entry. Each
 //! page reads a bounded number of rows, and may end inside a large file.
 
+use std::collections::BTreeSet;
+
 use super::Asked;
 use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
@@ -13,7 +15,8 @@ use crate::stop::{Stop, reject, settle};
 use crate::tables::{self, keys};
 use crate::terms::FileRef;
 use crate::{
-    ClusterTime, ContentId, ExtentAt, Fault, FileId, ReadStore, RejectionKind, Sha256, Table, UserId, Version, rules,
+    ClusterTime, ContentId, ExtentAt, Fault, FileId, Overlay, ReadStore, RejectionKind, ServerId, Sha256, Table,
+    UserId, Version, rules,
 };
 
 /// Extents that one page examines.
@@ -35,6 +38,20 @@ pub enum Loss {
 
 impl Loss {
     const ALL: [Self; 4] = [Self::Unverified, Self::WrittenOff, Self::Unreachable, Self::Damaged];
+
+    /// The state as it will be once the `silent` servers are declared down. Their copies cannot be read before that either.
+    ///
+    /// # Errors
+    /// When the storage fails.
+    pub fn assuming_down<'a>(store: &'a dyn ReadStore, silent: &BTreeSet<ServerId>) -> Result<Overlay<'a>, Fault> {
+        let mut assumed = Overlay::new(store);
+        for id in silent {
+            if let Some(server) = tables::server(store, *id)? {
+                tables::put_server(&mut assumed, &Server { state: ServerState::Down, ..server })?;
+            }
+        }
+        Ok(assumed)
+    }
 
     fn of(store: &dyn ReadStore, model: &RedundancyModel, extent: &Extent) -> Result<Option<Self>, Fault> {
         if model.margin(extent).is_readable() {

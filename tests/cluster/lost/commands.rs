@@ -258,3 +258,15 @@ async fn a_restore_without_the_current_version_keeps_the_previous_one() {
     assert_eq!(new.read(&new.admin, 0, "/log&version=3").await, Err(404), "its number is not reused");
     expect_clean(&mut new).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_on_a_silent_server_are_listed_before_it_is_declared_down() {
+    let cluster = Cluster::set_up(quick(1, 1).with("RINGMASTER__DETECTION__DEAD_AFTER", "10m")).await;
+    let file_id = write(&cluster, "/file", b"data".to_vec()).await["file_id"].as_u64().expect("an id");
+    let frozen = std::process::Command::new("kill").args(["-STOP", &cluster.servers[0].pid().to_string()]).status();
+    assert!(frozen.expect("kill runs").success());
+    until("the server is suspect", async || cluster.get(0, "/ring").await.1["servers"][0]["state"] == "suspect").await;
+    assert_eq!(lost(&cluster).await, ["/file"]);
+    assert!(!cluster.client().readable(file_id).await.expect("a response").readable);
+    expect(&cluster, &["lost", "write-off", "--yes"], 1, "when it is declared down").await;
+}

@@ -1,5 +1,6 @@
 //! Lists, refills and writes off data that has no usable copy.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use bytes::Bytes;
@@ -9,15 +10,28 @@ use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use crate::transfer::refill::refill;
 use ringmaster_domain::query::{self, Loss, LossScan};
-use ringmaster_domain::{ExtentAt, FileId, Outcome, RejectionKind, Schema, command};
+use ringmaster_domain::rows::{Extent, Server};
+use ringmaster_domain::{ExtentAt, FileId, Outcome, RejectionKind, Schema, ServerId, command};
 use ringmaster_protocol::lost::{LossState, LostExtent, LostExtents, LostFile, LostFiles, Readable, WrittenOff};
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
+    /// The file servers that do not respond, and are not declared down yet.
+    async fn silent_servers(&self) -> ApiResult<BTreeSet<ServerId>> {
+        let mut servers = self.node().handle().read_local(|store| query::servers(store)).await?;
+        servers.retain(Server::is_serving);
+        Ok(self.node().suspects(&servers))
+    }
+
     /// # Errors
     /// When the caller is no admin, or the cursor is invalid.
     pub async fn lost_files(&self, cursor: Option<String>) -> ApiResult<LostFiles> {
-        let page = self.read_many_as_admin(move |store| query::lost_files(store, cursor.as_deref())).await??;
+        let silent = self.silent_servers().await?;
+        let page = self
+            .read_many_as_admin(move |store| {
+                query::lost_files(&Loss::assuming_down(store, &silent)?, cursor.as_deref())
+            })
+            .await??;
         let files = page.items.into_iter().map(|file| LostFile {
             file_id: file.file_id.0,
             owner: file.owner,
@@ -35,8 +49,11 @@ impl Caller {
     /// When the caller is no admin, or the cursor is invalid.
     pub async fn lost_extents(&self, cursor: Option<String>) -> ApiResult<LostExtents> {
         let (now, grace_ms) = (self.node().handle().cluster_time(), self.node().settings.patience.out_ms);
+        let silent = self.silent_servers().await?;
+        let away = silent.clone();
         let reading = self.read_many_as_admin(move |store| {
-            query::lost_extents(store, now.max(query::cluster_time(store)?), grace_ms, cursor.as_deref())
+            let assumed = Loss::assuming_down(store, &away)?;
+            query::lost_extents(&assumed, now.max(query::cluster_time(store)?), grace_ms, cursor.as_deref())
         });
         let page = reading.await??;
         let extents = page.items.into_iter().map(|lost| LostExtent {
@@ -49,7 +66,7 @@ impl Caller {
             server_ids: lost.extent.replicas.iter().map(|replica| replica.server_id.0).collect(),
             state: state(lost.loss),
             needs_write_off: lost.needs_write_off,
-            blocked: lost.blocked,
+            blocked: undecided(&lost.extent, &silent).or(lost.blocked),
         });
         Ok(LostExtents { extents: extents.collect(), next_cursor: page.next })
     }
@@ -63,7 +80,16 @@ impl Caller {
         S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
         E: Display + Send,
     {
-        let Some(extent) = self.read_as_admin(move |store| query::lost_extent(store, at)).await? else { return Ok(()) };
+        let silent = self.silent_servers().await?;
+        let reading = self.read_as_admin(move |store| {
+            let extent = query::lost_extent(&Loss::assuming_down(store, &silent)?, at)?;
+            Ok(extent.map(|extent| (undecided(&extent, &silent), extent)))
+        });
+        let extent = match reading.await? {
+            None => return Ok(()),
+            Some((Some(reason), _)) => return Err(ApiError::new(Code::NoFileServer, reason)),
+            Some((None, extent)) => extent,
+        };
         if length.is_some_and(|length| length != extent.size) {
             let detail = format!("the extent has {} bytes: send exactly those", extent.size);
             return Err(ApiError::new(Code::ChecksumMismatch, detail));
@@ -96,7 +122,9 @@ impl Caller {
     pub async fn readable(&self, file_id: FileId) -> ApiResult<Readable> {
         let mut scan = LossScan::default();
         loop {
+            let silent = self.silent_servers().await?;
             let reading = self.read_many(move |store, who| {
+                let store = &Loss::assuming_down(store, &silent)?;
                 Ok((query::file_loss(store, who.user, file_id, scan)?, !query::may_have_losses(store)?))
             });
             let (scanned, all_readable) = reading.await?;
@@ -112,6 +140,12 @@ impl Caller {
             }
         }
     }
+}
+
+/// Why the extent can be neither refilled nor written off yet: the records still count its copy on a silent server.
+fn undecided(extent: &Extent, silent: &BTreeSet<ServerId>) -> Option<String> {
+    let id = extent.replicas.iter().find(|replica| !replica.damaged && silent.contains(&replica.server_id))?.server_id;
+    Some(format!("file server {id} does not respond, and may only be restarting: try again when it is declared down"))
 }
 
 const fn state(loss: Loss) -> LossState {
