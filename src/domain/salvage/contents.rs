@@ -188,7 +188,9 @@ fn place(
     for (position, replica) in extent.replicas.iter().enumerate() {
         let id = replica.server_id;
         let server = servers.entry(id).or_insert_with(|| {
-            salvage.report(format!("file server {id}: its record is lost, so it rejoins under a new id"));
+            salvage.report(format!(
+                "file server {id}: its record is lost, so it rejoins under a new id and its copies are adopted"
+            ));
             let unknown = Server::new(id, ServerUuid(u128::from(id.0) << 64), salvage.now);
             Server { state: ServerState::Down, down_since: Some(salvage.wall), ..unknown }
         });

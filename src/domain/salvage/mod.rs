@@ -10,10 +10,12 @@ mod rows;
 mod settings;
 mod tree;
 
+use std::collections::BTreeSet;
+
 use self::rows::Salvage;
 use crate::record::Record;
 use crate::restored::GAP;
-use crate::rows::{ClusterInfo, Done};
+use crate::rows::{AuditRow, ClusterInfo, Done, MemberKey};
 use crate::tables::{self, Class, Counter, Ending, keys};
 use crate::{Fault, Schema, Store, Table, UserId, WallTime};
 
@@ -65,6 +67,7 @@ pub fn restore_identity(store: &mut dyn Store, cluster: &ClusterInfo, schema: Sc
 /// When the storage fails.
 pub fn reconcile(store: &mut dyn Store, wall: WallTime) -> Result<Vec<String>, Fault> {
     let salvage = &mut Salvage::new(store, wall)?;
+    advance_clock(salvage)?;
     advance_counters(salvage)?;
     // These steps read the derived tables, which still describe the lost rows.
     tree::recreate_directories(salvage)?;
@@ -81,6 +84,22 @@ pub fn reconcile(store: &mut dyn Store, wall: WallTime) -> Result<Vec<String>, F
     accounts::reconcile(salvage)?;
     settings::reconcile(salvage)?;
     Ok(salvage.take_losses())
+}
+
+/// Moves a lost or outdated cluster time up to the last audit record.
+fn advance_clock(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
+    salvage.each(Table::Audit, |salvage, _, value| {
+        salvage.now = salvage.now.max(AuditRow::from_bytes(value)?.at);
+        Ok(())
+    })?;
+    tables::put_cluster_time(salvage.store, salvage.now)?;
+    // The clock may still be behind, so that expired uses of a join token count again. One of them keeps it used.
+    let mut tokens = BTreeSet::new();
+    salvage.each(Table::MemberKeys, |salvage, key, value| {
+        let mut row = MemberKey::from_bytes(value)?;
+        row.used.retain(|used| used.ends_at <= salvage.now || tokens.insert(used.token));
+        salvage.store.put(Table::MemberKeys, key, &row.to_bytes())
+    })
 }
 
 /// Moves the counters beyond every id in use, and beyond those that lost rows may have had.

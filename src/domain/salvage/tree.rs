@@ -116,7 +116,8 @@ fn link(salvage: &mut Salvage<'_>, entry: Entry) -> Result<(), Fault> {
 
 fn is_linked(store: &dyn ReadStore, entry: &Entry) -> Result<bool, Fault> {
     if entry.parent == NO_PARENT {
-        return Ok(tables::user(store, entry.owner)?.is_some_and(|user| user.root == entry.file_id));
+        let is_root = tables::user(store, entry.owner)?.is_some_and(|user| user.root == entry.file_id);
+        return Ok(is_root && tables::removal(store, entry.owner)?.is_none());
     }
     Ok(holder(store, entry)? == Some(entry.file_id))
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::disagreement::{REBUILT, expect_agreement, lose_a_row, open_state};
-use super::{Files, generation, make_leader};
+use super::{Files, generation, make_leader, with_quick_garbage};
 use ringmaster_harness::{Cluster, Setup, files_below, noise, this_release, until};
 
 /// Folders `/p0`, `/p1` and so on, whose properties fill several blocks of a table that nothing else reads.
@@ -158,7 +158,10 @@ async fn a_lone_node_with_its_whole_log_is_rebuilt_at_its_next_start() {
     cluster.nodes[0].kill();
     let report = recover(&cluster, &["--without-log"]).unwrap().to_string();
     assert!(report.contains("the Raft log is not used"), "{report}");
-    damage_properties(&cluster);
+    // An interrupted compaction may have left a second, unused copy of the file.
+    for file in tables(&generation(&cluster.nodes[0].data)).filter(|file| file.metadata().unwrap().len() > 50_000) {
+        flip(&file, |length| length / 2);
+    }
     assert_eq!(recover(&cluster, &["--salvage"]).unwrap()["losses"], json!([]));
     for is_damaged in [true, false] {
         cluster.nodes[0].start();
@@ -172,7 +175,8 @@ async fn a_lone_node_with_its_whole_log_is_rebuilt_at_its_next_start() {
 #[tokio::test(flavor = "multi_thread")]
 async fn files_survive_the_loss_of_the_small_tables() {
     for table in ["meta", "servers"] {
-        let (mut cluster, mut files) = filled(setup(1)).await;
+        // Copies on a server that has a new id are adopted once they are older than the grace period.
+        let (mut cluster, mut files) = filled(with_quick_garbage(setup(1))).await;
         purge_log(&cluster).await;
         cluster.nodes[0].kill();
         let data = cluster.nodes[0].data.clone();
