@@ -10,6 +10,7 @@ use crate::health::monitor::address;
 use crate::hooks::{Bug, RarePath};
 use crate::node::{App, Node};
 use ringmaster_client::blobs::{BlobError, StoredCopy};
+use ringmaster_domain::redundancy::RedundancyModel;
 use ringmaster_domain::rows::{Extent, Server};
 use ringmaster_domain::terms::{NewHome, Receipt, Slot};
 use ringmaster_domain::{CopyAt, ExtentAt, Outcome, Proposal, Replica, command, query};
@@ -30,19 +31,20 @@ enum Verified {
 pub(crate) async fn settle(node: &App, stray: CopyAt, at: ExtentAt) -> anyhow::Result<()> {
     let failed = |error: ApiError| anyhow!(error.detail);
     let read = move |store: &dyn ringmaster_domain::ReadStore| {
-        Ok((query::record_of_blob(store, at, stray.blob_id)?, query::servers(store)?, query::policy(store)?.copies))
+        Ok((query::record_of_blob(store, at, stray.blob_id)?, query::servers(store)?, RedundancyModel::read(store)?))
     };
-    let (Some(extent), servers, wanted) = node.handle().read(read).await? else { return Ok(()) };
-    let (mut good, mut bad) = (0, Vec::new());
+    let (Some(extent), servers, model) = node.handle().read(read).await? else { return Ok(()) };
+    let (mut good, mut bad) = (Vec::new(), Vec::new());
     for replica in &extent.replicas {
         let copy = CopyAt { server_id: replica.server_id, blob_id: stray.blob_id, copy_id: replica.copy_id };
         match node.verify_copy(&servers, &extent, copy).await {
-            Verified::Good(_) => good += 1,
+            Verified::Good(_) => good.push(replica.server_id),
             Verified::Bad => bad.push(copy),
             Verified::Unknown => {}
         }
     }
-    if good >= wanted || Bug::NoAdoption.is_injected() {
+    // If the stray adds a machine or zone, garbage collection spares it and repair adopts it in place of another copy.
+    if model.margin_on(&good).disks >= model.target().disks || Bug::NoAdoption.is_injected() {
         RarePath::StrayCondemned.reached();
         return node.condemn_copies(&[stray]).await.map(drop).map_err(failed);
     }
@@ -69,6 +71,9 @@ pub(crate) async fn settle(node: &App, stray: CopyAt, at: ExtentAt) -> anyhow::R
     if matches!(node.propose(proposal).await.map_err(failed)?, Outcome::Rehomed { refused } if refused.is_empty()) {
         RarePath::StrayAdopted.reached();
         node.counters.adopted.inc();
+        if extent.lost {
+            tracing::info!(server_id = %stray.server_id, blob_id = %stray.blob_id, "written-off data is readable again");
+        }
         tracing::info!(
             server_id = %stray.server_id,
             blob_id = %stray.blob_id,

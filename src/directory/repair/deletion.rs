@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use ringmaster_consensus::{Handle, QueryKind};
-use ringmaster_domain::query::{self, CopyState};
+use ringmaster_domain::query::{self, CopyState, ErasureJudge};
 use ringmaster_domain::{BlobId, CopyAt, CopyId, Fault, ReadStore, ServerId, safe_mode};
 
 /// A deletion that a node intends. Ids are plain numbers, so that a full batch fits into one peer call.
@@ -40,12 +40,14 @@ impl Deletion {
                 Ok(if query::is_named(store, BlobId(*blob_id))? { Verdict::Named } else { Verdict::Confirm })
             }
             Self::Garbage { server_id, copies } => {
-                let mut verdict = Verdict::Confirm;
+                let (judge, mut verdict) = (ErasureJudge::read(store)?, Verdict::Confirm);
                 for &(blob, copy) in copies {
                     let copy = CopyAt { server_id: ServerId(*server_id), blob_id: BlobId(blob), copy_id: CopyId(copy) };
                     match query::copy_state(store, copy)? {
                         CopyState::Named => return Ok(Verdict::Named),
                         CopyState::Unknown => verdict = Verdict::Abstain,
+                        // Not a contradiction: a server may have failed since the batch was planned.
+                        CopyState::Garbage if judge.needed_by(store, copy)?.is_some() => verdict = Verdict::Abstain,
                         CopyState::Garbage => {}
                     }
                 }
@@ -61,7 +63,7 @@ pub(crate) enum Verdict {
     Confirm,
     /// A record names some of the bytes.
     Named,
-    /// Safe mode is on, a row is missing, a file server is needed, or the node cannot vouch for its state.
+    /// Safe mode is on, a row is missing, a copy or file server is needed, or the node cannot vouch for its state.
     Abstain,
 }
 

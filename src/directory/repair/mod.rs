@@ -31,7 +31,7 @@ mod limits;
 mod log_use;
 pub(crate) mod progress;
 mod queue;
-mod rewind;
+pub(crate) mod rewind;
 mod scheduler;
 pub(crate) mod suspects;
 mod walk;

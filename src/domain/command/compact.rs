@@ -5,7 +5,7 @@ use crate::record::declare::record;
 use crate::rows::EntryKind;
 use crate::stop::{Stop, reject};
 use crate::terms::NewExtent;
-use crate::{ContentId, FileId, Outcome, RejectionKind, Sha256, rules, tables};
+use crate::{backup_retention, ContentId, FileId, Outcome, RejectionKind, Sha256, rules, tables};
 
 record! {
     /// Replaces a range of a file's current content by one blob with the same bytes. The version and the ETag stay, and patches
@@ -44,10 +44,13 @@ impl Act for Compact {
         let built = change.edit_content(Some(old), &edit, self.file_id, entry.owner)?;
         let blob = ContentId::of(self.data.blob_id);
         let stored = tables::extent(change.store, blob.start())?;
-        if stored.is_none_or(|extent| extent.owed.is_some()) {
+        // The replaced data may have copies on a machine that is down, so the new blob must reach the whole target.
+        let model = change.redundancy()?;
+        if stored.is_none_or(|new| new.owed.is_some() || model.is_some_and(|model| !model.is_sufficient(&new))) {
             return Err(reject(RejectionKind::StaleState, "the compacted data is not fully replicated"));
         }
         change.count_patch_bytes(blob, tables::known_content(change.store, blob)?, entry.owner)?;
+        backup_retention::mark(change.store, self.file_id, &slices, change.now)?;
         change.drop_content(old)?;
         (file.current.content_id, file.current.sha256) = (built.content_id, built.sha256.or(file.current.sha256));
         tables::put_entry(change.store, &entry)?;

@@ -6,6 +6,7 @@ use super::{Act, Schema};
 use crate::change::Change;
 use crate::injected_bug::{InjectedBug, is_injected};
 use crate::record::declare::record;
+use crate::redundancy::RedundancyModel;
 use crate::rows::{Extent, Placement, ServerState};
 use crate::simulation::RarePath;
 use crate::stop::{Stop, require, settle};
@@ -34,9 +35,9 @@ impl Act for Rehome {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let bounded = (1..=MAX_REHOMES).contains(&self.changes.len());
         require(bounded, RejectionKind::InvalidRequest, "one command must change the copies of 1 to 40 records")?;
-        let mut refused = Vec::new();
+        let (model, mut refused) = (change.redundancy()?, Vec::new());
         for (position, new) in self.changes.iter().enumerate() {
-            if !rehome(change, new)? {
+            if !rehome(change, model.as_ref(), new)? {
                 RarePath::MoveRefused.reached();
                 refused.push(u32::try_from(position).unwrap_or(u32::MAX));
             }
@@ -45,7 +46,7 @@ impl Act for Rehome {
     }
 }
 
-fn rehome(change: &mut Change<'_>, new: &NewHome) -> Result<bool, Fault> {
+fn rehome(change: &mut Change<'_>, model: Option<&RedundancyModel>, new: &NewHome) -> Result<bool, Fault> {
     let Some(mut extent) = tables::live_extent(change.store, new.at)? else { return Ok(false) };
     if is_injected(InjectedBug::EarlyDequeue)
         && let Some(copies) = extent.owed.take()
@@ -66,6 +67,9 @@ fn rehome(change: &mut Change<'_>, new: &NewHome) -> Result<bool, Fault> {
         }
     }
     if replicas == extent.replicas || !is_safe(change, &extent.replicas, &replicas)? {
+        return Ok(false);
+    }
+    if model.is_some_and(|model| !model.may_replace(&extent.replicas, &model.holder_ids(&replicas))) {
         return Ok(false);
     }
     let old = std::mem::replace(&mut extent.replicas, replicas);

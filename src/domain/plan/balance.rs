@@ -153,11 +153,11 @@ impl Loads {
         }
         // With several zones, or several servers per machine, the order changes with each server that joins. A backup then moves
         // only to be in another zone or on another machine, or to leave a small server that has more than its share.
-        let (zones, machines) = (scene.zones(&goal), scene.machines(&goal));
-        let is_interleaved = zones > 1 || self.has_shared_machines;
-        let is_as_spread = scene.zones(&current) >= zones && scene.machines(&current) >= machines;
+        let (before, after) = (scene.model.margin_on(&current), scene.model.margin_on(&goal));
+        let is_interleaved = after.zones > 1 || self.has_shared_machines;
+        let is_as_spread = before.covers(after);
         // A full server may be the only one of its zone or machine.
-        if own.is_full && !(zones >= scene.zones(&current) && machines >= scene.machines(&current)) {
+        if !scene.model.allows(before, after) {
             return None;
         }
         let relieves = current.iter().any(|id| !goal.contains(id) && excess(id) > 0);

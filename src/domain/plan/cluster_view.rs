@@ -1,8 +1,10 @@
 //! The servers, as one call of the planner sees them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crate::placement::{LevelBy, Location, alternating, machines, required_machines, spread};
+use crate::placement::{LevelBy, Location, alternating, required_machines, spread};
+use crate::redundancy::RedundancyModel;
 use crate::rows::{Extent, Server, ServerState};
 use crate::tables::{self, MAX_COPIES};
 use crate::{ClusterTime, Fault, ReadStore, Replica, ServerId};
@@ -77,6 +79,7 @@ pub struct ClusterView {
     usable: BTreeMap<ServerId, u64>,
     /// Servers of which something is waited for.
     awaited: BTreeMap<ServerId, Absence>,
+    pub(super) model: Arc<RedundancyModel>,
 }
 
 /// What a replica is worth.
@@ -103,11 +106,13 @@ impl ClusterView {
         let servers = tables::servers(store)?;
         let suspect = suspect(&servers);
         let ring = alternating(tables::ring(store)?, &servers);
-        let servers = servers.into_iter().map(|server| (server.server_id, server)).collect();
         let policy = tables::policy(store)?;
         let copies = usize::try_from(policy.copies).unwrap_or(usize::from(MAX_COPIES));
         let required_machines = required_machines(store, &policy)?;
+        let model = Arc::new(RedundancyModel::new(servers.clone(), copies, required_machines));
+        let servers = servers.into_iter().map(|server| (server.server_id, server)).collect();
         Ok(Self {
+            model,
             servers,
             ring,
             copies,
@@ -148,8 +153,12 @@ impl ClusterView {
 
     /// How many of an extent's copies count.
     pub(super) fn counted(&self, extent: &Extent) -> usize {
-        let counts = |replica: &&Replica| self.servers.get(&replica.server_id).is_some_and(|at| at.counts(replica));
-        extent.replicas.iter().filter(counts).count()
+        self.model.holders(&extent.replicas).count()
+    }
+
+    #[doc(hidden)]
+    pub fn redundancy(&self) -> &RedundancyModel {
+        &self.model
     }
 
     /// `counted` copies of the extent count.
@@ -220,14 +229,9 @@ impl ClusterView {
         self.servers.get(&id).map(Location::of).unwrap_or_default()
     }
 
-    /// In how many zones some servers are.
-    pub(super) fn zones(&self, servers: &[ServerId]) -> usize {
-        servers.iter().map(|id| self.location(*id).zone).collect::<BTreeSet<_>>().len()
-    }
-
     /// On how many machines some servers are.
     pub fn machines(&self, servers: &[ServerId]) -> usize {
-        machines(servers.iter().filter_map(|id| self.servers.get(id))).len()
+        self.model.margin_on(servers).machines
     }
 
     /// Some servers, first those in zones and on machines that none of `holders` is in. See [`spread`].
@@ -236,40 +240,15 @@ impl ClusterView {
         spread(located, holders.iter().map(|id| self.location(*id)), usize::MAX)
     }
 
-    /// Whether two copies of the extent are on the same machine.
-    pub(super) fn shares_a_machine(&self, extent: &Extent) -> bool {
-        let holders: Vec<ServerId> = extent.replicas.iter().map(|replica| replica.server_id).collect();
-        self.machines(&holders) < holders.len()
-    }
-
-    /// Whether that is so although another machine accepts files.
-    pub(super) fn could_spread(&self, extent: &Extent) -> bool {
-        let is_used =
-            |machine: &str| extent.replicas.iter().any(|replica| self.location(replica.server_id).machine == machine);
-        self.shares_a_machine(extent)
-            && self.servers.values().any(|server| server.is_eligible() && !is_used(server.machine()))
-    }
-
-    /// The servers for an extent that has enough copies but could have them on more machines. As many copies as possible stay
-    /// where they are.
-    pub(super) fn on_more_machines(&self, extent: &Extent) -> Option<Vec<ServerId>> {
-        if !self.shares_a_machine(extent) {
+    /// The servers for an extent that has enough copies but could have them on more machines or zones. `free` are the
+    /// servers that can take a copy. As many copies as possible stay where they are.
+    pub(super) fn spread_goal(&self, fit: &[ServerId], free: impl FnOnce() -> Vec<ServerId>) -> Option<Vec<ServerId>> {
+        let kept = self.model.best_of(fit);
+        if kept.len() < self.copies || self.model.is_spread(&kept) {
             return None;
         }
-        let counted = self.counted(extent);
-        let fit = extent.replicas.iter().filter(|replica| self.state_of(replica, counted) == ReplicaState::Fit);
-        let fit: Vec<ServerId> = fit.map(|replica| replica.server_id).collect();
-        let present = self.machines(fit.get(..self.copies)?);
-        let ordered = self.apart(&fit, &[]);
-        let (distinct, duplicates) = ordered.split_at(self.machines(&fit));
-        let is_named = |id: ServerId| extent.replicas.iter().any(|replica| replica.server_id == id);
-        let free =
-            self.after(*fit.first()?).filter(|id| !is_named(*id) && self.answers(*id) && self.takes(*id, extent.size));
-        let mut goal = [distinct, &self.apart(&free.collect::<Vec<_>>(), distinct)].concat();
-        goal.truncate(self.machines(&goal));
-        goal.extend(duplicates);
-        goal.truncate(self.copies);
-        (self.machines(&goal) > present).then_some(goal)
+        let step = |goal: Vec<ServerId>, candidate| self.model.spread_to(&goal, candidate).unwrap_or(goal);
+        Some(self.apart(&free(), &kept).into_iter().fold(kept.clone(), step)).filter(|goal| *goal != kept)
     }
 
     /// The ring's members that come after `id`, which need not be one itself, in the ring's order, itself last.

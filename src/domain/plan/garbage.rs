@@ -7,8 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Planner, ScanPosition, Task, page_rows};
+use crate::query::ErasureJudge;
+use crate::rows::Server;
 use crate::tables::{self, keys};
-use crate::{ClusterTime, Command, Fault, ReadStore, ServerId, command, safe_mode};
+use crate::{ClusterTime, Command, Fault, ReadStore, ServerId, backup_retention, command, safe_mode};
 
 /// Rows that one call looks at, of all servers together.
 const ROWS: usize = 4_000;
@@ -93,23 +95,30 @@ impl Planner<'_> {
             position.servers.iter_mut().filter(|(id, pass)| pass.at != ScanPosition::End && !erasing.contains(*id));
         let open: Vec<_> = open.collect();
         let limit = (ROWS / open.len().max(1)).max(LEAST).min(page_rows());
+        let judge = ErasureJudge::new(self.scene.model.clone(), self.scene.suspect.clone());
+        let mut needed = BTreeSet::new();
         for (id, pass) in open {
             let from = pass.at.after().flatten().map(|key| keys::after(key)).unwrap_or_default();
             let rows = tables::garbage_at(self.store, *id, &from, limit)?;
             let is_full = self.scene.servers.get(id).is_some_and(|server| server.full);
+            let is_reachable = self.scene.servers.get(id).is_some_and(Server::is_serving) && self.scene.answers(*id);
             let (mut due, mut obsolete) = (Vec::new(), Vec::new());
             for (_, copy, row) in rows.iter().filter(|(.., row)| row.deleted_at.is_none()) {
                 let is_orphan = row.orphan_bytes.is_some();
                 let due_at = if is_orphan {
                     row.since.max(accepted_at).plus_ms(linger_ms.max(policy.quarantine_ms()))
                 } else {
-                    row.since.plus_ms(linger_ms)
+                    row.since.plus_ms(linger_ms).max(backup_retention::retained_until(self.store, row)?)
                 };
                 // One refused upload presses every server, which is not reason enough to end a quarantine.
                 let needs_space = pressed.contains(id) && (is_full || !is_orphan);
                 if due_at <= now || (row.since < self.observed.unread_before && needs_space) {
                     // It may turn out not to be deleted.
                     pass.next_due = Some(now);
+                    if is_reachable && let Some((at, _)) = judge.needed_by(self.store, *copy)? {
+                        needed.insert(at);
+                        continue;
+                    }
                     if tables::is_garbage_obsolete(self.store, *copy)? { &mut obsolete } else { &mut due }.push(*copy);
                 } else {
                     // Garbage that is listed later may be due long before an orphan.
@@ -128,7 +137,7 @@ impl Planner<'_> {
                 continue;
             }
             match self.scene.servers.get(id) {
-                Some(server) if server.is_serving() && !self.scene.suspect.contains(id) => {
+                Some(_) if is_reachable => {
                     self.plan.tasks.push(Task::Erase(due));
                 }
                 // Its bytes wait for its return.
@@ -141,6 +150,11 @@ impl Planner<'_> {
             }
         }
         self.plan.round.garbage = position;
+        for at in needed {
+            if self.room > 0 && !self.planned.contains(&at) {
+                self.consider(at)?;
+            }
+        }
         Ok(())
     }
 }

@@ -305,7 +305,7 @@ impl Planner<'_> {
                 if lone_alone && self.scene.counted(&extent) > 1 {
                     continue;
                 }
-                if let Some(mend) = needs(&self.scene, at, &extent, None) {
+                if let Some(mend) = needs(self.store, &self.scene, at, &extent, None)? {
                     found.push(OwedExtent { at, counted: mend.counted, size: extent.size, goal: None });
                     self.planned.insert(at);
                     self.room -= 1;
@@ -325,7 +325,7 @@ impl Planner<'_> {
 
     fn consider(&mut self, at: ExtentAt) -> Result<(), Fault> {
         let Some(extent) = tables::live_extent(self.store, at)? else { return Ok(()) };
-        if let Some(mend) = needs(&self.scene, at, &extent, None) {
+        if let Some(mend) = needs(self.store, &self.scene, at, &extent, None)? {
             self.plan.tasks.push(Task::Mend(OwedExtent { at, counted: mend.counted, size: extent.size, goal: None }));
             self.planned.insert(at);
             self.room -= 1;
@@ -362,7 +362,7 @@ impl Planner<'_> {
             window.done = done;
             window.through = extents.last().map(|(at, _)| *at).or(window.through);
             for (at, extent) in &extents {
-                self.pass(*at, extent, &mut window, &mut loads);
+                self.pass(*at, extent, &mut window, &mut loads)?;
             }
         }
         if kind == SweepKind::Balance && window.done {
@@ -376,17 +376,24 @@ impl Planner<'_> {
     }
 
     /// What a walk finds at one extent.
-    fn pass(&self, at: ExtentAt, extent: &Extent, window: &mut Window, loads: &mut balance::Loads) {
+    fn pass(
+        &self,
+        at: ExtentAt,
+        extent: &Extent,
+        window: &mut Window,
+        loads: &mut balance::Loads,
+    ) -> Result<(), Fault> {
         let copying = window.kind == SweepKind::Copies;
         let goal = if copying { None } else { loads.goal(&self.scene, extent) };
         if !copying && goal.is_none() {
-            return;
+            return Ok(());
         }
-        match needs(&self.scene, at, extent, goal.as_deref()) {
+        match needs(self.store, &self.scene, at, extent, goal.as_deref())? {
             Some(mend) => {
                 window.short |= copying && mend.falls_short();
                 window.extents.push(OwedExtent { at, counted: mend.counted, size: extent.size, goal });
             }
+            None if extent.lost => {}
             None if !copying => window.short = true,
             None => {
                 let lacks = self.scene.fit(extent) < self.scene.copies;
@@ -395,11 +402,12 @@ impl Planner<'_> {
                 window.short |= lacks;
                 // A surplus copy cannot be dropped while a holder is suspect.
                 let has_surplus = extent.replicas.len() > self.scene.copies;
-                if passing || has_surplus || extent.owed.is_some() || self.scene.could_spread(extent) {
+                if passing || has_surplus || extent.owed.is_some() || self.scene.model.could_spread(extent) {
                     window.owed.push(at);
                 }
             }
         }
+        Ok(())
     }
 
     fn balance_is_due(&self) -> Result<bool, Fault> {

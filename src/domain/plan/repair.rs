@@ -3,8 +3,10 @@
 //! The same judgement serves repairs, drains, walks and rebalancing. They differ only in how they find it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::cluster_view::{ClusterView, ReplicaState};
+use crate::redundancy::RedundancyModel;
 use crate::rows::Extent;
 use crate::tables::{self, MAX_COPIES};
 use crate::terms::{NewHome, Receipt, Slot};
@@ -37,6 +39,9 @@ pub struct ExtentRepair {
     /// Copies that are to be deleted from servers named above. They are never taken for the blob's, and give way to a new
     /// one: it has an id of its own, so that a deletion that comes late does not hit it.
     listed: BTreeMap<ServerId, Vec<CopyId>>,
+    /// Servers with a released copy that is not erased yet and that the extent needs.
+    released: Vec<ServerId>,
+    model: Arc<RedundancyModel>,
     /// Servers of the record that are being emptied.
     leaving: Vec<ServerId>,
     copies: usize,
@@ -55,24 +60,51 @@ pub fn mend(
     extent: &Extent,
     goal: Option<&[ServerId]>,
 ) -> Result<Option<ExtentRepair>, Fault> {
-    let Some(mut mend) = needs(scene, at, extent, goal) else { return Ok(None) };
+    let Some(mut mend) = needs(store, scene, at, extent, goal)? else { return Ok(None) };
     mend.list(store)?;
     Ok(Some(mend))
 }
 
 /// As [`mend`], without the scans for [`ExtentRepair::listed_at`]: enough to choose extents by.
 pub(super) fn needs(
+    store: &dyn ReadStore,
+    view: &ClusterView,
+    at: ExtentAt,
+    extent: &Extent,
+    goal: Option<&[ServerId]>,
+) -> Result<Option<ExtentRepair>, Fault> {
+    let plain = plan_extent(view, at, extent, goal, Vec::new());
+    // Looking for released copies takes a scan per server, which an ordinary repair from a good copy does not need.
+    let is_ordinary = plain.as_ref().is_some_and(|repair| repair.counted > 0 && !repair.is_move());
+    if is_ordinary || goal.is_some() || view.model.is_sufficient(extent) {
+        return Ok(plain);
+    }
+    let released = released_copies(store, view, extent)?;
+    Ok(if released.is_empty() { plain } else { plan_extent(view, at, extent, None, released) })
+}
+
+/// The responding servers that have a released copy which the extent needs.
+fn released_copies(store: &dyn ReadStore, view: &ClusterView, extent: &Extent) -> Result<Vec<ServerId>, Fault> {
+    let mut found = Vec::new();
+    for (&id, _) in view.servers.iter().filter(|(id, server)| server.is_serving() && view.answers(**id)) {
+        if !view.model.may_erase(extent, id, &view.suspect) && tables::has_unerased_garbage(store, id, extent.blob_id)?
+        {
+            found.push(id);
+        }
+    }
+    Ok(found)
+}
+
+fn plan_extent(
     scene: &ClusterView,
     at: ExtentAt,
     extent: &Extent,
     goal: Option<&[ServerId]>,
+    released: Vec<ServerId>,
 ) -> Option<ExtentRepair> {
-    let spread = if goal.is_none() { scene.on_more_machines(extent) } else { None };
-    let goal = goal.or(spread.as_deref());
     let counted = scene.counted(extent);
     let replicas: Vec<_> = extent.replicas.iter().map(|replica| (*replica, scene.state_of(replica, counted))).collect();
     let with = |wanted: ReplicaState| replicas.iter().filter(move |(_, standing)| *standing == wanted);
-    let awaited = with(ReplicaState::Awaited).count();
     let mut mend = ExtentRepair {
         at,
         blob_id: extent.blob_id,
@@ -81,7 +113,9 @@ pub(super) fn needs(
         sha256: extent.sha256,
         counted,
         verify: Vec::new(),
-        sources: sources(scene, &replicas),
+        sources: [sources(scene, &replicas), released.clone()].concat(),
+        released,
+        model: Arc::clone(&scene.model),
         targets: Vec::new(),
         missing: 0,
         listed: BTreeMap::new(),
@@ -90,7 +124,13 @@ pub(super) fn needs(
         replicas: replicas.clone(),
         goal: goal.map(<[ServerId]>::to_vec),
     };
-    let fit = with(ReplicaState::Fit).count();
+    let fit_ids: Vec<ServerId> = with(ReplicaState::Fit).map(|(replica, _)| replica.server_id).collect();
+    let fit = fit_ids.len();
+    let anchor = with(ReplicaState::Fit).chain(&replicas).next().map_or(ServerId(0), |(replica, _)| replica.server_id);
+    if goal.is_none() {
+        mend.goal = scene.spread_goal(&fit_ids, || mend.places(scene, scene.after(anchor)));
+    }
+    let goal = mend.goal.clone();
     // Nothing is dropped in favour of a copy whose server does not answer: it may be about to be declared down.
     let in_doubt = with(ReplicaState::Fit).any(|(replica, _)| !scene.answers(replica.server_id));
     if in_doubt && (goal.is_some() || fit >= scene.copies || with(ReplicaState::Leaving).next().is_some()) {
@@ -98,7 +138,7 @@ pub(super) fn needs(
     }
     if let Some(goal) = goal {
         // What is in danger is not moved about.
-        if fit < scene.copies {
+        if fit < scene.copies || !mend.may_keep_only(&goal) {
             return None;
         }
         mend.targets = mend.places(scene, goal.iter().copied());
@@ -116,13 +156,16 @@ pub(super) fn needs(
             .map(|replica| (replica.server_id, replica.copy_id))
             .collect();
         let staying = mend.verify.iter().filter(|(id, _)| scene.is_up(*id)).count();
-        mend.missing = scene.copies.saturating_sub(fit + staying + awaited);
-        let anchor =
-            with(ReplicaState::Fit).chain(&replicas).next().map_or(ServerId(0), |(replica, _)| replica.server_id);
+        mend.missing = mend.missing_beside(staying);
         let staying = with(ReplicaState::Fit).chain(with(ReplicaState::Awaited)).map(|(replica, _)| replica.server_id);
         let holders: Vec<ServerId> = staying.chain(mend.verify.iter().map(|(id, _)| *id)).collect();
         mend.targets = scene.apart(&mend.places(scene, scene.after(anchor)), &holders);
         mend.targets.truncate(mend.missing + mend.verify.len() + SPARE_TARGETS);
+        let best: Vec<ServerId> = holders.iter().chain(mend.targets.iter().take(mend.missing)).copied().collect();
+        if counted >= scene.copies && best.len() >= scene.copies && !mend.may_keep_only(&best) {
+            // A drain that could not release its copy afterwards waits without copying.
+            mend.targets.clear();
+        }
     }
     let copying = mend.missing > 0 && !mend.targets.is_empty() && !mend.sources.is_empty();
     Some(mend).filter(|mend| copying || !mend.verify.is_empty() || mend.settle(&[]).is_some())
@@ -151,8 +194,35 @@ fn sources(scene: &ClusterView, replicas: &[(Replica, ReplicaState)]) -> Vec<Ser
 
 impl ExtentRepair {
     /// Those of `candidates` where a copy can go: servers that are up, answer, have room, and of which the record names none.
+    ///
+    /// Servers with a released copy come first. They need no free space, because the new copy replaces that one.
     fn places(&self, scene: &ClusterView, candidates: impl Iterator<Item = ServerId>) -> Vec<ServerId> {
-        candidates.filter(|id| !self.names(*id) && scene.answers(*id) && scene.takes(*id, self.size)).collect()
+        let takes = |id: ServerId| scene.takes(id, self.size) || (self.has_released_copy(id) && scene.is_up(id));
+        let mut places: Vec<_> = candidates.filter(|id| !self.names(*id) && scene.answers(*id) && takes(*id)).collect();
+        places.sort_by_key(|id| !self.has_released_copy(*id));
+        places
+    }
+
+    /// Whether the server can make its copy from a released one on its own disk. The released copy is not recorded as it
+    /// is, because an erasure of its id may already be in flight.
+    #[doc(hidden)]
+    pub fn has_released_copy(&self, id: ServerId) -> bool {
+        self.released.contains(&id)
+    }
+
+    /// Whether the record may drop every copy but good ones on these servers.
+    fn may_keep_only(&self, servers: &[ServerId]) -> bool {
+        let recorded: Vec<Replica> = self.replicas.iter().map(|(replica, _)| *replica).collect();
+        self.model.may_replace(&recorded, servers)
+    }
+
+    /// How many copies must be made if `verified` doubtful ones are good. An unreadable extent does not wait for an absent
+    /// server if a released copy can serve it.
+    fn missing_beside(&self, verified: usize) -> usize {
+        let expected = [ReplicaState::Fit, ReplicaState::Awaited];
+        let expected = self.replicas.iter().filter(|(_, state)| expected.contains(state)).count();
+        let is_rescue = self.counted + verified == 0 && !self.released.is_empty();
+        self.copies.saturating_sub(expected + verified).max(usize::from(is_rescue))
     }
 
     fn list(&mut self, store: &dyn ReadStore) -> Result<(), Fault> {
@@ -195,10 +265,12 @@ impl ExtentRepair {
                 let new = made.iter().filter(|made| !self.names(made.server_id)).map(|made| Slot::Made(*made));
                 let mut slots: Vec<Slot> = known.chain(new).collect();
                 // One that was verified on a server which is being emptied stays only while it is needed.
-                slots.sort_by_key(|slot| matches!(slot, Slot::Made(made) if self.is_leaving(made.server_id)));
-                if slots.len() >= self.copies {
-                    slots.truncate(self.copies);
-                } else {
+                slots.sort_by_key(|slot| self.is_leaving(server_of(slot)));
+                let good: Vec<ServerId> = slots.iter().map(server_of).collect();
+                let staying = good.iter().filter(|id| !self.is_leaving(**id)).count();
+                let best = self.model.best_of(&good[..staying.max(self.copies).min(good.len())]);
+                slots.retain(|slot| best.contains(&server_of(slot)));
+                if slots.len() < self.copies || !self.may_keep_only(&best) {
                     use ReplicaState::{Awaited, Doubtful, Gone, Leaving};
                     for wanted in [Leaving, Awaited, Doubtful, Gone] {
                         let others = self.replicas.iter().filter(|(_, standing)| *standing == wanted);
@@ -221,10 +293,6 @@ impl ExtentRepair {
     /// drops another one.
     #[doc(hidden)]
     pub fn relied_on(&self, change: &NewHome) -> Vec<(ServerId, CopyId)> {
-        let server_of = |slot: &Slot| match slot {
-            Slot::Kept(id) => *id,
-            Slot::Made(receipt) => receipt.server_id,
-        };
         let stays = |id: ServerId| change.slots.iter().any(|slot| server_of(slot) == id);
         // A copy that was just made or verified takes the place of one on a dead server.
         let has_fresh = change.slots.iter().any(|slot| matches!(slot, Slot::Made(_)));
@@ -256,10 +324,7 @@ impl ExtentRepair {
         if self.goal.is_some() {
             return self.missing;
         }
-        let expected = [ReplicaState::Fit, ReplicaState::Awaited];
-        let fit = self.replicas.iter().filter(|(_, standing)| expected.contains(standing)).count();
-        let staying = verified.iter().filter(|receipt| scene.is_up(receipt.server_id)).count();
-        self.copies.saturating_sub(fit + staying)
+        self.missing_beside(verified.iter().filter(|receipt| scene.is_up(receipt.server_id)).count())
     }
 
     /// The copy that the record names there.
@@ -270,5 +335,12 @@ impl ExtentRepair {
     /// Whether the record names a copy there.
     fn names(&self, id: ServerId) -> bool {
         self.replicas.iter().any(|(replica, _)| replica.server_id == id)
+    }
+}
+
+const fn server_of(slot: &Slot) -> ServerId {
+    match slot {
+        Slot::Kept(id) => *id,
+        Slot::Made(receipt) => receipt.server_id,
     }
 }

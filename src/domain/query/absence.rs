@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::Asked;
 use super::cursor::{Cursor, Paged};
 use super::maintenance::{AtRisk, Viewer, file_at};
+use crate::redundancy::RedundancyModel;
 use crate::rows::Server;
 use crate::stop::{Stop, reject, settle};
 use crate::{BlobId, ReadStore, RejectionKind, ServerId, tables};
@@ -49,23 +50,24 @@ fn look(store: &dyn ReadStore, away: &BTreeSet<ServerId>, cursor: Option<&str>) 
     let able = servers.iter().filter(able).count();
     let wanted = usize::try_from(tables::policy(store)?.copies).unwrap_or(usize::MAX).min(able);
 
+    let model = RedundancyModel::read(store)?;
+    // Extents on servers that are down already are unreadable too, whichever servers were named.
+    let down = servers.iter().filter(|server| !server.is_serving()).map(|server| server.server_id);
+    let absent: BTreeSet<ServerId> = down.chain(away.iter().copied()).collect();
     let mut page = AbsencePage::default();
     let mut after = begin.after.first().and_then(|blob| BlobId::parse(blob));
     let mut left = PAGE;
-    for id in away.range(ServerId(begin.from)..) {
+    for id in absent.range(ServerId(begin.from)..) {
         let rows = tables::placements_after(store, *id, after.take(), left)?;
         for (_, placement) in &rows {
             let Some(extent) = tables::live_extent(store, placement.at)? else { continue };
             let holders = || extent.replicas.iter().map(|replica| replica.server_id);
             // Where several of them have it, it is the first one's.
-            if holders().filter(|holder| away.contains(holder)).min() != Some(*id) {
+            if holders().filter(|holder| absent.contains(holder)).min() != Some(*id) {
                 continue;
             }
-            let counts =
-                extent.replicas.iter().filter(|replica| known(replica.server_id).is_some_and(|at| at.counts(replica)));
-            let counted: Vec<ServerId> = counts.map(|replica| replica.server_id).collect();
-            let stay = counted.iter().filter(|holder| !away.contains(holder)).count();
-            if stay == 0 && !counted.is_empty() {
+            let margin = model.margin_without(&extent, away);
+            if !margin.is_readable() {
                 page.unreadable += 1;
                 page.unreadable_bytes = page.unreadable_bytes.saturating_add(extent.size);
                 if page.files.len() < NAMED
@@ -75,7 +77,11 @@ fn look(store: &dyn ReadStore, away: &BTreeSet<ServerId>, cursor: Option<&str>) 
                     page.files.push(file);
                 }
             }
-            let missing = wanted.saturating_sub(stay) as u64;
+            let missing = if holders().any(|holder| away.contains(&holder)) {
+                wanted.saturating_sub(margin.disks) as u64
+            } else {
+                0
+            };
             page.copies += missing;
             page.bytes = page.bytes.saturating_add(extent.size.saturating_mul(missing));
         }

@@ -1,13 +1,17 @@
 //! What one node's state says about copies that are about to be deleted.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use super::Asked;
+use crate::redundancy::RedundancyModel;
 use crate::rows::{Extent, Server};
 use crate::stop::settle;
 use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, ServerId, rules, tables};
 
 /// The most garbage rows that [`pending_deletions`] reads.
 const MAX_COUNTED: usize = 100_000;
-/// The most garbage rows that [`is_needed_by_backup`] reads: a few milliseconds' worth.
+/// The most garbage rows that [`is_needed_by_backup`] and [`holds_last_copies`] read: a few milliseconds' worth.
 const MAX_EXAMINED: usize = 4_000;
 
 /// What a state says about one copy.
@@ -32,6 +36,60 @@ pub fn copy_state(store: &dyn ReadStore, copy: CopyAt) -> Result<CopyState, Faul
     }
     let listed = tables::garbage(store, server_id, blob_id, copy_id)?.is_some();
     Ok(if listed && !tables::is_garbage_obsolete(store, copy)? { CopyState::Garbage } else { CopyState::Unknown })
+}
+
+/// Finds the released copies that a live extent still needs.
+pub struct ErasureJudge {
+    model: Arc<RedundancyModel>,
+    servers: Vec<Server>,
+    suspect: BTreeSet<ServerId>,
+}
+
+impl ErasureJudge {
+    /// # Errors
+    /// When the storage fails.
+    pub fn read(store: &dyn ReadStore) -> Result<Self, Fault> {
+        Ok(Self::new(Arc::new(RedundancyModel::read(store)?), BTreeSet::new()))
+    }
+
+    /// Recorded copies on the `suspect` servers are not relied on.
+    pub(crate) fn new(model: Arc<RedundancyModel>, suspect: BTreeSet<ServerId>) -> Self {
+        Self { servers: model.servers().cloned().collect(), model, suspect }
+    }
+
+    /// The extent for whose sake a released copy must stay.
+    ///
+    /// # Errors
+    /// When the storage fails.
+    pub fn needed_by(&self, store: &dyn ReadStore, copy: CopyAt) -> Result<Option<(ExtentAt, Extent)>, Fault> {
+        let Some(at) = tables::extent_of_blob(store, &self.servers, copy.blob_id)? else { return Ok(None) };
+        let is_needed = |extent: &Extent| !self.model.may_erase(extent, copy.server_id, &self.suspect);
+        Ok(tables::live_extent(store, at)?.filter(is_needed).map(|extent| (at, extent)))
+    }
+}
+
+/// Whether a running file server has a released copy of an extent that cannot be read otherwise and is not written off.
+/// Only its first garbage rows are examined.
+///
+/// # Errors
+/// When the storage fails.
+pub fn holds_last_copies(store: &dyn ReadStore, id: ServerId) -> Result<bool, Fault> {
+    let judge = ErasureJudge::read(store)?;
+    let is_running = judge.servers.iter().any(|server| server.server_id == id && server.is_serving());
+    if !is_running || (!judge.servers.iter().any(Server::is_unsound) && tables::repairs_from(store, &[], 1)?.is_empty())
+    {
+        return Ok(false);
+    }
+    for (_, copy, row) in tables::garbage_at(store, id, &[], MAX_EXAMINED)? {
+        if row.deleted_at.is_none()
+            && let Some((_, extent)) = judge.needed_by(store, copy)?
+            && !extent.lost
+            && !judge.model.margin(&extent).is_readable()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The rejection that the removal of a file server would get now.

@@ -2,6 +2,8 @@
 //!
 //! A chunk that is damaged at the source is taken from the copy that is about to be replaced here, if that one has it. So two
 //! copies that are damaged in different chunks repair each other. The SHA-256 of the result is checked as for any other copy.
+//!
+//! If the source is this server itself, it rewrites its own copy under the new id. Repair adopts a released copy in this way.
 
 use std::sync::Arc;
 
@@ -18,6 +20,7 @@ use super::{Context, STALL, read_json};
 use crate::check::check;
 use crate::hooks::RarePath;
 use crate::intake::{Terms, take_in};
+use crate::load::Traffic;
 use crate::pace::Pace;
 use crate::store::{NewCopy, Store, StoreError, Stored};
 use crate::transfer::{IntakeError, blocking};
@@ -53,11 +56,16 @@ pub(super) async fn copy(
     };
     let source = source(&context, &request)?;
     let pace = request.bytes_per_second.map(|pace| Pace::new(pace.max(SLOWEST_PACE)));
-    let (peers, store) = (context.peers.clone(), Arc::clone(&context.store));
+    let (peers, traffic) = match caller.traffic() {
+        Traffic::LastCopyRepair => (context.peers.for_last_copies(), Traffic::LastCopyRepair),
+        // Leaders before 0.3.0 do not mark their repairs as background work.
+        Traffic::Client | Traffic::Background => (context.peers.clone(), Traffic::Background),
+    };
+    let (call, store) = (context.metrics.load.admit(traffic, &context.clock).await, Arc::clone(&context.store));
     let bytes = Source { peers, store, address: source, blob_id, request: request.clone() }.stream(pace);
     let new = NewCopy { blob_id, copy_id: request.copy_id, length: Some(request.size), replaces };
     let terms = Terms { max_bytes: request.size, sha256: Some(request.sha256), stall: STALL };
-    let stored = take_in(Arc::clone(&context.store), new, terms, bytes).await.map_err(copy_failed)?;
+    let stored = take_in(Arc::clone(&context.store), new, terms, call.meter(bytes)).await.map_err(copy_failed)?;
     stored_answer(&context, &granted, &stored)
 }
 
@@ -94,10 +102,14 @@ async fn already_here(context: &Context, blob_id: BlobId, request: &CopyRequest)
 
 /// Where the source is, by the directory's last word. An address in the request would let whoever holds a capability
 /// send this server anywhere.
-fn source(context: &Context, request: &CopyRequest) -> Result<ServerAddress, Failure> {
+/// `None` stands for this server.
+fn source(context: &Context, request: &CopyRequest) -> Result<Option<ServerAddress>, Failure> {
     let view = context.view.borrow();
     let source_id = request.source_server_id;
     if view.bound.is_some_and(|(_, own)| own == source_id) {
+        if !request.replaces.is_empty() {
+            return Ok(None);
+        }
         return Err(Failure::new(
             Code::InvalidRequest,
             "The source and the target are the same file server: choose another source.",
@@ -108,7 +120,7 @@ fn source(context: &Context, request: &CopyRequest) -> Result<ServerAddress, Fai
             format!("File server {source_id} is not known to this server yet: try again after the next heartbeat.");
         Failure::new(Code::NoReplicaAvailable, detail)
     })?;
-    Ok(ServerAddress { server_id: entry.server_id, epoch: entry.epoch, uuid: entry.uuid, url: entry.url.clone() })
+    Ok(Some(ServerAddress { server_id: entry.server_id, epoch: entry.epoch, uuid: entry.uuid, url: entry.url.clone() }))
 }
 
 /// What becomes of the source's errors: the caller must be able to tell which of the two servers is at fault.
@@ -141,11 +153,18 @@ struct Fetch {
 
 impl Fetch {
     async fn next(&mut self) -> Result<Option<Bytes>, BlobError> {
+        let Some(address) = &self.source.address else {
+            if self.offset >= self.source.request.size {
+                return Ok(None);
+            }
+            let server_id = self.source.request.source_server_id;
+            return self.next_from_own_copy().await.map(Some).ok_or(BlobError::Missing { server_id });
+        };
         let body = match &mut self.body {
             Some(body) => body,
             // All bytes have come; only the end of the connection was not clean.
             None if self.offset > 0 && self.offset >= self.source.request.size => return Ok(None),
-            None => self.body.insert(self.source.open(self.offset).await?),
+            None => self.body.insert(self.source.open(address, self.offset).await?),
         };
         let Some(bytes) = body.next().await.transpose()? else { return Ok(None) };
         Ok(Some(self.advance(bytes).await))
@@ -156,7 +175,6 @@ impl Fetch {
         let Source { ref store, blob_id, ref request, .. } = self.source;
         let (store, sha256, offset) = (Arc::clone(store), request.sha256, self.offset);
         let bytes = blocking(move || store.read_chunk(blob_id, sha256, offset)).await.ok()?.ok()?;
-        RarePath::ChunkFromOwnCopy.reached();
         Some(self.advance(bytes).await)
     }
 
@@ -175,7 +193,8 @@ struct Source {
     peers: HttpBlobs,
     /// This server's store.
     store: Arc<Store>,
-    address: ServerAddress,
+    /// `None` if this server is the source.
+    address: Option<ServerAddress>,
     blob_id: BlobId,
     request: CopyRequest,
 }
@@ -198,6 +217,7 @@ impl Source {
                 if matches!(error, BlobError::Corrupt { .. })
                     && let Some(bytes) = state.next_from_own_copy().await
                 {
+                    RarePath::ChunkFromOwnCopy.reached();
                     return Some((Ok(bytes), Some(state)));
                 }
                 if state.failures > ATTEMPTS || !matches!(error, BlobError::Unreachable { .. }) {
@@ -207,9 +227,9 @@ impl Source {
         })
     }
 
-    async fn open(&self, offset: u64) -> Result<BlobBody, BlobError> {
+    async fn open(&self, address: &ServerAddress, offset: u64) -> Result<BlobBody, BlobError> {
         // The first request takes the blob whatever its size, so that another size is noticed.
         let range = (offset > 0).then_some(offset..self.request.size);
-        Ok(self.peers.get_with(&self.address, self.blob_id, range, &self.request.source_capability).await?.body)
+        Ok(self.peers.get_with(address, self.blob_id, range, &self.request.source_capability).await?.body)
     }
 }

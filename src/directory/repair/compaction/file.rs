@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::ops::Range;
 use std::time::Duration;
 
-use anyhow::anyhow;
+use anyhow::{anyhow, ensure};
 use bytes::Bytes;
 use futures_util::{TryStreamExt, stream};
 
@@ -18,6 +18,7 @@ use crate::transfer::store_file::{BlobWriter, Order};
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::command::{Compact, SettlePatches};
 use ringmaster_domain::query::{self, PatchedStat};
+use ringmaster_domain::redundancy::RedundancyModel;
 use ringmaster_domain::response::ContentStat;
 use ringmaster_domain::rows::{PatchedFile, Slice};
 use ringmaster_domain::terms::NewExtent;
@@ -249,6 +250,10 @@ impl Subject<'_> {
 
     /// Replaces a range within `window` by one blob.
     async fn rewrite(self, window: &[Slice], range: Range<u64>) -> anyhow::Result<()> {
+        ensure!(
+            self.query(|store| Ok(RedundancyModel::read(store)?.can_write_at_target())).await?,
+            "too few disks, machines or zones accept files to replicate the compacted data fully"
+        );
         let replaced: Vec<Slice> = window.iter().filter_map(|slice| slice.within(range.clone())).collect();
         let (replaces, offset, size) = (slices_digest(&replaced), range.start, range.end - range.start);
         let pieces: Vec<_> = self.read(range).await?.into_iter().map(Ok::<_, Infallible>).collect();

@@ -8,10 +8,11 @@ use ringmaster_domain::{CopyId, Epoch, ExtentAt, PolicyAsked, RejectionKind, Ser
 
 use crate::cases::cluster::{ADA, Cluster, at};
 
-/// Adds the next server, on the host `machine`.
-fn join(cluster: &mut Cluster, machine: &str) {
+/// Adds the next server, on the host `machine`, which may be written `zone/host`.
+pub(super) fn join(cluster: &mut Cluster, machine: &str) {
     let number = query::servers(&cluster.store).expect("no fault").len() as u128 + 1;
-    let (uuid, url, zone) = (ServerUuid(number), format!("https://{machine}:{number}"), String::new());
+    let (zone, machine) = machine.split_once('/').unwrap_or(("", machine));
+    let (uuid, url, zone) = (ServerUuid(number), format!("https://{machine}:{number}"), zone.to_owned());
     cluster
         .must(command::RegisterServer { uuid, url, zone, capacity: 0, last: None, next: None, doubts: false }.into());
 }
@@ -23,38 +24,39 @@ fn at_first_schema(machines: &[&str]) -> Cluster {
     cluster
 }
 
-fn on(machines: &[&str]) -> Cluster {
+pub(super) fn on(machines: &[&str]) -> Cluster {
     let mut cluster = at_first_schema(machines);
     cluster.raise_to_second_schema();
     cluster
 }
 
-fn receipt(cluster: &Cluster, server_id: ServerId) -> Receipt {
+pub(super) fn receipt(cluster: &Cluster, server_id: ServerId) -> Receipt {
     Receipt { server_id, epoch: Epoch(1), copy_id: CopyId(1), received_at: cluster.time() }
 }
 
-fn write(cluster: &mut Cluster, servers: &[u64]) -> Result<ExtentAt, RejectionKind> {
+pub(super) fn write(cluster: &mut Cluster, servers: &[u64]) -> Result<ExtentAt, RejectionKind> {
     let receipts = servers.iter().map(|id| receipt(cluster, ServerId(*id))).collect();
     let content = NewContent { receipts, ..cluster.content() };
     let (path, extent) = (format!("/{}", content.blob_id), ringmaster_domain::ContentId::of(content.blob_id).start());
     cluster.run(command::Write::new(ADA, at(&path), content).into()).map(|_| extent).map_err(|refused| refused.kind)
 }
 
-fn set_full(cluster: &mut Cluster, server: u64, full: bool) {
-    cluster.must(command::ServerFull { server_id: ServerId(server), epoch: Epoch(1), full }.into());
+pub(super) fn set_full(cluster: &mut Cluster, server: u64, full: bool) {
+    let epoch = query::server(&cluster.store, ServerId(server)).expect("no fault").expect("it is known").epoch;
+    cluster.must(command::ServerFull { server_id: ServerId(server), epoch, full }.into());
 }
 
-fn pending(cluster: &Cluster) -> u64 {
+pub(super) fn pending(cluster: &Cluster) -> u64 {
     query::upkeep(&cluster.store).expect("no fault").pending()
 }
 
-fn holders(cluster: &Cluster, at: ExtentAt) -> Vec<u64> {
+pub(super) fn holders(cluster: &Cluster, at: ExtentAt) -> Vec<u64> {
     let extent = query::extent(&cluster.store, at).expect("no fault").expect("it exists");
     extent.replicas.iter().map(|replica| replica.server_id.0).collect()
 }
 
 /// Does the leader's repairs and sweeps until none is left. Every copy succeeds.
-fn repair(cluster: &mut Cluster) {
+pub(super) fn repair(cluster: &mut Cluster) {
     for _ in 0..10 {
         let observed = Observed { now: cluster.time(), room: 100, ..Observed::default() };
         for task in plan(&cluster.store, &observed).expect("no fault").tasks {
@@ -74,11 +76,16 @@ fn repair(cluster: &mut Cluster) {
     cluster.sound();
 }
 
-fn repair_extent(cluster: &mut Cluster, at: ExtentAt) {
+pub(super) fn repair_extent(cluster: &mut Cluster, at: ExtentAt) {
     let view = ClusterView::read(&cluster.store, |_| BTreeSet::new()).expect("no fault");
     let extent = query::extent(&cluster.store, at).expect("no fault").expect("it exists");
     let Some(needs) = mend(&cluster.store, &view, at, &extent, None).expect("no fault") else { return };
-    let made: Vec<_> = needs.targets.iter().take(needs.missing).map(|id| receipt(cluster, *id)).collect();
+    let copy = |id: &ServerId| Receipt {
+        epoch: view.servers[id].epoch,
+        copy_id: CopyId(u128::from(extent.placement_rev) + 1),
+        ..receipt(cluster, *id)
+    };
+    let made: Vec<_> = needs.targets.iter().take(needs.missing).map(copy).collect();
     cluster.must(command::Rehome { changes: vec![needs.settle(&made).expect("a change")] }.into());
 }
 

@@ -130,7 +130,8 @@ impl Sim {
         assert!(running.is_empty() || !self.is_sound(scene), "walks find no end: {running:?}");
     }
 
-    /// What is on the disks of servers that serve is what records name.
+    /// What is on the disks of servers that serve is what records name. A released copy that cannot be adopted stays while
+    /// its extent is short of copies.
     fn assert_no_orphans(&self) {
         for (number, machine) in self.machines.iter().enumerate() {
             let Some(server) = self.server(number) else { continue };
@@ -146,7 +147,18 @@ impl Sim {
                     };
                     content.blob_id == *blob && content.replicas.iter().any(here)
                 });
-                assert!(named, "machine {number} as server {} holds an orphan: {blob} {stored:?}", server.server_id);
+                let is_short = |extent: &Extent| {
+                    let servers = self.servers();
+                    let counted = extent.replicas.iter().filter(|replica| servers[&replica.server_id].counts(replica));
+                    counted.count() < self.policy().copies as usize
+                };
+                let is_spared = (server.leaving || !stored.good)
+                    && self.extents().iter().any(|(_, extent)| extent.blob_id == *blob && is_short(extent));
+                assert!(
+                    named || is_spared,
+                    "machine {number} as server {} holds an orphan: {blob} {stored:?}",
+                    server.server_id
+                );
             }
         }
     }

@@ -135,7 +135,14 @@ impl Sim {
         };
         let all = extent.replicas.iter().all(|replica| is_fit(replica) || is_awaited(replica));
         let wanted = self.policy().copies as usize;
-        assert!(!all || extent.replicas.len() != wanted, "{candidate:?} is mended too early: {extent:?}");
+        // An unreadable extent does not wait if a running server has a released copy.
+        let is_released = |(copy, row): &(CopyAt, ringmaster_domain::rows::Garbage)| {
+            let is_running = servers.get(&copy.server_id).is_some_and(|server| server.is_serving());
+            copy.blob_id == extent.blob_id && row.deleted_at.is_none() && is_running
+        };
+        let garbage = || ringmaster_domain::simulation::garbage(&self.store).expect("no fault in memory");
+        let is_rescue = !extent.replicas.iter().any(is_fit) && garbage().iter().any(is_released);
+        assert!(!all || is_rescue || extent.replicas.len() != wanted, "{candidate:?} is mended too early: {extent:?}");
     }
 
     fn carry_out(&mut self, task: Task, trouble: u8, dice: &mut Dice) {
@@ -260,7 +267,8 @@ impl Sim {
                 break;
             }
             let (Some(machine), Fate::Good) = (self.machine(target), fate(trouble, dice)) else { continue };
-            while let Some(source) = sources.iter().copied().find(|id| *id != target) {
+            let mut own_disk = mend.has_released_copy(target).then_some(target);
+            while let Some(source) = own_disk.take().or_else(|| sources.iter().copied().find(|id| *id != target)) {
                 let there = self.machine(source);
                 if there.is_some_and(|there| self.machines[there].good(mend.blob_id).is_some()) {
                     let (wished, now) = (CopyId(self.fresh()), self.now);
