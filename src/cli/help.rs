@@ -19,7 +19,7 @@ pub(super) const GROUPS: &[(&str, &str)] = &[
     ("Your account", "signup logout whoami passwd key sessions profiles"),
     ("Users and settings", "users groups invite quota policy audit"),
     ("Cluster operation", "health watch cluster ring replication safe-mode bench"),
-    ("Backup and recovery", "backup verify restore admin-reset release-segment upgrade"),
+    ("Backup and recovery", "backup verify restore lost admin-reset release-segment upgrade"),
     ("Servers and secrets", "directory fileserver join-token setup-code certificate key-rotate"),
     ("Shell integration", "completions manual"),
 ];

@@ -23,6 +23,7 @@ mod paths;
 mod preserve;
 mod progress;
 mod range;
+mod readability;
 mod remote;
 mod replacement;
 mod session;

@@ -20,6 +20,7 @@ mod groups;
 mod known_cluster;
 mod links;
 mod liveness;
+mod lost;
 mod member_url;
 mod members;
 mod nodes;

@@ -14,7 +14,7 @@
 //! | `placement` | choosing file servers for new data |
 //! | `repair` | the leader's jobs: restoring copies, rebalancing, garbage collection, expiry, lifecycle rules |
 //! | `notifications`, `feed_watch` | delivery of bucket notifications; waiting for the change feed |
-//! | `health` | failure detection for file servers, and clock comparison between nodes |
+//! | `health` | failure detection for file servers, the redundancy audit, and clock comparison between nodes |
 //! | `membership` | calls from file servers, other nodes and operators |
 //! | `security` | the cluster secret, certificates, the setup code |
 //! | `metrics` | Prometheus metrics |
@@ -226,6 +226,7 @@ async fn start_on(
         allocator,
         node_id: config.node.node_id(),
         repair_blobs: Arc::new(blobs.in_background()),
+        last_copy_blobs: Arc::new(blobs.for_last_copies()),
         blobs: Arc::new(blobs),
         blob_ids: transfer::blob_ids::BlobIds::default(),
         by_issuer: OidcLogins::new(&config, clock.clone())?,
@@ -243,6 +244,7 @@ async fn start_on(
         being_set_up: false.into(),
         counters: Counters::new(&metrics),
         progress,
+        measurement: watch::Sender::new(None),
         latest_servers: ServerListCache::default(),
         reads,
         doubts: Suspects::new(),
@@ -268,6 +270,7 @@ async fn start_on(
     tokio::join!(caught_up(&handle), membership::generation::compare(&node));
     health::timekeeping::first(&node).await;
     security::rotation::first(&node).await;
+    repair::rewind::check_at_startup(&node).await;
     let (mut servers, close) = (Vec::new(), CancellationToken::new());
     let mut open = |port: ClosedPort, router: Router| -> anyhow::Result<SocketAddr> {
         let socket = port.listen().context("cannot listen")?;
@@ -294,6 +297,7 @@ fn start_loops(node: &App, lookout: Arc<HealthMonitor>) -> Vec<JoinHandle<()>> {
         task::spawn(vital("the expiry task", node.clone(), repair::expiry::run(node.clone()))),
         task::spawn(vital("the lifecycle task", node.clone(), repair::lifecycle::run(node.clone()))),
         task::spawn(vital("the failure detector", node.clone(), health::detection::run(node.clone(), lookout))),
+        task::spawn(vital("the redundancy audit", node.clone(), health::audit::run(node.clone()))),
         task::spawn(vital("the clock synchronization task", node.clone(), health::timekeeping::run(node.clone()))),
         task::spawn(vital("the secret rotation task", node.clone(), security::rotation::run(node.clone()))),
         task::spawn(vital("the change feed watcher", node.clone(), node.feeds.clone().run(node.handle().clone()))),

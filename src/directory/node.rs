@@ -33,6 +33,7 @@ use super::transfer::cache::BlobCache;
 use ringmaster_client::blobs::Blobs;
 use ringmaster_config::{BaseUrl, DirectoryConfig, WriteRouting};
 use ringmaster_consensus::Handle;
+use ringmaster_domain::health::Measurement;
 use ringmaster_domain::placement::LevelBy;
 use ringmaster_domain::plan::GracePeriods;
 use ringmaster_domain::query::LifecycleTime;
@@ -66,6 +67,8 @@ pub struct Node {
     pub(super) blobs: Arc<dyn Blobs>,
     /// The same servers, by calls that no user waits in or behind.
     pub(super) repair_blobs: Arc<dyn Blobs>,
+    /// The same for the repair of last copies, for which the servers reserve time.
+    pub(super) last_copy_blobs: Arc<dyn Blobs>,
     pub(super) blob_ids: BlobIds,
     pub(super) kept_blobs: Arc<BlobCache>,
     pub(super) lookout: Arc<HealthMonitor>,
@@ -78,6 +81,8 @@ pub struct Node {
     pub(super) metrics: Metrics,
     pub(super) counters: Counters,
     pub(super) progress: Arc<Progress>,
+    /// The latest complete scan of the redundancy audit.
+    pub(super) measurement: tokio::sync::watch::Sender<Option<Arc<Measurement>>>,
     pub(super) latest_servers: ServerListCache,
     pub(super) reads: Reads,
     pub(super) doubts: Suspects,

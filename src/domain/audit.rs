@@ -17,7 +17,7 @@ use super::rows::AuditRow;
 use super::rows::VersionId;
 use super::terms::VersionChange;
 use super::terms::{FileRef, Operation, PathRef};
-use super::{Command, Fault, Outcome, Permission, Sha256, UserId, tables};
+use super::{Command, Fault, Outcome, Permission, Schema, Sha256, UserId, Version, tables};
 
 /// Rows that one new row lets go of at most: more than it takes to come down in the end.
 const DROPPED_AT_ONCE: usize = 4;
@@ -47,6 +47,23 @@ pub(super) fn note(
         write(change, operation, told)?;
     }
     Ok(())
+}
+
+/// Records that a lifecycle rule has deleted the object at `path` in the tree of `owner`, or one version of it.
+pub(crate) fn note_lifecycle(
+    change: &mut Change<'_>,
+    owner: UserId,
+    path: &str,
+    version: Option<Version>,
+    rule: &str,
+) -> Result<(), Fault> {
+    if tables::schema(change.store)? < Some(Schema::THIRD) {
+        return Ok(());
+    }
+    let owner = tables::user(change.store, owner)?.map(|user| user.username).unwrap_or_default();
+    let version = version.map(|version| format!("version {version} ")).unwrap_or_default();
+    let (on, detail) = (format!("{owner}:{path}"), format!("{version}lifecycle rule {rule}"));
+    write(change, None, Told { by: UserId(0), what: "delete", on, detail })
 }
 
 fn write(change: &mut Change<'_>, operation: Option<&Operation>, told: Told) -> Result<(), Fault> {
@@ -89,6 +106,8 @@ pub fn hash(row: &[u8]) -> Sha256 {
 fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> Option<Told> {
     let by = operation.map_or(UserId(0), |operation| operation.user);
     let of = |by: UserId, what, on: String, detail: String| Some(Told { by, what, on, detail });
+    // The leader also proposes some commands by itself, and those are not recorded.
+    let requested = |what, on, detail| of(by, what, on, detail).filter(|_| operation.is_some());
     let none = String::new;
     match command {
         Command::Enroll(enroll) => {
@@ -216,29 +235,111 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
         Command::EmptyTrash(empty) => {
             of(empty.user, "trash.empty", empty.file_id.map(|id| format!("id:{id}")).unwrap_or_default(), none())
         }
+        Command::WriteOff(write_off) => {
+            let Outcome::Progress { rows: rows @ 1.., .. } = outcome else { return None };
+            of(by, "data.write_off", format!("{rows} extents"), format!("from {}", write_off.extents.first()?))
+        }
         Command::SetQuota(quota) => of(by, "quota.set", format!("account {}", quota.user), none()),
         Command::SetSafeMode(enter) => enter.admin.and_then(|admin| of(admin, "safe_mode.on", none(), none())),
         Command::LeaveSafeMode(leave) => of(leave.admin, "safe_mode.off", none(), none()),
-        // Of what the leader does by itself, nothing.
-        _ if operation.is_none() => match command {
-            Command::RemoveServer(remove) => of(by, "server.remove", remove.server_id.to_string(), none()),
-            Command::EndCredentials(end) => {
-                let users: Vec<String> = end.users.iter().map(ToString::to_string).collect();
-                of(by, "credentials.end", format!("accounts {}", users.join(" ")), none())
-            }
-            _ => None,
-        },
-        Command::SetPolicy(_) | Command::ChangePolicy(_) => of(by, "policy.set", none(), none()),
-        Command::RotateSecret(_) => of(by, "secret.rotate", none(), none()),
-        Command::Drain(drain) => of(by, "server.drain", drain.server_id.to_string(), none()),
-        Command::Undrain(drain) => of(by, "server.undrain", drain.server_id.to_string(), none()),
-        Command::AwaitReturn(restart) => {
-            of(by, "server.restart", restart.server_id.to_string(), format!("within {} s", restart.within_ms / 1000))
-        }
         Command::RemoveServer(remove) => of(by, "server.remove", remove.server_id.to_string(), none()),
-        Command::StartSweep(_) => of(by, "rebalance", none(), none()),
-        Command::StopSweep(_) => of(by, "rebalance.stop", none(), none()),
-        _ => None,
+        Command::EndCredentials(end) => {
+            let users: Vec<String> = end.users.iter().map(ToString::to_string).collect();
+            of(by, "credentials.end", format!("accounts {}", users.join(" ")), none()).filter(|_| operation.is_none())
+        }
+        Command::SetPolicy(_) | Command::ChangePolicy(_) => requested("policy.set", none(), none()),
+        Command::RotateSecret(_) => requested("secret.rotate", none(), none()),
+        Command::Drain(drain) => requested("server.drain", drain.server_id.to_string(), none()),
+        Command::Undrain(drain) => requested("server.undrain", drain.server_id.to_string(), none()),
+        Command::AwaitReturn(restart) => {
+            requested("server.restart", restart.server_id.to_string(), format!("within {} s", restart.within_ms / 1000))
+        }
+        Command::StartSweep(_) => requested("rebalance", none(), none()),
+        Command::StopSweep(_) => requested("rebalance.stop", none(), none()),
+        // It writes one row per item: see `note_lifecycle`.
+        Command::ApplyLifecycle(_) => None,
+        // `filed` records these if the policy asks for it.
+        Command::CopyFile(_)
+        | Command::FinishUpload(_)
+        | Command::MakeInode(_)
+        | Command::Mkdir(_)
+        | Command::Move(_)
+        | Command::Patch(_)
+        | Command::PutFolder(_)
+        | Command::Rename(_)
+        | Command::RestoreTrashed(_)
+        | Command::RestoreVersion(_)
+        | Command::SetInode(_)
+        | Command::SetProperties(_)
+        | Command::SetRetention(_)
+        | Command::SetTags(_)
+        | Command::Update(_)
+        | Command::Write(_) => None,
+        // Not recorded. There is no default, so that a new command must choose.
+        Command::NoteBackup(_)
+        | Command::NotePositions(_)
+        | Command::AddExtents(_)
+        | Command::AddPieces(_)
+        | Command::AdmitKey(_)
+        | Command::AdvanceNotifications(_)
+        | Command::AdvanceSweep(_)
+        | Command::BeginIdentifiedSession(_)
+        | Command::BeginParts(_)
+        | Command::BeginSession(_)
+        | Command::BeginUpload(_)
+        | Command::Bootstrap(_)
+        | Command::CheckState(_)
+        | Command::CloseDraft(_)
+        | Command::CloseSession(_)
+        | Command::Compact(_)
+        | Command::CompleteParts(_)
+        | Command::Condemn(_)
+        | Command::Confirm(_)
+        | Command::CountDownload(_)
+        | Command::Deleted(_)
+        | Command::EndLease(_)
+        | Command::EndSessions(_)
+        | Command::EndUpload(_)
+        | Command::Expire(_)
+        | Command::FollowRotation(_)
+        | Command::HandOver(_)
+        | Command::Hold(_)
+        | Command::Lock(_)
+        | Command::NoteClock(_)
+        | Command::OpenDraft(_)
+        | Command::OpenSession(_)
+        | Command::PatchDraft(_)
+        | Command::PinContent(_)
+        | Command::PutPart(_)
+        | Command::Quarantine(_)
+        | Command::RaiseSchema(_)
+        | Command::Reap(_)
+        | Command::Recount(_)
+        | Command::RegisterOnMachine(_)
+        | Command::RegisterServer(_)
+        | Command::Rehome(_)
+        | Command::Release(_)
+        | Command::Renew(_)
+        | Command::RenewLease(_)
+        | Command::Report(_)
+        | Command::ReportRewind(_)
+        | Command::Restore(_)
+        | Command::RestoreContent(_)
+        | Command::RestoreDone(_)
+        | Command::ServerDown(_)
+        | Command::ServerFull(_)
+        | Command::SetAsksFirst(_)
+        | Command::SetMachine(_)
+        | Command::SetRangeLock(_)
+        | Command::SettlePatches(_)
+        | Command::Signup(_)
+        | Command::Subscribe(_)
+        | Command::TouchKey(_)
+        | Command::TouchSession(_)
+        | Command::Unlock(_)
+        | Command::WrapKey(_) => None,
+        #[cfg(feature = "next-schema")]
+        Command::Label(_) => None,
     }
 }
 

@@ -11,12 +11,15 @@
 pub mod apply;
 pub mod attributes;
 pub mod audit;
+pub mod backup_retention;
 mod change;
 pub mod check;
 pub mod command;
 mod feed;
 mod fingerprint;
+pub mod health;
 pub mod iam;
+mod id_floor;
 mod idempotency;
 pub mod memory;
 pub mod overlay;
@@ -36,6 +39,8 @@ mod row_cache;
 pub mod rows;
 mod rules;
 pub mod safe_mode;
+#[doc(hidden)]
+pub mod salvage;
 mod scope;
 mod segments;
 #[doc(hidden)]

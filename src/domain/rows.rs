@@ -99,6 +99,9 @@ record! {
         pub deletions: u64 = 23 since super::Schema::SECOND,
         /// As a client last set them. [`Entry::posix()`] has the attributes in effect.
         pub posix: Option<Box<super::posix::Posix>> = 24 since super::Schema::SECOND,
+        /// When it was last moved, renamed or restored from the trash. Lifecycle rules count its age, and that of everything
+        /// below it, from no earlier than this.
+        pub moved_at: Option<WallTime> = 65 since super::Schema::THIRD,
     }
 }
 

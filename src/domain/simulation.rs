@@ -5,8 +5,16 @@ use std::ops::RangeInclusive;
 use crate::rows::{ContentState, Extent, Garbage};
 use crate::tables::{self, keys};
 use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, ServerId};
-use ringmaster_types::rare_paths;
 use ringmaster_types::simulation::tuned;
+use ringmaster_types::{rare_paths, simulated_bugs};
+
+simulated_bugs! {
+    /// Rules of the redundancy model that a trial switches off.
+    pub enum RedundancyBug {
+        ErasesNeededCopy = "erases_needed_copy",
+        DrainIgnoresMachines = "drain_ignores_machines",
+    }
+}
 
 rare_paths! {
     /// Counted on each replica that applies the entry.
@@ -20,6 +28,18 @@ rare_paths! {
         SafeModeAfterRecovery = "safe mode: recovered or restored",
         SafeModeAfterRewind = "safe mode: directory behind",
         SafeModeForOrphans = "safe mode: too many orphans",
+    }
+}
+
+ringmaster_types::simulated_bugs! {
+    /// Each removes one protection that the product once lacked.
+    pub enum Bug {
+        /// Health reports see only the extents that are queued for repair.
+        HealthFromRepairQueue = "health_from_repair_queue",
+        /// A restore stores the backup's `copies` without starting a sweep.
+        RestoreWithoutSweep = "restore_without_sweep",
+        /// The audit does not queue the short extents that it finds.
+        NoRedundancyAudit = "no_redundancy_audit",
     }
 }
 

@@ -150,6 +150,8 @@ tables! {
     Leases = "leases",
     /// file_id → advisory locks
     RangeLocks = "range_locks",
+    /// blob_id → content_id, offset: the extents that are written off
+    LostBlobs = "lost_blobs",
     /// file_id → label
     #[cfg(feature = "next-schema")]
     Labels = "labels",
@@ -183,6 +185,9 @@ impl Table {
             | Self::Drafts
             | Self::Leases
             | Self::RangeLocks => Schema::SECOND,
+            Self::LostBlobs => Schema::THIRD,
+            #[cfg(feature = "next-schema")]
+            Self::Labels => Schema::EXAMPLE,
             _ => Schema::FIRST,
         }
     }

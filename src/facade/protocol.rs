@@ -54,7 +54,7 @@ pub mod capability {
 }
 
 pub mod cluster_health {
-    pub use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
+    pub use ringmaster_protocol::cluster_health::{ClusterHealth, DataHealth, HealthLevel};
 }
 
 pub mod groups {

@@ -319,7 +319,9 @@ impl Converter<'_> {
             state: new::ContentState::Sealed,
             layout,
             part_of: None,
-            counted: None, written_at: Default::default(), replaced: None,
+            counted: None,
+            written_at: Default::default(),
+            replaced: None,
         };
         self.set(Table::Contents, &key, &content.to_bytes())
     }

@@ -417,7 +417,7 @@ pub struct Ring {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Replication {
-    /// Files that lack a copy: `by_copies`, copies on servers that are down, and `to_verify`.
+    /// Queued repairs, copies on servers that are down, and `to_verify`; without any, the sum of `by_copies`.
     pub pending: u64,
     pub in_flight: u64,
     pub bytes_per_second: u64,
@@ -425,7 +425,7 @@ pub struct Replication {
     pub seconds_left: Option<u64>,
     pub oldest_age_ms: Option<u64>,
     pub last_run_at: Option<String>,
-    /// How many of the files on the list of repairs had 0, 1, 2… copies that count.
+    /// How many of the files that lack redundancy have 0, 1, 2… copies that count.
     pub by_copies: Vec<u64>,
     pub servers_down: u64,
     /// Copies on servers that returned, which have to be verified before they count again.

@@ -31,6 +31,8 @@ pub const REQUEST_IDS: &str = "ringmaster-request-ids";
 
 /// The header of a call that no user waits for, and its value (RFC 9218). A slow disk then has more time for the parts.
 pub const BACKGROUND: (&str, &str) = ("priority", "u=7");
+/// The header of a background call that repairs a last copy, and its value. The file server reserves time for such calls.
+pub const LAST_COPY: (&str, &str) = ("ringmaster-last-copy", "1");
 
 /// The largest copy that comes so, in bytes. Larger ones have calls of their own, in which they are streamed.
 pub const MAX_COPY_BYTES: u64 = 128 * 1024;

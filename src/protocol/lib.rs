@@ -21,6 +21,7 @@ pub mod join;
 pub mod key_ring;
 pub mod keys;
 pub mod links;
+pub mod lost;
 pub mod member_url;
 pub mod node_proof;
 pub mod problem;

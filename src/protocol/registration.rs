@@ -18,6 +18,11 @@ pub const DISK_HEADER: &str = "ringmaster-disk";
 /// The longest value of [`DISK_HEADER`]. A longer path is cut.
 pub const MAX_DISK_BYTES: usize = 512;
 
+/// The header of `POST /heartbeat` with the clients' recent load on the file server, in percent.
+pub const LOAD_HEADER: &str = "ringmaster-load";
+/// A file server counts as idle up to this load.
+pub const IDLE_LOAD: u8 = 5;
+
 /// Body of `POST /register`. Its sender shows the certificate of that server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterRequest {
@@ -109,7 +114,7 @@ pub struct HeartbeatRequest {
     /// It ends in good order, and still finishes what it has in hand: nothing new is to be sent there, and it is waited for.
     #[serde(default)]
     pub stops: bool,
-    /// No user has used it for some seconds.
+    /// Clients have hardly used it for some seconds.
     #[serde(default)]
     pub is_idle: bool,
     /// It does not vouch yet for what it held when its machine went down.

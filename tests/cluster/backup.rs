@@ -292,7 +292,7 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     assert_eq!(shared.iter().filter(|stat| stat["kind"] == "file").count(), 1, "{shared:?}");
     let (status, now) = new.insist_put(&bob_now, 1, "/update?owner=admin&path=/stable/7", b"bob's").await;
     assert_eq!(status, 200, "{now}");
-    assert_eq!(now["version"], 2);
+    assert!(now["version"].as_u64() > Some(1 << 32), "versions skip those that may have been lost: {now}");
     let (status, locked) = new.insist(&admin, 2, "/lock", &json!({"path": "/stable/8"})).await;
     assert_eq!(status, 200, "{locked}");
     assert!(locked["fence"].as_u64() > lock["fence"].as_u64(), "{locked}");

@@ -43,6 +43,7 @@ mod looking;
 mod lost;
 mod machine;
 mod manners;
+mod measured_health;
 mod migration;
 mod modes;
 mod monitoring;

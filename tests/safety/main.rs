@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests print what they measured")]
 
 mod growth;
+mod last_copy;
 mod once;
 mod packs;
 mod rebalance;

@@ -24,6 +24,7 @@ pub(crate) mod layers;
 pub(crate) mod linger;
 pub(crate) mod links;
 pub(crate) mod locks;
+mod lost;
 pub(crate) mod nodes;
 pub(crate) mod oidc;
 pub(crate) mod properties;
@@ -108,6 +109,7 @@ fn routes() -> Vec<Route> {
         // It takes a slot for each read, and none while it waits.
         Route::get("/changes", changes::list).of(Class::Cluster),
         Route::get("/stat", entries::stat),
+        Route::get("/readable", lost::readable),
         Route::get_and_post("/properties", properties::list, properties::set),
         Route::post("/mkdir", entries::mkdir),
         #[cfg(feature = "next-schema")]
@@ -193,6 +195,10 @@ fn routes() -> Vec<Route> {
         Route::post("/admin/rebalance", admin::rebalance).of(Class::Cluster),
         Route::post("/admin/scrub", admin::scrub).of(Class::Cluster),
         Route::get("/admin/ring-plan", admin::ring_plan).of(Class::Listings),
+        Route::get("/admin/lost/files", lost::files).of(Class::Listings),
+        Route::get("/admin/lost/extents", lost::extents).of(Class::Listings),
+        Route::put("/admin/lost/refill", lost::refill).of(Class::Cluster),
+        Route::post("/admin/lost/write-off", lost::write_off).of(Class::Cluster),
         Route::post("/admin/backup/hold", backup::hold).of(Class::Cluster),
         Route::post("/admin/backup/release", backup::release).of(Class::Cluster),
         Route::get("/admin/backup/index", backup::index).of(Class::Cluster),

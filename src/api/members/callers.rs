@@ -10,7 +10,7 @@ use ringmaster_directory::membership::FileServer;
 use ringmaster_domain::placement::{MACHINE_NAME_RULE, is_machine_name};
 use ringmaster_protocol::generation::Stamp;
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::registration::{DISK_HEADER, MACHINE_HEADER, MAX_DISK_BYTES};
+use ringmaster_protocol::registration::{DISK_HEADER, LOAD_HEADER, MACHINE_HEADER, MAX_DISK_BYTES};
 use ringmaster_trust::{Identity, Proven};
 
 /// The lock service.
@@ -30,7 +30,9 @@ impl FromRequestParts<ApiState> for FileServer {
                 if let Some(stamp) = stamp.map_err(ApiError::invalid)? {
                     node.check_generation(stamp)?;
                 }
-                Ok(Self::new(node.0.clone(), *uuid, *key).on_machine(machine(parts)?).on_disk(disk(parts)))
+                let load = parts.headers.get(LOAD_HEADER).and_then(|load| load.to_str().ok()?.parse().ok());
+                let server = Self::new(node.0.clone(), *uuid, *key).under_load(load);
+                Ok(server.on_machine(machine(parts)?).on_disk(disk(parts)))
             }
             proven => Err(refused(proven, "file servers: give this server a join token").into()),
         }

@@ -29,6 +29,7 @@ mod lock;
 mod locks;
 mod login;
 mod logout;
+mod lost;
 mod ls;
 mod manual;
 mod mkdir;
@@ -179,6 +180,9 @@ pub(super) enum Command {
     )]
     Restore(restore::Args),
     Verify(verify::Args),
+    /// List, refill or write off files that have no usable copy (admins)
+    #[command(subcommand)]
+    Lost(lost::Command),
     ReleaseSegment(release_segment::Args),
     Upgrade(upgrade::Args),
     Bench(bench::Args),
@@ -269,6 +273,7 @@ impl Command {
             Self::Certificate(args) => certificate::run(args, session),
             Self::Backup(args) => backup::run(args, session).await,
             Self::Restore(args) => restore::run(args, session).await,
+            Self::Lost(command) => lost::run(command, session).await,
             Self::Verify(args) => verify::run(args, session).await,
             Self::ReleaseSegment(args) => release_segment::run(&args, session),
             #[cfg(feature = "server")]

@@ -17,7 +17,8 @@ pub(crate) enum Command {
     /// Move all data off a file server, so that it can be shut down
     ///
     /// The server stops accepting new files, and its copies move to the other servers. `ring status` shows when it is
-    /// empty.
+    /// empty. The drain waits while a file would be left with fewer than `copies` copies, or on fewer than `min_copies`
+    /// machines, and warns about any other protection that it gives up.
     Drain {
         /// File server ID, as shown by `ring status`
         server: u64,
@@ -80,8 +81,17 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
             }
         }
         Command::Drain { server, cancel } => {
+            let before = directory.ring_status().await.map(|status| status.warnings).unwrap_or_default();
             let drained = directory.drain(&Drain { server_id: server, cancel }).await;
             session.out.done(&drained.map_err(|error| about(server, error))?, standing);
+            // The drain has started, so a failure to describe it is no failure of the command.
+            if !cancel
+                && !session.out.json
+                && let Ok(status) = directory.ring_status().await
+            {
+                let consequences = status.warnings.iter().filter(|warning| !before.contains(warning));
+                consequences.for_each(|warning| Output::note(format!("warning: {warning}")));
+            }
         }
         Command::Restart { server, within, cancel } => {
             let within_ms = if cancel { 0 } else { u64::try_from(within.as_millis()).unwrap_or(u64::MAX) };

@@ -38,7 +38,7 @@ pub(super) const REPLICATION_SERVER_BANDWIDTH: Key = key(
     "replication.server_bandwidth",
     Size,
     Absent("24MiB under client load, else unlimited"),
-    "repair and rebalancing bytes/s per file server; if set, 4 times that for last copies, and repair does not yield to clients",
+    "repair and rebalancing bytes/s per file server; if set, 4 times that for last copies, and the load of clients is ignored",
 );
 pub(super) const REPLICATION_BANDWIDTH: Key =
     key("replication.bandwidth", Size, Value("1GiB"), "the same for the whole cluster");

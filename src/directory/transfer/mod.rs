@@ -12,6 +12,7 @@ pub mod even;
 pub(crate) mod places;
 pub(crate) mod read_file;
 pub(crate) mod read_slices;
+pub(crate) mod refill;
 pub mod replay;
 pub mod retry;
 pub(crate) mod store_file;

@@ -33,6 +33,8 @@ impl Change<'_> {
             layout: Layout::One(extent),
             part_of,
             counted: None,
+            written_at: Default::default(),
+            replaced: None,
         };
         Ok(tables::put_content(self.store, id, &content)?)
     }

@@ -1,12 +1,15 @@
 //! Which copies an extent names, and what follows from it in `Placements`, `Garbage`, `Repairs` and the servers' counters.
 
 use super::Change;
-use crate::placement::{machines, required_machines};
+use crate::placement::required_machines;
+use crate::redundancy::Margin;
 use crate::rows::{Extent, Garbage, Placement, Recount, Repair, RepairReason, Server, Tally};
 use crate::stop::{Stop, reject};
 use crate::tables::{self, MAX_COPIES};
 use crate::terms::{NewContent, Receipt};
-use crate::{BlobId, ClusterTime, CopyId, ExtentAt, Fault, RejectionKind, Replica, Schema, ServerId, Sha256};
+use crate::{
+    BlobId, ClusterTime, CopyId, ExtentAt, Fault, RejectionKind, Replica, Schema, ServerId, Sha256, backup_retention,
+};
 
 impl Change<'_> {
     /// An extent of the copies that a commit names.
@@ -55,21 +58,21 @@ impl Change<'_> {
         }
         holders.truncate(replicas.len());
         let required = required_machines(self.store, &self.policy)?;
-        if required > 1 && machines(&holders).len() < required {
+        let margin = Margin::of_copies(&holders);
+        if required > 1 && margin.machines < required {
             return Err(reject(
                 stale,
                 format!("min_copies needs copies on {required} machines: copy the blob to another one"),
             ));
         }
-        let is_pending = replicas.len() < self.wanted_copies() || self.could_spread(&holders)?;
-        Ok(Extent {
-            blob_id,
-            size,
-            sha256,
-            owed: is_pending.then(|| u32::try_from(replicas.len()).unwrap_or(u32::MAX)),
-            replicas,
-            placement_rev: 1,
-        })
+        let mut extent = Extent { blob_id, size, sha256, owed: None, replicas, placement_rev: 1, lost: false };
+        // Most writes need no look at the other servers. If only those have zones, the audit finds the extent.
+        let shares_zone = margin.zones < margin.disks && holders.iter().any(|holder| !holder.zone.is_empty());
+        let is_crowded = margin.machines < margin.disks || shares_zone;
+        if margin.disks < self.wanted_copies() || (is_crowded && self.could_spread(&extent)?) {
+            extent.owed = Some(u32::try_from(margin.disks).unwrap_or(u32::MAX));
+        }
+        Ok(extent)
     }
 
     /// The replica that a receipt stands for, if it still stands.
@@ -126,6 +129,7 @@ impl Change<'_> {
 
     /// The same for an extent that nothing names since then.
     pub(crate) fn release_of(&mut self, at: ExtentAt, extent: &Extent, since: ClusterTime) -> Result<(), Fault> {
+        let replaced = backup_retention::mark_of(self.store, at.content_id)?;
         for (position, replica) in extent.replicas.iter().enumerate() {
             let (server, blob, copy) = (replica.server_id, extent.blob_id, replica.copy_id);
             tables::delete_placement(self.store, server, blob)?;
@@ -134,9 +138,12 @@ impl Change<'_> {
                 server,
                 blob,
                 copy,
-                &Garbage { since, deleted_at: None, orphan_bytes: None },
+                &Garbage { since, deleted_at: None, orphan_bytes: None, replaced },
             )?;
             self.count(extent.blob_id, replica, position, extent.size, false)?;
+        }
+        if extent.lost {
+            tables::delete_lost_blob(self.store, extent.blob_id)?;
         }
         match extent.owed {
             Some(copies) => tables::delete_repair(self.store, copies, at),
@@ -145,7 +152,7 @@ impl Change<'_> {
     }
 
     pub(crate) fn list_garbage(&mut self, server: ServerId, blob: BlobId, copy: CopyId) -> Result<(), Fault> {
-        let row = Garbage { since: self.now, deleted_at: None, orphan_bytes: None };
+        let row = Garbage { since: self.now, deleted_at: None, orphan_bytes: None, replaced: None };
         tables::put_garbage(self.store, server, blob, copy, &row)
     }
 

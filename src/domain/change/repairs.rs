@@ -15,8 +15,16 @@ impl Change<'_> {
         }
         let damaged = extent.replicas.iter().any(|replica| replica.damaged);
         extent.owed = None;
+        if extent.lost {
+            // A written-off extent waits for no repair, and any copy that counts revives it.
+            if self.counted(&extent.replicas)? == 0 {
+                return tables::put_extent(self.store, at, &extent);
+            }
+            extent.lost = false;
+            tables::delete_lost_blob(self.store, extent.blob_id)?;
+        }
         let miscounted = extent.replicas.len() != self.wanted_copies();
-        if damaged || miscounted || self.could_spread(&self.holders(&extent.replicas)?)? {
+        if damaged || miscounted || self.could_spread(&extent)? {
             let reason = if damaged { RepairReason::BadCopy } else { RepairReason::ShortWrite };
             let copies = u32::try_from(self.counted(&extent.replicas)?).unwrap_or(u32::MAX);
             tables::put_repair(self.store, copies, at, &Repair { reason, since })?;

@@ -28,6 +28,8 @@ impl Change<'_> {
             layout: Layout::Many(run),
             part_of: None,
             counted: None,
+            written_at: Default::default(),
+            replaced: None,
         };
         tables::put_content(self.store, id, &content)
     }

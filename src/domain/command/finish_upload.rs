@@ -127,7 +127,7 @@ impl FinishUpload {
             state: ContentState::Sealed,
             layout: Layout::Pieces(pieces),
             part_of: None,
-            counted: None,
+            counted: None, written_at: Default::default(), replaced: None,
         })
     }
 

@@ -1,6 +1,8 @@
 //! The commands of the Raft log. Each has a file with its encoding and its effect, and a line in the list below. The
 //! meaning of a released command never changes: add a new one instead.
 
+mod classes;
+
 use super::Fault;
 use std::fmt;
 
@@ -113,6 +115,7 @@ macro_rules! commands {
 }
 
 pub use await_return::MAX_AWAITED_MS;
+pub(crate) use classes::NewBlobs;
 pub use end_credentials::MOST_ENDED;
 pub(crate) use expire::MAX_ENDINGS;
 #[cfg(feature = "next-schema")]
@@ -248,6 +251,9 @@ commands! {
     renew_lease: RenewLease = 313,
     end_lease: EndLease = 314,
     set_range_lock: SetRangeLock = 315,
+    note_positions: NotePositions = 440,
+    note_backup: NoteBackup = 441,
+    write_off: WriteOff = 420,
     #[cfg(feature = "next-schema")]
     label: Label = 1000,
 }

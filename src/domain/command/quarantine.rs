@@ -55,7 +55,7 @@ impl Act for Quarantine {
         for &Orphan { blob_id, copy_id, size } in &self.orphans {
             let listed = tables::garbage(change.store, self.server_id, blob_id, copy_id)?.is_some();
             if !listed && tables::extent_of_blob(change.store, &servers, blob_id)?.is_none() {
-                let row = Garbage { since: change.now, deleted_at: None, orphan_bytes: Some(size) };
+                let row = Garbage { since: change.now, deleted_at: None, orphan_bytes: Some(size), replaced: None };
                 tables::put_garbage(change.store, self.server_id, blob_id, copy_id, &row)?;
                 rows += 1;
                 bytes = bytes.saturating_add(size);

@@ -3,7 +3,7 @@ use crate::change::Change;
 use crate::record::declare::record;
 use crate::record::{Payload, Value, Wire, Writer};
 use crate::stop::{Stop, require};
-use crate::{Fault, Outcome, RejectionKind, tables};
+use crate::{id_floor, safe_mode, Fault, Outcome, RejectionKind, tables};
 
 record! {
     /// From here on the cluster uses the commands, fields and tables of the next schema. The leader proposes it when all
@@ -47,9 +47,12 @@ impl Act for RaiseSchema {
         }
         require(to == now.next(), RejectionKind::StaleState, "the schema version can only increase by one at a time")?;
         tables::put_schema(change.store, to)?;
-        if to == Schema::SECOND {
-            change.begin_tracking_machines()?;
+        if to == Schema::THIRD && safe_mode::is_rolled_back(change.store)? {
+            // The rollback was detected before the schema had a floor.
+            let lost_floor = safe_mode::evidence(change.store)?.highest_era_seen;
+            id_floor::raise(change.store, change.wall, lost_floor)?;
         }
+        change.track_failure_domains(to)?;
         Ok(Outcome::Done)
     }
 }

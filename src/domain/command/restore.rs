@@ -3,11 +3,13 @@
 //! Every step may be repeated. What is there already is passed over, and the counts of what came are compared with the
 //! backup's at the end, so that no step can be left out. Until then no other change but the file servers' own is taken.
 
+use super::set_policy::replace_policy;
 use super::{Act, Schema};
 use crate::change::Change;
 use crate::record::declare::record;
 use crate::restored::{self, Piece};
 use crate::rows::{self, Entry, EntryKind, Group, OldVersion, ProgramKey, Property, Retention, Trashed, Usage, User};
+use crate::simulation::Bug;
 use crate::stop::{Stop, reject, require};
 use crate::tables::{self, Counter, MAX_RETENTIONS};
 use crate::terms::{MAX_RESTORED, RestoredRow};
@@ -77,13 +79,17 @@ fn put(change: &mut Change<'_>, piece: Piece, taken_at: ClusterTime, restore: &m
         Piece::Group(id, group) => put_group(change, id, &group, restore),
         Piece::Key(key, row) => put_key(change, key, *row, taken_at, restore),
         Piece::Policy(policy) => {
+            // The contents have arrived under the new cluster's own policy, which may ask for fewer copies.
+            if tables::schema(change.store)? >= Some(Schema::THIRD) && !Bug::RestoreWithoutSweep.is_injected() {
+                return replace_policy(change, &policy).map(drop);
+            }
             rules::check_policy(&policy)?;
             Ok(tables::put_policy(change.store, &policy)?)
         }
-        Piece::NextFileId(next) => change.give_none_below(Counter::File, restored::beyond(next)?),
-        Piece::NextUserId(next) => change.give_none_below(Counter::User, restored::beyond(next)?),
+        Piece::NextFileId(next) => change.give_none_below(Counter::File, restored::beyond(change.store, next)?),
+        Piece::NextUserId(next) => change.give_none_below(Counter::User, restored::beyond(change.store, next)?),
         Piece::Fence(last) => {
-            let last = tables::last_fence(change.store)?.max(Fence(restored::beyond(last)?));
+            let last = tables::last_fence(change.store)?.max(Fence(restored::beyond(change.store, last)?));
             Ok(tables::put_last_fence(change.store, last)?)
         }
         Piece::Notifications(owner, bucket, row) => {

@@ -113,6 +113,8 @@ fn find_surplus(store: &dyn ReadStore, reporter: Reporter, held: &[Held]) -> Res
             // Where another copy is there than the one named, it is what a repair left whose commit was lost: its bytes may
             // be the only good ones. The repair that comes takes it over, or drops the server from the record.
             (Some(_), Some(_)) => None,
+            // A copy of a written-off extent is adopted without delay.
+            (Some(held), None) if tables::lost_blob(store, item.blob_id)?.is_some() => Some(held.copy_id),
             (Some(held), None) => (held.age_ms >= grace_ms).then_some(held.copy_id),
             (None, Some(named)) => {
                 if is_sound(&server, &named) {

@@ -21,6 +21,7 @@ mod keys;
 mod lifecycle;
 mod listing;
 mod locks;
+mod lost;
 mod maintenance;
 mod object_versions;
 mod objects;
@@ -60,9 +61,10 @@ pub use cluster::{
     ServerSignal, Signal, cluster_info, cluster_time, due, member_key, policy, ring, server, servers, signal,
     trash_pending,
 };
+pub(crate) use deleted::deleted_contents;
 pub use erasure::{
-    CopyState, PendingDeletions, copy_state, extent_of_blob, is_needed_by_backup, pending_deletions,
-    precheck_server_removal, record_of_blob,
+    CopyState, ErasureJudge, PendingDeletions, copy_state, extent_of_blob, holds_last_copies, is_needed_by_backup,
+    pending_deletions, precheck_server_removal, record_of_blob,
 };
 #[cfg(feature = "next-schema")]
 pub use files::label;
@@ -74,11 +76,14 @@ pub use inventory::{BlobRange, Held, HeldCopy, Missing, Reporter, Surplus, agree
 pub use keys::{KeyStat, StandingKey, access_key, access_keys};
 pub use lifecycle::{
     Due, LifecycleAction, LifecycleBucket, LifecyclePreview, LifecycleTime, LifecycleWork, bucket_lifecycle,
-    lifecycle_preview, lifecycle_step, lifecycle_work,
+    last_moved_at, lifecycle_preview, lifecycle_step, lifecycle_work,
 };
 pub use listing::list;
 pub use locks::{Standing, StandingLock, held_tokens, locks, standing};
-pub use maintenance::{AtRisk, Maintenance, ToDelete, Viewer, at_risk, upkeep};
+pub use lost::{
+    Loss, LossScan, LostExtent, LostFile, LostPage, file_loss, lost_extent, lost_extents, lost_files, may_have_losses,
+};
+pub use maintenance::{AtRisk, Maintenance, ToDelete, Viewer, at_risk, at_risk_with, is_sweeping, upkeep};
 pub use object_versions::{ObjectVersion, object_version};
 pub use objects::{
     EMPTY_SEGMENT, Object, ObjectPage, ObjectVersionPage, Wanted, key_segment, object_versions, objects, stored_key,
@@ -186,6 +191,12 @@ pub struct Ring {
 }
 
 impl Ring {
+    #[doc(hidden)]
+    pub fn redundancy(&self) -> crate::redundancy::RedundancyModel {
+        let copies = usize::try_from(self.copies).unwrap_or(usize::MAX);
+        crate::redundancy::RedundancyModel::new(self.servers.clone(), copies, self.required_machines)
+    }
+
     /// The number of distinct machines of the servers that `counts` selects.
     pub fn machines(&self, counts: impl Fn(&Server) -> bool) -> usize {
         crate::placement::machines(self.servers.iter().filter(|server| counts(server))).len()

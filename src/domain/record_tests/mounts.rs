@@ -58,7 +58,16 @@ fn patches(golden: &mut Golden) {
     let layout = Layout::Slices(Slices { size: 9, level: 1, slices: vec![SLICE] });
     golden.add(
         "row.content.slices",
-        &Content { made_for: file_id, refs: 2, state: ContentState::Sealed, layout, part_of: None, counted: None },
+        &Content {
+            made_for: file_id,
+            refs: 2,
+            state: ContentState::Sealed,
+            layout,
+            part_of: None,
+            counted: None,
+            written_at: Default::default(),
+            replaced: None,
+        },
     );
     let lineage = Some(Lineage { origin: Version(1), writer: 2 });
     golden.add("row.version.patched", &FileVersion { lineage, shared: 10, ..versions::version() });
@@ -131,6 +140,7 @@ fn commands() -> [(&'static str, Command); 16] {
         set,
         writer: 6,
         origin: Some(Version(7)),
+        seen: Vec::new(),
         lease: Some(8),
         precondition: precondition(),
         lock: Some(proof()),

@@ -16,6 +16,8 @@ pub(super) fn rows(golden: &mut Golden) {
         layout: Layout::Pieces(pieces),
         part_of: None,
         counted: None,
+        written_at: Default::default(),
+        replaced: None,
     };
     golden.add("row.content.pieces", &content);
     let begun = Content { layout: Layout::Pieces(Pieces::default()), state: ContentState::Open, ..content.clone() };

@@ -49,6 +49,8 @@ pub(super) fn rows(golden: &mut Golden) {
         layout: Layout::Many(run),
         part_of: None,
         counted: None,
+        written_at: Default::default(),
+        replaced: None,
     };
     golden.add("row.content.open", &open(Run { size: 128, sha256: None, extents: 2 }));
     golden.add("row.content.begun", &open(Run { size: 0, sha256: None, extents: 0 }));

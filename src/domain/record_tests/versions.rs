@@ -13,12 +13,22 @@ pub(super) fn extent() -> Extent {
             Replica { server_id: ServerId(4), epoch: Epoch(1), copy_id: CopyId(6), damaged: false },
         ],
         placement_rev: 5,
+        lost: false,
         owed: None,
     }
 }
 
 fn content(layout: Layout) -> Content {
-    Content { made_for: FileId(12), refs: 2, state: ContentState::Sealed, layout, part_of: None, counted: None }
+    Content {
+        made_for: FileId(12),
+        refs: 2,
+        state: ContentState::Sealed,
+        layout,
+        part_of: None,
+        counted: None,
+        written_at: Default::default(),
+        replaced: None,
+    }
 }
 
 pub(super) fn version() -> FileVersion {
@@ -49,6 +59,9 @@ pub(super) fn rows(golden: &mut Golden) {
     let run = Run { size: 1 << 40, sha256: None, extents: 1 << 14 };
     golden.add("row.content.many", &Content { state: ContentState::Dead, ..content(Layout::Many(run)) });
     golden.add("row.extent", &extent());
+    let extents = vec![crate::ContentId(7).start()];
+    golden.command("write_off", crate::command::WriteOff { extents, grace_ms: 600_000 }.into());
+    golden.add("row.extent.lost", &Extent { lost: true, replicas: Vec::new(), ..extent() });
     golden.add("row.extent.owed", &Extent { owed: Some(1), ..extent() });
     let old = OldVersion {
         file: FileVersion { sha256: None, ..version() },

@@ -3,7 +3,7 @@
 
 use super::{BlobId, ContentId, FileId, Pieces, Replica, Sha256, Slices};
 use crate::record::declare::{choice, numbered, record};
-use crate::{CopyId, ExtentAt, Schema, UserId};
+use crate::{ClusterTime, CopyId, ExtentAt, Schema, UserId};
 
 record! {
     /// An immutable run of bytes.
@@ -18,6 +18,9 @@ record! {
         /// The upload, and so the content, of which it is a part: nothing else ever names it.
         pub part_of: Option<ContentId> = 7,
         pub counted: Option<Counted> = 9 since Schema::SECOND,
+        /// When a patch or a compaction wrote it, if there was a backup before that. Otherwise 0.
+        pub written_at: ClusterTime = 60 since Schema::THIRD,
+        pub replaced: Option<Replaced> = 61 since Schema::THIRD,
     }
 }
 
@@ -28,6 +31,16 @@ record! {
         pub user: UserId = 1,
         /// The slices that use only part of it, plus one if compaction wrote it.
         pub reasons: u64 = 2,
+    }
+}
+
+record! {
+    /// Compaction has replaced data that a backup's index may name. See [`crate::backup_retention`].
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub struct Replaced as "mark of replaced data" {
+        /// The compacted file; `None` if several files shared the data.
+        pub file_id: Option<FileId> = 1,
+        pub until: ClusterTime = 2,
     }
 }
 
@@ -82,6 +95,8 @@ record! {
         /// How many copies counted when it came on the list of repairs, which is its place there; nothing where it is not on
         /// the list.
         pub owed: Option<u32> = 6,
+        /// An admin has written it off. It then has no replicas and is not queued for repair, until a copy is recorded again.
+        pub lost: bool = 50 since Schema::THIRD,
     }
 }
 

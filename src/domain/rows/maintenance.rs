@@ -1,5 +1,6 @@
 //! What is to go, what keeps it, what is owed, and how far the walks have come.
 
+use super::Replaced;
 use crate::record::Schema;
 use crate::record::declare::{numbered, record};
 use crate::{ClusterTime, ExtentAt};
@@ -12,6 +13,7 @@ record! {
         pub deleted_at: Option<ClusterTime> = 2,
         /// The size of an orphan in quarantine; `None` for a copy that a command has released.
         pub orphan_bytes: Option<u64> = 3 since Schema::SECOND,
+        pub replaced: Option<Replaced> = 60 since Schema::THIRD,
     }
 }
 

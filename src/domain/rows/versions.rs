@@ -30,10 +30,6 @@ impl File {
         Self { current, last_fence: Fence(0), kept: 0, oldest: Version(0), highest: None, null_version: None }
     }
 
-    pub(crate) fn next_version(&self) -> Version {
-        self.highest.unwrap_or(self.current.version).next()
-    }
-
     /// The number of the version whose id is `null`. A file has at most one.
     pub(crate) fn null(&self) -> Option<Version> {
         if self.current.is_versioned() { self.null_version } else { Some(self.current.version) }

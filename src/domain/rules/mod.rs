@@ -30,6 +30,7 @@ mod share;
 mod spot;
 mod upload_link;
 mod uploads;
+mod write_off;
 
 pub(crate) use accounts::{
     admin, admit, admit_identified, check_handed_over, identified, is_in_use, named, standing_invite,
@@ -60,7 +61,7 @@ pub(crate) use hold::{
     tree_locks,
 };
 pub(crate) use identity_claims::{HeardGroups, admin_by_issuer, groups_by_issuer};
-pub(crate) use lifecycle::{Enforcement, check_lifecycle, key_part, lifecycle_bucket, written_at};
+pub(crate) use lifecycle::{Enforcement, check_lifecycle, key_part, lifecycle_bucket, move_times, written_at};
 pub(crate) use limits::{
     MAX_GRANTS, MAX_KEYS, MAX_LOCKED_DIRECTORIES, MAX_LOCKS, MAX_SESSIONS, MAX_WAITING, check_code_ttl, check_content,
     check_content_type, check_copies, check_extent, check_hash_state, check_identity, check_key, check_key_ttl,
@@ -90,6 +91,7 @@ pub(crate) use spot::check_move;
 pub(crate) use spot::{Found, Spot, check_absent, check_depth, directory_there, look, place_at, spot, spot_in};
 pub(crate) use upload_link::upload_link_room;
 pub(crate) use uploads::{is_in_reach, known_stream, known_upload};
+pub(crate) use write_off::check_write_off;
 
 use super::rows::FIRST_FILE_ID;
 use super::stop::{Stop, reject, require};

@@ -29,6 +29,14 @@ pub(crate) fn garbage_of(
     rows.iter().map(|(key, _)| Ok(keys::read_garbage(key)?.2)).collect()
 }
 
+/// Whether a released copy of the blob may still be on the server. This is assumed if there are too many rows to examine.
+pub(crate) fn has_unerased_garbage(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<bool, Fault> {
+    const MAX_EXAMINED: usize = 16;
+    let rows = stretch(store, Table::Garbage, &keys::placement(server, blob), &[], MAX_EXAMINED)?;
+    let rows = rows.iter().map(|(_, value)| Garbage::from_bytes(value)).collect::<Result<Vec<_>, _>>()?;
+    Ok(rows.len() == MAX_EXAMINED || rows.iter().any(|row| row.deleted_at.is_none()))
+}
+
 /// At most `limit` rows from the key `from` on.
 pub(crate) fn garbage_from(
     store: &dyn ReadStore,

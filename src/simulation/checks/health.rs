@@ -37,22 +37,26 @@ pub(super) async fn current_report(node: &Node) -> Option<ClusterHealth> {
 
 pub(super) async fn check_report(node: &Node) {
     let Some(report) = current_report(node).await else { return };
-    let problem =
-        read_truth(|truth| if truth.may_diverge(&node.machine) { None } else { contradiction(truth, &report) });
-    if let Some(problem) = problem {
-        world::fail("false health report", format_args!("{} reports {report:?}, but {problem}", node.machine.name));
+    let problem = read_truth(|truth| {
+        if truth.may_diverge(&node.machine) {
+            return None;
+        }
+        let is_measured = report.data.as_ref().is_some_and(|data| !data.measuring);
+        if is_measured
+            && report.level != HealthLevel::Unavailable
+            && let Some(blob) = unreadable_blob(truth)
+        {
+            return Some(("unreadable files not reported", format!("blob {blob} cannot be read")));
+        }
+        Some(("false health report", contradiction(truth, &report)?))
+    });
+    if let Some((check, problem)) = problem {
+        world::fail(check, format_args!("{problem}, but {} reports {report:?}", node.machine.name));
     }
 }
 
 fn contradiction(truth: &Truth, report: &ClusterHealth) -> Option<String> {
     let is_healthy = report.level == HealthLevel::Healthy;
-    let is_measured = report.data.as_ref().is_some_and(|data| !data.measuring);
-    if is_measured
-        && report.level != HealthLevel::Unavailable
-        && let Some(blob) = unreadable_blob(truth)
-    {
-        return Some(format!("blob {blob} cannot be read"));
-    }
     if !is_healthy && report.tolerated_machine_failures == 0 {
         return None;
     }

@@ -18,7 +18,11 @@ impl Faults {
     pub(super) async fn fail_after_absence(&self, random: &mut Rng) -> Option<()> {
         let timers = &self.cluster.scenario.timers;
         let mut domains = self.failure_domains(random);
-        let (absent, failing) = (domains.pop()?, domains.pop()?);
+        if random.bool() {
+            // The domain with the most disks is the most likely to hold all recorded copies of a blob.
+            domains.sort_by_key(Vec::len);
+        }
+        let (failing, absent) = (domains.pop()?, domains.pop()?);
         let absence = self.switch_off_all(Special::LongAbsence, &absent);
         let replaced_after = timers.dead_after + timers.out_after + timers.repair_interval;
         sleep(if random.u32(..4) == 0 { replaced_after.mul_f64(random.f64()) } else { replaced_after }).await;

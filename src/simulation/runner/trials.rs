@@ -36,12 +36,15 @@ const TRIALS: &[(&str, &[&str])] = &[
     ("a snapshot spreads a damaged block", &["no_block_verification"]),
     ("redundancy: a returning server's needed copies are erased", &["erases_needed_copy"]),
     ("redundancy: a drain ignores min_copies", &["drain_ignores_machines"]),
-    ("redundancy: unreadable files are reported as degraded", &["health_from_repair_queue"]),
-    (
-        "redundancy: a restored cluster keeps one copy and reports two",
-        &["restore_without_sweep", "no_redundancy_audit", "health_from_repair_queue"],
-    ),
+    (UNREPORTED_LOSS, &["health_from_repair_queue"]),
+    (RESTORED_ONE_COPY, &["restore_without_sweep", "no_redundancy_audit", "health_from_repair_queue"]),
 ];
+
+const UNREPORTED_LOSS: &str = "redundancy: unreadable files are reported as degraded";
+const RESTORED_ONE_COPY: &str = "redundancy: a restored cluster keeps one copy and reports two";
+/// The only check that counts for each of these trials, because their bugs also cause other false reports.
+const REQUIRED_CHECKS: [(&str, &str); 2] =
+    [(UNREPORTED_LOSS, "unreadable files not reported"), (RESTORED_ONE_COPY, "false health report after a restore")];
 
 /// Enough seeds to reach every sync.
 const DISCOVERY_SEEDS: u64 = 500;
@@ -92,7 +95,8 @@ fn trial(batch: &Batch, name: &str, variation: Variation) -> anyhow::Result<bool
             break;
         };
         tried = seed.wrapping_sub(batch.from) + 1;
-        if !variation.bugs.is_empty() && LIVENESS.iter().any(|prefix| failure.check.starts_with(prefix)) {
+        let is_liveness = !variation.bugs.is_empty() && LIVENESS.iter().any(|prefix| failure.check.starts_with(prefix));
+        if is_liveness || REQUIRED_CHECKS.iter().any(|(trial, check)| *trial == name && *check != failure.check) {
             println!("{name}: seed {seed} only fails \"{}\", and does not count", failure.check);
             continue;
         }

@@ -96,3 +96,26 @@ fn a_chosen_disaster_happens_or_is_rejected() {
     let (code, text) = simulate(&["--size=tiny", "--disaster=lost-quorum"]);
     assert!(code == 2 && text.contains("choose a larger --size"), "{text}");
 }
+
+#[test]
+fn a_failure_after_a_long_absence_reveals_erased_copies_and_unreported_losses() {
+    for trial in ["--trials=needed copies are erased", "--trials=unreadable files"] {
+        passes(&[trial, "--from=1", "--seeds=100", "--size=tiny", "--disaster=second-failure"]);
+    }
+}
+
+#[test]
+fn a_drain_below_min_copies_is_caught() {
+    passes(&["--trials=drain ignores", "--from=1", "--seeds=500", "--size=tiny"]);
+}
+
+#[test]
+fn the_audit_repairs_a_restored_cluster_that_started_no_sweep() {
+    let needs_audit = |seed| {
+        let arguments =
+            [&format!("--seed={seed}"), "--size=tiny", "--bug=restore_without_sweep", "--bug=no_redundancy_audit"];
+        simulate(&arguments).1.contains("not settled: restored cluster")
+            && passes(&arguments[..3]).contains("the backup is restored")
+    };
+    assert!((1..=300).any(needs_audit));
+}

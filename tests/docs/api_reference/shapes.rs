@@ -11,6 +11,7 @@ use super::schema::Shapes;
 mod buckets;
 mod cluster;
 mod links;
+mod lost;
 mod mount;
 
 const TIME: &str = "2026-11-23T05:00:00.000Z";
@@ -34,6 +35,7 @@ pub(crate) fn check(shapes: &mut Shapes<'_>) {
     of_locks(shapes);
     buckets::check(shapes);
     cluster::check(shapes);
+    lost::check(shapes);
     links::check(shapes);
 }
 

@@ -4,6 +4,7 @@ mod audit;
 mod backup;
 mod first_start;
 mod join_token;
+mod lost;
 mod nodes;
 mod policy;
 mod safe_mode;

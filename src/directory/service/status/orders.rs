@@ -17,7 +17,7 @@ impl Node {
         if !wanted || server.named() == 0 {
             return None;
         }
-        self.copies_held_up(ring, Some(server.server_id)).or_else(|| {
+        self.copies_held_up(ring, Some(server.server_id)).or_else(|| too_few_machines(ring, server)).or_else(|| {
             let others = self.able(ring, Some(server.server_id));
             let room = others.iter().map(|other| self.servers.last(other.server_id).map(|heartbeat| heartbeat.free));
             // One that has not told lately may have room for all of it.
@@ -62,4 +62,37 @@ impl Node {
         };
         ring.servers.iter().filter(able).collect()
     }
+}
+
+/// Why `min_copies` keeps the copies on a draining server where they are, with what to do.
+fn too_few_machines(ring: &Ring, server: &Server) -> Option<String> {
+    (server.state == ServerState::Draining && !ring.redundancy().can_write_at_minimum()).then(|| {
+        format!(
+            "min_copies is {}, and fewer machines accept files: add a disk or a machine first, or accept the risk with \
+             `ringmaster policy set min_copies={}`",
+            ring.required_machines,
+            ring.machines(Server::is_eligible).max(1)
+        )
+    })
+}
+
+/// A warning if the running drains leave files on fewer machines or zones than they could have before.
+pub(super) fn protection_given_up(ring: &Ring) -> Option<String> {
+    let model = ring.redundancy();
+    let (before, after) = model.margins_around_drain();
+    let is_blocked = after.disks < model.target().disks || !model.can_write_at_minimum();
+    let losses: Vec<String> = [("machine", before.machines, after.machines), ("zone", before.zones, after.zones)]
+        .into_iter()
+        .filter(|(_, before, after)| !is_blocked && after < before)
+        .map(|(domain, before, after)| match after {
+            1 => format!("all copies of a file can be lost with one {domain}"),
+            _ => format!("files are spread over {after} {domain}s instead of {before}"),
+        })
+        .collect();
+    (!losses.is_empty()).then(|| {
+        format!(
+            "the drain gives up protection: afterwards {}. To keep it, add a replacement or cancel the drain",
+            losses.join(", and ")
+        )
+    })
 }

@@ -16,6 +16,8 @@ use ringmaster_consensus::QueryKind;
 use ringmaster_domain::{ServerId, query};
 
 const BACKUP: &str = "a running backup may still read from the file server: wait until it has finished";
+const LAST_COPIES: &str = "the file server still has the last copies of files whose other servers have failed: wait for \
+    their repair, or cancel the drain if no other server can take them";
 const UNCONFIRMED: &str = "no quorum of directory nodes has confirmed that the file server is empty: if this lasts, run \
     `ringmaster cluster check`";
 /// How long a status report waits for a confirmation.
@@ -59,6 +61,8 @@ impl Node {
             for &id in &empty {
                 if query::is_needed_by_backup(store, id)? {
                     blockers.insert(id, BACKUP);
+                } else if query::holds_last_copies(store, id)? {
+                    blockers.insert(id, LAST_COPIES);
                 } else {
                     unneeded.push(id);
                 }

@@ -25,7 +25,13 @@ impl Caller {
             machines.entry(server.machine()).or_default().push(server.server_id.0);
         }
         let machines = machines.into_iter().map(|(name, servers)| Machine::new(name.to_owned(), servers)).collect();
-        let warnings = self.node().writes_refused(&ring).into_iter().chain(copies_share_a_machine(&ring)).collect();
+        let warnings = self
+            .node()
+            .writes_refused(&ring)
+            .into_iter()
+            .chain(copies_share_a_machine(&ring))
+            .chain(super::orders::protection_given_up(&ring))
+            .collect();
         let min_copies = u32::try_from(ring.required_machines).unwrap_or(u32::MAX);
         let free = |server: &Server| {
             let heartbeat = self.node().servers.last(server.server_id)?;

@@ -270,7 +270,7 @@ impl Page {
         Ok(Self {
             lost: found.iter().find(|at| at.counted.is_empty()).map(|at| at.offset),
             short: found.iter().any(|at| scene.is_short(&at.extent)),
-            below_minimum: found.iter().any(|at| scene.machines(&at.counted) < scene.required_machines),
+            below_minimum: found.iter().any(|at| !scene.redundancy().meets_minimum(&at.extent)),
             next: next.map(|last| last.offset.saturating_add(last.extent.size)),
         })
     }

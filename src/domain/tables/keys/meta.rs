@@ -48,3 +48,9 @@ pub(crate) const ROTATION: &[u8] = b"rotation";
 pub(crate) const SAFE_MODE: &[u8] = b"safe_mode";
 /// The evidence that can turn safe mode on, and how much of it an operator has accepted.
 pub(crate) const EVIDENCE: &[u8] = b"safe_mode.evidence";
+/// The highest log position that each file server may have been sent. From schema 3 on.
+pub(crate) const SENT_POSITIONS: &[u8] = b"safe_mode.sent_positions";
+/// Where ids continued after the latest recovery, restore or rollback. From schema 3 on.
+pub(crate) const ID_FLOOR: &[u8] = b"id_floor";
+/// When a backup last read the index. From schema 3 on.
+pub(crate) const LAST_BACKUP: &[u8] = b"last_backup";

@@ -88,6 +88,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         21 => command::Condemn { copies: s.many(Source::copy) }.into(),
         22 => command::Deleted { copies: s.many(Source::copy) }.into(),
         23 => command::Report { copies: s.many(Source::copy) }.into(),
+        128 => command::WriteOff { extents: s.many(Source::place), grace_ms: s.number() }.into(),
         24 => command::Drain { server_id: s.server() }.into(),
         25 => command::Undrain { server_id: s.server() }.into(),
         26 => command::RemoveServer { server_id: s.server() }.into(),
@@ -343,6 +344,8 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
             command::ReportRewind { server_id, era, index: s.number(), seen_era: s.number(), seen_index: s.number() }
                 .into()
         }
+        126 => command::NotePositions { era: s.pick(2), index: s.number(), servers: s.many(Source::server) }.into(),
+        127 => command::NoteBackup {}.into(),
         98 => command::Quarantine { server_id: s.server(), orphans: s.many(orphan) }.into(),
         99 => {
             let metadata = FolderMetadata { content_type: s.text(), attributes: s.attributes() };

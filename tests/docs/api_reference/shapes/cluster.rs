@@ -171,7 +171,12 @@ fn of_admins(shapes: &mut Shapes<'_>) {
     shapes.answer("Policy", &full(policy.clone()), &full(admin::Policy { held_up: None, ..policy }));
     let mut health = ringmaster::protocol::cluster_health::ClusterHealth::default();
     health.actions.push(text());
-    shapes.answer("ClusterHealth", &health, &health);
+    let unknown = ringmaster::protocol::cluster_health::DataHealth::default();
+    let (mut data, mut measured) = (unknown, health.clone());
+    (data.repair_seconds_left, data.usable_free_bytes) = (Some(1), Some(1));
+    measured.data = Some(data);
+    shapes.answer("DataHealth", &data, &unknown);
+    shapes.answer("ClusterHealth", &measured, &health);
     let cause = ringmaster::protocol::safe_mode::SafeModeCause::default();
     shapes.answer("SafeModeCause", &cause, &cause);
     let mut safe_mode = ringmaster::protocol::safe_mode::SafeMode::default();

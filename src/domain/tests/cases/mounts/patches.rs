@@ -233,3 +233,18 @@ fn rows_per_patch_stay_within_twice_those_of_the_first_thousand() {
         assert!(cluster.touched + cluster.reads <= 100, "a truncation does not visit the slices that it drops");
     }
 }
+
+#[test]
+fn compaction_waits_for_a_zone_that_is_down_from_schema_3_on() {
+    use ringmaster_domain::{Epoch, Schema};
+    for (schema, is_compacted) in [(Schema::SECOND, true), (Schema::THIRD, false)] {
+        let mut cluster = with_file();
+        cluster.step(command::RaiseSchema { to: command::Raised(schema) });
+        assert_eq!(write(&mut cluster, 0, 0, 1), Ok(()));
+        let compaction = cluster.compaction("/b/f", &(0..100));
+        crate::cases::machines::join(&mut cluster, "far/away");
+        let server_id = query::servers(&cluster.store).expect("no fault").last().expect("it has joined").server_id;
+        cluster.step(command::ServerDown { server_id, epoch: Epoch(1), incarnation: None });
+        assert_eq!(cluster.run(compaction.into()).is_ok(), is_compacted);
+    }
+}

@@ -33,7 +33,8 @@ pub(super) fn command(place: usize, s: &mut Source<'_>) -> Command {
             let (origin, writer, precondition, lock) =
                 (origin.map(Version), s.pick(2), s.precondition(), s.lock_proof());
             let (edit, set) = (edit(s), attributes(s));
-            command::Patch { user, file, edit, draft, set, writer, origin, lease, precondition, lock }.into()
+            let seen = Vec::from_iter(origin);
+            command::Patch { user, file, edit, draft, set, writer, origin, lease, precondition, lock, seen }.into()
         }
         118 => command::OpenDraft { user, file, empty: s.flag(), precondition: s.precondition() }.into(),
         119 => command::PatchDraft { user, draft: s.number(), edit: edit(s) }.into(),

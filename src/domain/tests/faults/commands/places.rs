@@ -3,7 +3,7 @@
 use ringmaster_domain::Command;
 
 /// How many commands there are. `place` knows each by its name.
-pub(crate) const COMMANDS: usize = 126;
+pub(crate) const COMMANDS: usize = 129;
 
 /// Does not compile until a new command is listed here. Generate it in `command` too.
 pub(crate) fn place(command: &Command) -> usize {
@@ -103,6 +103,8 @@ pub(crate) fn place(command: &Command) -> usize {
         Command::SetSafeMode(_) => 92,
         Command::LeaveSafeMode(_) => 96,
         Command::ReportRewind(_) => 97,
+        Command::NotePositions(_) => 126,
+        Command::NoteBackup(_) => 127,
         Command::Quarantine(_) => 98,
         Command::ChangePolicy(_) => 93,
         Command::RegisterOnMachine(_) => 94,
@@ -133,6 +135,7 @@ pub(crate) fn place(command: &Command) -> usize {
         Command::SettlePatches(_) => 122,
         Command::RenewLease(_) => 123,
         Command::EndLease(_) => 124,
+        Command::WriteOff(_) => 128,
         Command::SetRangeLock(_) => 125,
     }
 }
