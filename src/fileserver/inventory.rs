@@ -80,7 +80,7 @@ impl Inventory {
         let begun = Instant::now();
         let (mut after, mut first, mut found) = (None, Some(0), Found::default());
         while let Some(from) = first {
-            if self.reporter.epoch() != Some(epoch) {
+            if !self.reporter.is_admitted_as(server_id, epoch) {
                 return false;
             }
             let summing = Instant::now();
@@ -121,7 +121,7 @@ impl Inventory {
     ) -> bool {
         RarePath::InventoryListed.reached();
         let page = tuned_count("inventory page", MAX_INVENTORY_ITEMS, 1..=32);
-        while self.reporter.epoch() == Some(epoch) {
+        while self.reporter.is_admitted_as(server_id, epoch) {
             // Before the items are read, so that none seems older than it is.
             let now_wall_ms = self.clock.agreed_ms();
             let Some((mut listed, mut more)) =

@@ -39,8 +39,9 @@ impl Reporter {
         }
     }
 
-    pub(super) fn epoch(&self) -> Option<Epoch> {
-        self.view.borrow().epoch
+    pub(super) fn is_admitted_as(&self, server_id: ServerId, epoch: Epoch) -> bool {
+        let view = self.view.borrow();
+        view.epoch == Some(epoch) && view.bound.is_some_and(|(_, id)| id == server_id)
     }
 
     /// How often the whole inventory is to be reported.
