@@ -7,29 +7,15 @@
 //!
 //! The words of a row are part of what all replicas must agree on: a word that is here never changes.
 
-use sha2::Digest as _;
-
 use super::change::Change;
+pub use super::change::audit_log::hash;
+use super::change::audit_log::{AuditEvent, write};
 use super::command::SetVersion;
 use super::posix::{ChildRef, InodeKind};
-use super::record::Record as _;
-use super::rows::AuditRow;
 use super::rows::VersionId;
 use super::terms::VersionChange;
 use super::terms::{FileRef, Operation, PathRef};
-use super::{Command, Fault, Outcome, Permission, Schema, Sha256, UserId, Version, tables};
-
-/// Rows that one new row lets go of at most: more than it takes to come down in the end.
-const DROPPED_AT_ONCE: usize = 4;
-const MAX_FROM_BYTES: usize = 64;
-
-/// What is told of a command.
-struct Told {
-    by: UserId,
-    what: &'static str,
-    on: String,
-    detail: String,
-}
+use super::{Command, Fault, Outcome, Permission, UserId};
 
 /// Writes the row of a change that was made.
 pub(super) fn note(
@@ -41,71 +27,21 @@ pub(super) fn note(
     let replaced = if change.replaced { replaced(command) } else { None };
     let filed = if change.policy.audit_files { filed(command, outcome) } else { None };
     let unused = std::mem::take(&mut change.unused);
-    let unused =
-        unused.into_iter().map(|on| Told { by: UserId(0), what: "account.remove", on, detail: "unused".to_owned() });
+    let unused = unused.into_iter().map(|on| AuditEvent {
+        by: UserId(0),
+        what: "account.remove",
+        on,
+        detail: "unused".to_owned(),
+    });
     for told in told(command, operation, outcome).into_iter().chain(replaced).chain(filed).chain(unused) {
         write(change, operation, told)?;
     }
     Ok(())
 }
 
-/// Records that a lifecycle rule has deleted the object at `path` in the tree of `owner`, or one version of it.
-pub(crate) fn note_lifecycle(
-    change: &mut Change<'_>,
-    owner: UserId,
-    path: &str,
-    version: Option<Version>,
-    rule: &str,
-) -> Result<(), Fault> {
-    if tables::schema(change.store)? < Some(Schema::THIRD) {
-        return Ok(());
-    }
-    let owner = tables::user(change.store, owner)?.map(|user| user.username).unwrap_or_default();
-    let version = version.map(|version| format!("version {version} ")).unwrap_or_default();
-    let (on, detail) = (format!("{owner}:{path}"), format!("{version}lifecycle rule {rule}"));
-    write(change, None, Told { by: UserId(0), what: "delete", on, detail })
-}
-
-fn write(change: &mut Change<'_>, operation: Option<&Operation>, told: Told) -> Result<(), Fault> {
-    let mut state = tables::audit_state(change.store)?;
-    let from = operation.map(|operation| operation.from.as_str()).filter(|from| from.len() <= MAX_FROM_BYTES);
-    let row = AuditRow {
-        at: change.now,
-        wall: change.wall,
-        actor: super::rules::author(change.store, told.by),
-        what: told.what.to_owned(),
-        on: told.on,
-        detail: told.detail,
-        from: from.unwrap_or_default().to_owned(),
-        before: state.head,
-        key: change.store.scope().filter(|scope| scope.requester().is_some()).map(|scope| scope.key),
-    };
-    let bytes = tables::put_audit(change.store, state.next, &row)?;
-    state.head = hash(&bytes);
-    state.bytes = state.bytes.saturating_add(bytes.len() as u64);
-    state.next = state.next.saturating_add(1);
-    for _ in 0..DROPPED_AT_ONCE {
-        let Some(oldest) = tables::audit_bytes(change.store, state.first)? else { break };
-        let over = state.bytes > change.policy.kept_audit_bytes();
-        let old = AuditRow::from_bytes(&oldest)?.at.plus_ms(change.policy.kept_audit_ms()) < change.now;
-        if !over && !old {
-            break;
-        }
-        tables::delete_audit(change.store, state.first)?;
-        state.bytes = state.bytes.saturating_sub(oldest.len() as u64);
-        state.first = state.first.saturating_add(1);
-    }
-    tables::put_audit_state(change.store, &state)
-}
-
-/// What the next row has as the hash of this one.
-pub fn hash(row: &[u8]) -> Sha256 {
-    Sha256(sha2::Sha256::digest(row).into())
-}
-
-fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> Option<Told> {
+fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> Option<AuditEvent> {
     let by = operation.map_or(UserId(0), |operation| operation.user);
-    let of = |by: UserId, what, on: String, detail: String| Some(Told { by, what, on, detail });
+    let of = |by: UserId, what, on: String, detail: String| Some(AuditEvent { by, what, on, detail });
     // The leader also proposes some commands by itself, and those are not recorded.
     let requested = |what, on, detail| of(by, what, on, detail).filter(|_| operation.is_some());
     let none = String::new;
@@ -344,7 +280,7 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
 }
 
 /// What was done to a file or a directory, deletions aside.
-fn filed(command: &Command, outcome: &Outcome) -> Option<Told> {
+fn filed(command: &Command, outcome: &Outcome) -> Option<AuditEvent> {
     let (by, what, detail) = match command {
         Command::Mkdir(mkdir) => (mkdir.user, "directory.make", String::new()),
         Command::PutFolder(put) => (put.user, "directory.make", String::new()),
@@ -381,7 +317,7 @@ fn filed(command: &Command, outcome: &Outcome) -> Option<Told> {
         // A part of something that has no name yet.
         _ => return None,
     };
-    Some(Told { by, what, on, detail })
+    Some(AuditEvent { by, what, on, detail })
 }
 
 /// Empty for the current version.
@@ -402,14 +338,14 @@ fn stored(outcome: &Outcome) -> String {
 }
 
 /// What was deleted because something else came to its place.
-fn replaced(command: &Command) -> Option<Told> {
+fn replaced(command: &Command) -> Option<AuditEvent> {
     let (by, on, detail) = match command {
         Command::Move(moved) => (moved.user, placed(&moved.to), "move"),
         Command::Rename(rename) => (rename.user, child(&rename.to), "move"),
         Command::CopyFile(copy) => (copy.user, placed(&copy.to), "copy"),
         _ => return None,
     };
-    Some(Told { by, what: "delete", on, detail: detail.to_owned() })
+    Some(AuditEvent { by, what: "delete", on, detail: detail.to_owned() })
 }
 
 const fn permission(permission: Permission) -> &'static str {

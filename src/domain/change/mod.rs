@@ -1,6 +1,7 @@
 //! The steps that commands share. Each step keeps related rows consistent.
 
 mod accounts;
+pub(crate) mod audit_log;
 mod buckets;
 mod contents;
 mod copies;

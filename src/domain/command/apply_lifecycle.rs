@@ -1,12 +1,12 @@
 use std::collections::BTreeSet;
 
 use super::{Act, Schema};
-use crate::change::{Change, Deletion};
+use crate::change::{Change, Deletion, audit_log};
 use crate::record::declare::record;
 use crate::rows::{Entry, Expired, LifecycleCursor, LifecycleDay, LifecycleRule};
 use crate::rules::{self, Enforcement};
 use crate::stop::{Stop, reject, require, settle};
-use crate::{FileId, Outcome, Overlay, RejectionKind, Version, WallTime, audit, safe_mode, tables};
+use crate::{FileId, Outcome, Overlay, RejectionKind, Version, WallTime, safe_mode, tables};
 
 const MAX_ITEMS: usize = 100;
 /// The command stops after the item that brings it to this many rows.
@@ -93,7 +93,13 @@ fn remove(
     newest: &mut Option<(FileId, Vec<Version>)>,
 ) -> Result<(), Stop> {
     let record = |change: &mut Change<'_>, key: &str, version: Option<Version>, rule: &LifecycleRule| {
-        audit::note_lifecycle(change, rules.bucket.owner, &format!("/{}/{key}", rules.bucket.name), version, &rule.id)
+        audit_log::note_lifecycle(
+            change,
+            rules.bucket.owner,
+            &format!("/{}/{key}", rules.bucket.name),
+            version,
+            &rule.id,
+        )
     };
     match item {
         Expired::Current { file_id, version } => {

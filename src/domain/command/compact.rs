@@ -5,7 +5,7 @@ use crate::record::declare::record;
 use crate::rows::EntryKind;
 use crate::stop::{Stop, reject};
 use crate::terms::NewExtent;
-use crate::{backup_retention, ContentId, FileId, Outcome, RejectionKind, Sha256, rules, tables};
+use crate::{ContentId, FileId, Outcome, RejectionKind, Sha256, backup_retention, rules, tables};
 
 record! {
     /// Replaces a range of a file's current content by one blob with the same bytes. The version and the ETag stay, and patches

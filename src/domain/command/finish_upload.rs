@@ -127,7 +127,9 @@ impl FinishUpload {
             state: ContentState::Sealed,
             layout: Layout::Pieces(pieces),
             part_of: None,
-            counted: None, written_at: Default::default(), replaced: None,
+            counted: None,
+            written_at: Default::default(),
+            replaced: None,
         })
     }
 

@@ -3,7 +3,7 @@ use crate::change::Change;
 use crate::record::declare::record;
 use crate::record::{Payload, Value, Wire, Writer};
 use crate::stop::{Stop, require};
-use crate::{id_floor, safe_mode, Fault, Outcome, RejectionKind, tables};
+use crate::{Fault, Outcome, RejectionKind, id_floor, safe_mode, tables};
 
 record! {
     /// From here on the cluster uses the commands, fields and tables of the next schema. The leader proposes it when all
