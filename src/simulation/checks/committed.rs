@@ -147,10 +147,10 @@ impl Committed {
         transition
     }
 
-    /// The fields of each file server that decide whether its copies count, and whether it stays.
+    /// The fields of each file server that decide whether its copies count, and whether it accepts files.
     fn standings(&self) -> Vec<impl PartialEq + use<>> {
         let servers = self.servers().into_values();
-        servers.map(|it| (it.server_id, it.state, it.leaving, it.epoch, it.counted_from)).collect()
+        servers.map(|it| (it.server_id, it.state, it.leaving, it.full, it.epoch, it.counted_from)).collect()
     }
 
     fn note_row(&mut self, table: Table, key: &[u8], value: &[u8], transition: &mut Transition) {

@@ -59,12 +59,21 @@ pub(super) struct Topology<'a> {
 
 impl<'a> Topology<'a> {
     pub(super) fn of(truth: &'a Truth) -> Self {
-        let (committed, servers) = (&truth.committed, truth.committed.servers());
-        let staying = servers.values().filter(|server| !server.leaving).map(|server| committed.host(server.server_id));
-        let shape = Spread::of(&truth.cluster.scenario, staying).with_copies(committed.copies());
-        let target =
-            Spread { disks: committed.copies(), machines: shape.machines.max(committed.min_copies()), ..shape };
-        Self { truth, servers, target }
+        let servers = truth.committed.servers();
+        Self { truth, target: target_on(truth, servers.values().filter(|server| !server.leaving)), servers }
+    }
+
+    /// The spread below which a change of a record must not go. A drain may give up a machine or zone in which no other
+    /// server accepts files, but never `copies` or `min_copies`.
+    fn floor(&self, old: &Extent, new: &Extent) -> Spread {
+        let is_drained = |replica: &Replica| {
+            new.replicas.iter().all(|kept| kept.server_id != replica.server_id)
+                && self.servers.get(&replica.server_id).is_some_and(|at| at.leaving && at.counts(replica))
+        };
+        match old.replicas.iter().any(is_drained) {
+            true => target_on(self.truth, self.servers.values().filter(|server| server.is_eligible())),
+            false => self.target,
+        }
     }
 
     pub(super) fn spread(&self, copies: impl IntoIterator<Item = CopyOn>) -> Spread {
@@ -95,6 +104,14 @@ impl<'a> Topology<'a> {
     }
 }
 
+/// What the policy asks of a cluster that consists of `servers`.
+fn target_on<'a>(truth: &Truth, servers: impl Iterator<Item = &'a Server>) -> Spread {
+    let committed = &truth.committed;
+    let disks = servers.map(|server| committed.host(server.server_id));
+    let shape = Spread::of(&truth.cluster.scenario, disks).with_copies(committed.copies());
+    Spread { disks: committed.copies(), machines: shape.machines.max(committed.min_copies()), ..shape }
+}
+
 /// Checks that a record gives up an intact copy on a working server only if the others make up for it.
 pub(super) fn check_dropped(truth: &Truth, transition: &Transition) {
     // One entry can hold several commands, and the state between them is unknown.
@@ -106,7 +123,7 @@ pub(super) fn check_dropped(truth: &Truth, transition: &Transition) {
         new.replicas.iter_mut().for_each(|replica| replica.damaged = false);
         let topology = Topology::of(truth);
         let before = topology.spread(topology.credible(old).into_iter().filter(|copy| truth.is_good(*copy)));
-        let (after, target) = (topology.spread(topology.credible(&new)), topology.target);
+        let (after, target) = (topology.spread(topology.credible(&new)), topology.floor(old, &new));
         world::count(Group::Check, "dropped copy is not needed");
         if !after.reaches(before.capped(target)) {
             let message = format!("blob {} goes from {before:?} to {after:?}, below {target:?}", old.blob_id);

@@ -117,5 +117,6 @@ fn the_audit_repairs_a_restored_cluster_that_started_no_sweep() {
         simulate(&arguments).1.contains("not settled: restored cluster")
             && passes(&arguments[..3]).contains("the backup is restored")
     };
-    assert!((1..=300).any(needs_audit));
+    // Few seeds restore a backup into a cluster with fewer copies. The search starts at one that does.
+    assert!((95..400).any(needs_audit));
 }
