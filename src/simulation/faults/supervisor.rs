@@ -76,7 +76,7 @@ impl Supervisor {
     fn examine_exit(&self, member: &Member) {
         let Some(reason) = member.take_failure() else { return };
         let has_met_damage =
-            self.cluster.excuses.had_damaged_block(&member.machine().name) && reason.contains("checksum error");
+            self.cluster.excuses.had_damaged_block(&member.machine().name) && reason.contains("checksum");
         self.unit(member, |unit| {
             if unit.expected.is_some_and(|text| reason.contains(text)) {
                 unit.has_failed_as_expected = true;

@@ -75,7 +75,9 @@ impl Operator<'_> {
         let is_settled =
             |voters: &Vec<std::collections::BTreeSet<u64>>| matches!(&voters[..], [voters] if voters.contains(&id));
         let is_current = nodes.iter().any(|node| node.applied_index() >= Some(crate::checks::committed_index()));
-        if is_current && !views.iter().flatten().any(is_settled) {
+        // The response needs only the commit, which the leader may not have applied yet.
+        let lag = self.cluster.leader().and_then(|leader| leader.inspect(|node| node.handle().status().lag));
+        if is_current && lag.unwrap_or(0) == 0 && !views.iter().flatten().any(is_settled) {
             world::fail(
                 "node reported as added too early",
                 format_args!("node {id}; the applied voters are {views:?}"),

@@ -33,18 +33,22 @@ const TRIALS: &[(&str, &[&str])] = &[
     ("a read skips ReadIndex", &["read_without_read_index"]),
     ("an idempotency record is lost", &["lost_operation_record"]),
     ("a snapshot is installed without its rows", &["torn_snapshot_install"]),
-    ("a snapshot spreads a damaged block", &["no_block_verification"]),
+    (SPREADING_DAMAGE, &["no_block_verification"]),
     ("redundancy: a returning server's needed copies are erased", &["erases_needed_copy"]),
     ("redundancy: a drain ignores min_copies", &["drain_ignores_machines"]),
     (UNREPORTED_LOSS, &["health_from_repair_queue"]),
     (RESTORED_ONE_COPY, &["restore_without_sweep", "no_redundancy_audit", "health_from_repair_queue"]),
 ];
 
+const SPREADING_DAMAGE: &str = "a snapshot spreads a damaged block";
 const UNREPORTED_LOSS: &str = "redundancy: unreadable files are reported as degraded";
 const RESTORED_ONE_COPY: &str = "redundancy: a restored cluster keeps one copy and reports two";
-/// The only check that counts for each of these trials, because their bugs also cause other false reports.
-const REQUIRED_CHECKS: [(&str, &str); 2] =
-    [(UNREPORTED_LOSS, "unreadable files not reported"), (RESTORED_ONE_COPY, "false health report after a restore")];
+/// The only check that counts for each of these trials, because their bugs also fail other checks.
+const REQUIRED_CHECKS: [(&str, &str); 3] = [
+    (SPREADING_DAMAGE, "damaged block spreads"),
+    (UNREPORTED_LOSS, "unreadable files not reported"),
+    (RESTORED_ONE_COPY, "false health report after a restore"),
+];
 
 /// Enough seeds to reach every sync.
 const DISCOVERY_SEEDS: u64 = 500;
