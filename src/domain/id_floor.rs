@@ -68,7 +68,13 @@ pub(crate) fn next_version(store: &dyn ReadStore, id: FileId, file: &File) -> Re
     version_after(store, id, file.highest.unwrap_or(file.current.version))
 }
 
-/// Whether a version that a client has `seen` is known to have survived. Below the floor, only the current one is.
-pub(crate) fn has_survived(store: &dyn ReadStore, id: FileId, seen: Version, current: Version) -> Result<bool, Fault> {
-    Ok(seen == current || (version_floor(store, id)?..current).contains(&seen))
+/// The file's [`File::survivor`] after a patch of its current version.
+pub(crate) fn survivor(store: &dyn ReadStore, id: FileId, file: &File) -> Result<Option<Version>, Fault> {
+    let current = file.current.version;
+    Ok(if current < version_floor(store, id)? { Some(current) } else { file.survivor })
+}
+
+/// Whether a version that a client has `seen` is known to have survived. Below the floor, only the file's last one is.
+pub(crate) fn has_survived(store: &dyn ReadStore, id: FileId, file: &File, seen: Version) -> Result<bool, Fault> {
+    Ok((version_floor(store, id)?..=file.current.version).contains(&seen) || survivor(store, id, file)? == Some(seen))
 }

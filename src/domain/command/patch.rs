@@ -2,7 +2,7 @@ use super::{Act, Schema};
 use crate::change::Change;
 use crate::posix::{Edit, InodeKind, Posix, PosixChange};
 use crate::record::declare::record;
-use crate::rows::Draft;
+use crate::rows::{Draft, EntryKind};
 use crate::stop::{Stop, require};
 use crate::terms::{FileRef, LockProof, Precondition};
 use crate::{FileId, Outcome, RejectionKind, UserId, Version, id_floor, rules, tables};
@@ -44,12 +44,13 @@ impl Act for Patch {
         let (id, posix) = (reached.entry.file_id, reached.entry.posix());
         let detail = "a symbolic link or a special file cannot be patched: replace it";
         require(posix.kind == InodeKind::File, RejectionKind::InvalidRequest, detail)?;
-        let current = &reached.entry.file().ok_or_else(rules::not_found)?.current;
+        let file = reached.entry.file().ok_or_else(rules::not_found)?;
+        let (current, survivor) = (&file.current, id_floor::survivor(change.store, id, file)?);
         let detail = "the file was replaced after it was opened: open it again";
         require(self.origin.is_none_or(|origin| origin == current.origin()), RejectionKind::VersionConflict, detail)?;
         require(self.seen.len() <= 2, RejectionKind::InvalidRequest, "a patch can name at most two base versions")?;
         for seen in &self.seen {
-            let has_survived = id_floor::has_survived(change.store, id, *seen, current.version)?;
+            let has_survived = id_floor::has_survived(change.store, id, file, *seen)?;
             let detail = "the file may have been rolled back after it was opened: open it again";
             require(has_survived, RejectionKind::VersionConflict, detail)?;
         }
@@ -63,6 +64,9 @@ impl Act for Patch {
         self.draft.map(|draft| change.end_draft(self.user, draft)).transpose()?;
         let (shared, _) = rules::still_shared(&self.edit, shared, shared_end);
         change.patch_version((self.user, self.writer), &mut reached, built, shared)?;
+        if let EntryKind::File(file) = &mut reached.entry.kind {
+            file.survivor = survivor;
+        }
         if reached.entry.posix.is_some() || self.set != PosixChange::default() {
             reached.entry.set_version_mtime(self.set.mtime);
             change.set_posix(&mut reached.entry, Posix { mtime: change.wall.into(), ..posix }, &self.set)?;

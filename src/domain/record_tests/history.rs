@@ -22,6 +22,7 @@ pub(super) fn records(golden: &mut Golden) {
     let old = OldVersion::indefinite(FileVersion { attributes: locked.kept(), ..version() }, WallTime(1));
     golden.add("row.version.locked", &old);
     let marked = File::new(FileVersion::delete_marker(Version(4), user));
+    golden.add("row.file.survivor", &File { survivor: Some(Version(2)), ..marked.clone() });
     let marked = File { highest: Some(Version(6)), null_version: Some(Version(1)), ..marked };
     golden.add("row.file.deleted", &Entry { deleted: true, deletions: 2, ..entry(EntryKind::File(Box::new(marked))) });
     let directory = entry(EntryKind::Directory(crate::rows::Span::default()));

@@ -21,13 +21,23 @@ record! {
         pub highest: Option<Version> = 5 since Schema::SECOND,
         /// The older version whose version id is `null`.
         pub null_version: Option<Version> = 6 since Schema::SECOND,
+        /// The version that the first patch after a restore or a rollback built on. Other writers may still build on it.
+        pub survivor: Option<Version> = 40 since Schema::THIRD,
     }
 }
 
 impl File {
     /// One that was not changed yet.
     pub fn new(current: FileVersion) -> Self {
-        Self { current, last_fence: Fence(0), kept: 0, oldest: Version(0), highest: None, null_version: None }
+        Self {
+            current,
+            last_fence: Fence(0),
+            kept: 0,
+            oldest: Version(0),
+            highest: None,
+            null_version: None,
+            survivor: None,
+        }
     }
 
     /// The number of the version whose id is `null`. A file has at most one.

@@ -132,7 +132,9 @@ fn a_patch_that_builds_on_a_lost_version_is_refused() {
     let based_on = |version| command::Patch { seen: vec![version], ..patch("/b/f", no_edit()) };
     let mut cluster = rolled_back(&with_file(), Schema::THIRD, TODAY);
     assert_eq!(cluster.refusal_of(based_on(Version(2))), RejectionKind::VersionConflict);
-    cluster.step(based_on(Version(1)));
+    for _writer in 0..3 {
+        cluster.step(based_on(Version(1)));
+    }
     assert_eq!(cluster.refusal_of(based_on(Version(2))), RejectionKind::VersionConflict);
     let shared_by_two_writers = cluster.current_content("/b/f").unwrap().version;
     cluster.step(based_on(shared_by_two_writers));
