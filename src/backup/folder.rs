@@ -238,7 +238,8 @@ impl Folder {
         let known = match read_text(&path) {
             Ok(text) => {
                 let named = self.indexes().join(text.trim_end_matches('\n'));
-                named.extension().is_some_and(|extension| extension == "idx") && fs::is_file(&named)
+                // If it is not a regular file, opening it reports what it is.
+                named == newest || (all.contains(&named) && fs::is_file(&named))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => older == 0,
             Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
