@@ -113,6 +113,8 @@ async fn a_refill_takes_the_intact_data_of_any_backup() {
     assert!(has(&cluster, "/patched", b"/patched and more").await);
 
     write_off(&cluster).await;
+    let is_empty = async || cluster.get(0, "/ring").await.1["servers"][0]["moving"] == 0;
+    until("repair has released the old copies of the refilled extents", is_empty).await;
     expect(&cluster, &["ring", "remove", "1"], 0, "").await;
     // The other cluster stores it as one extent.
     write(&other, "/a", large.clone()).await;
