@@ -371,6 +371,7 @@ impl Planner<'_> {
         }
         window.extents.sort_by_key(|owed| (owed.counted, owed.size));
         self.room = self.room.saturating_sub(window.extents.len());
+        self.planned.extend(window.extents.iter().map(|owed| owed.at));
         self.plan.tasks.push(Task::Walk(window));
         Ok(())
     }
