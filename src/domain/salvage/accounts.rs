@@ -78,7 +78,29 @@ pub(super) fn report_lost_access(salvage: &mut Salvage<'_>) -> Result<(), Fault>
     })
 }
 
+/// An outdated row can hold an identity that has moved to another account. Either may be the outdated one, so both lose it.
+fn unlink_shared_identities(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
+    let mut holders: BTreeMap<_, Vec<User>> = BTreeMap::new();
+    salvage.each(Table::Users, |_, _, value| {
+        let user = User::from_bytes(value)?;
+        if let Some(identity) = user.identity.clone() {
+            holders.entry((identity.issuer, identity.subject)).or_default().push(user);
+        }
+        Ok(())
+    })?;
+    for user in holders.into_values().filter(|users| users.len() > 1).flatten() {
+        salvage.report(format!("account {}: its single sign-on identity must be linked again", user.username));
+        salvage.store.put(Table::Users, &keys::user(user.user_id), &without_identity(user).to_bytes())?;
+    }
+    Ok(())
+}
+
+fn without_identity(user: User) -> User {
+    User { identity: None, admin: user.admin && !user.admin_by_issuer, admin_by_issuer: false, ..user }
+}
+
 pub(super) fn reconcile(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
+    unlink_shared_identities(salvage)?;
     salvage.each(Table::Users, |salvage, _, value| {
         let user = User::from_bytes(value)?;
         // An outdated row of a removed account can have the name of a newer one.
@@ -88,7 +110,7 @@ pub(super) fn reconcile(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
             tables::delete_user(salvage.store, &older)?;
             tables::put_user(
                 salvage.store,
-                &User { username: format!("recovered-{id}"), identity: None, disabled: true, ..older },
+                &User { username: format!("recovered-{id}"), disabled: true, ..without_identity(older) },
             )?;
         }
         tables::put_user(salvage.store, &user)
