@@ -44,6 +44,7 @@ const BODIES: &[(&str, Reader)] = readers! {
     "Copy": versions::Copy,
     "Delete": api::Delete,
     "Drain": admin::Drain,
+    "WriteOff": crate::lost::WriteOff,
     "EmptyTrash": versions::EmptyTrash,
     "EndSessions": accounts::EndSessions,
     "Finish": uploads::Finish,

@@ -127,6 +127,10 @@ async fn what_was_acknowledged_survives_a_kill_and_nothing_else() {
             assert_eq!(sha256(&bytes), copy.sha256);
         }
 
+        let endless = stream::iter([Ok(content(3_000_000).into())]).chain(stream::pending()).boxed();
+        let halfway =
+            tokio::spawn(blobs.put(&process.address, new_copy(BlobId(u128::MAX - round), CopyId(1), None), endless));
+        wait_for("the endless put begins", || std::future::ready(temporary_files(dir.path()) > 0)).await;
         let (sender, mut receipts) = tokio::sync::mpsc::unbounded_channel();
         let writers: Vec<_> = (0..8_u128)
             .map(|writer| {
@@ -144,9 +148,6 @@ async fn what_was_acknowledged_survives_a_kill_and_nothing_else() {
             })
             .collect();
         drop(sender);
-        let endless = stream::iter([Ok(content(3_000_000).into())]).chain(stream::pending()).boxed();
-        let halfway =
-            tokio::spawn(blobs.put(&process.address, new_copy(BlobId(u128::MAX - round), CopyId(1), None), endless));
         for _ in 0..40 {
             acknowledged.push(receipts.recv().await.expect("the writers are at work"));
         }
