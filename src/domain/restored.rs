@@ -9,11 +9,13 @@
 //! by all members.
 
 mod accounts;
+mod schema;
 
 pub(crate) use self::accounts::{check_group, check_user};
+pub(crate) use self::schema::{check_schema, content_row};
 use super::ids::MAX_ID;
 use super::path::{self, MAX_COMPONENTS, MAX_PATH_BYTES};
-use super::record::{self, Record};
+use super::record::Record;
 use super::rows::{
     BIN, Bucket, BucketDocument, Content, ContentState, DOOMED, Entry, EntryKind, Extent, FIRST_FILE_ID, File,
     FileVersion, Grant, GrantRow, Group, Layout, NO_PARENT, Notifications, Number, OldVersion, ProgramKey, PropertyRow,
@@ -23,8 +25,8 @@ use super::stop::{Stop, reject, require};
 use super::tables::{self, keys};
 use super::terms::Policy;
 use super::{
-    AccessKey, BlobId, ClusterTime, ContentId, Fault, FileId, GroupId, ReadStore, RejectionKind, Schema, Sha256, Table,
-    UserId, Version, rules,
+    AccessKey, BlobId, ClusterTime, ContentId, Fault, FileId, GroupId, ReadStore, RejectionKind, Sha256, Table, UserId,
+    Version, rules,
 };
 
 /// Ids and fences go on this far above where the backup has them: the old cluster gave some after the backup, and one
@@ -217,34 +219,6 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
         #[cfg(feature = "next-schema")]
         Table::Labels => Piece::Left,
     })
-}
-
-/// Refuses a row that needs a later schema than the cluster's, because some nodes may be unable to read it.
-pub(crate) fn check_schema(store: &dyn ReadStore, table: Table, key: &[u8], value: &[u8]) -> Result<(), Stop> {
-    let schema = schema_of(table, key, value).map_err(unreadable)?;
-    let detail = "the backup is from a newer release: upgrade all directory nodes first";
-    require(tables::schema(store)? >= Some(schema), RejectionKind::InvalidRequest, detail)
-}
-
-/// Reads the row that accompanies a restored content.
-pub(crate) fn content_row(store: &dyn ReadStore, row: &[u8]) -> Result<Content, Stop> {
-    check_schema(store, Table::Contents, &[], row)?;
-    Content::from_bytes(row).map_err(unreadable)
-}
-
-fn schema_of(table: Table, key: &[u8], value: &[u8]) -> Result<Schema, Fault> {
-    fn needs<R: Record>(value: &[u8]) -> Result<Schema, Fault> {
-        record::read::<R>(R::message_of(value)?).map(|(_, schema)| schema)
-    }
-    match table {
-        Table::Contents => needs::<Content>(value),
-        Table::Usage => needs::<Usage>(value),
-        Table::Entries => needs::<Entry>(value),
-        Table::Versions => needs::<OldVersion>(value),
-        Table::AccessKeys => needs::<ProgramKey>(value),
-        Table::Meta if key == tables::CLUSTER_BLOCK => Ok(Schema::SECOND),
-        _ => Ok(table.since()),
-    }
 }
 
 /// Says which extents belong to a backup: those of contents that something names, and of their pieces. What is still being
