@@ -249,6 +249,7 @@ async fn start_on(
         reads,
         doubts: Suspects::new(),
         recent_blockers: std::sync::Mutex::default(),
+        continuity: repair::continuity::Continuity::default(),
         adoptions: Arc::new(tokio::sync::Semaphore::new(repair::adoption::AT_ONCE)),
         clocks: Clocks::default(),
         passwords: Passwords::start(&metrics)?,

@@ -17,6 +17,7 @@ use super::metrics::gauges::{HealthGauges, MaintenanceGauges, RefusalGauges, Ste
 use super::metrics::requests::{Asked, RequestMetrics};
 use super::notifications::webhooks::Webhooks;
 use super::placement::allocator::Allocator;
+use super::repair::continuity::Continuity;
 use super::repair::progress::Progress;
 use super::repair::suspects::Suspects;
 use super::security::secrets::Secrets;
@@ -90,6 +91,7 @@ pub struct Node {
     pub(super) recent_blockers: Mutex<BTreeMap<ServerId, (Instant, &'static str)>>,
     /// Bounds the stray copies that are verified at once.
     pub(super) adoptions: Arc<Semaphore>,
+    pub(super) continuity: Continuity,
     pub(super) clocks: Clocks,
     pub(super) handle: OnceLock<Handle>,
     pub(super) passwords: Passwords,

@@ -198,10 +198,25 @@ fn rows(golden: &mut Golden) {
     golden.add("row.session", &accounts::session());
     locks::rows(golden);
     servers::rows(golden);
-    golden.add("row.garbage", &Garbage { since: ClusterTime(1), deleted_at: None, orphan_bytes: None, replaced: None });
+    golden.add(
+        "row.garbage",
+        &Garbage {
+            since: ClusterTime(1),
+            deleted_at: None,
+            orphan_bytes: None,
+            replaced: None,
+            needs_confirmation: false,
+        },
+    );
     golden.add(
         "row.garbage.deleted",
-        &Garbage { since: ClusterTime(1), deleted_at: Some(ClusterTime(0)), orphan_bytes: None, replaced: None },
+        &Garbage {
+            since: ClusterTime(1),
+            deleted_at: Some(ClusterTime(0)),
+            orphan_bytes: None,
+            replaced: None,
+            needs_confirmation: false,
+        },
     );
     golden.add("row.repair.short", &Repair { reason: RepairReason::ShortWrite, since: ClusterTime(1) });
     golden.add("row.repair.bad", &Repair { reason: RepairReason::BadCopy, since: ClusterTime(1) });

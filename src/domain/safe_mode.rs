@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::record::Record as _;
 use crate::record::declare::{numbered, record};
+use crate::rows::Garbage;
 use crate::simulation::RarePath;
 use crate::tables::{self, keys};
 use crate::{ClusterTime, Fault, ReadStore, ServerId, Store, Table};
@@ -71,6 +72,15 @@ record! {
         pub(crate) orphans: Vec<OrphanCount> = 3,
         /// When safe mode was last turned off. Every quarantine starts again then.
         pub(crate) accepted_at: ClusterTime = 4,
+        /// When an admin last confirmed the index while safe mode was off.
+        pub(crate) confirmed_at: Option<ClusterTime> = 5 since Schema::THIRD,
+    }
+}
+
+impl Evidence {
+    /// Whether `row` lists an orphan that must stay until an admin confirms the index.
+    pub(crate) fn awaits_confirmation(&self, row: &Garbage) -> bool {
+        row.needs_confirmation && self.confirmed_at.unwrap_or(self.accepted_at) <= row.since
     }
 }
 

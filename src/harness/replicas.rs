@@ -144,6 +144,11 @@ impl Cluster {
                 eprintln!("{orphans} orphans on the disks");
                 last = orphans;
             }
+            // Orphans from before a restart wait for an admin. Accepting no cause leaves a safe mode on.
+            let at = self.leader().await;
+            if self.get_despite_election(user, at, "/safe-mode").await["unconfirmed_orphans"] != 0 {
+                self.post(&self.admin, at, "/admin/safe-mode", &serde_json::json!({"on": false, "accept": []})).await;
+            }
             orphans == 0
         })
         .await;

@@ -14,6 +14,10 @@ pub struct SafeMode {
     /// Copies in quarantine: they belong to no file in the index.
     pub orphans: u64,
     pub orphan_bytes: u64,
+    /// Those of the orphans that were stored before a directory node restarted. They stay until an admin turns safe mode
+    /// off, which also works while it is off.
+    #[serde(default)]
+    pub unconfirmed_orphans: u64,
     /// How long an orphan is kept after it was found, in milliseconds.
     pub quarantine_ms: u64,
     /// The counts cover only the first 100,000 copies.

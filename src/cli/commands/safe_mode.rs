@@ -37,10 +37,12 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
         Command::On { note } => session.out.done(&directory.set_safe_mode(&SafeModeChange::on(note)).await?, describe),
         Command::Off { yes } => {
             let before = directory.safe_mode().await?;
-            if before.on && !yes && stdin().is_terminal() {
+            let releases_data = before.on || before.unconfirmed_orphans > 0;
+            if releases_data && !yes && stdin().is_terminal() {
                 Output::note(describe(&before).trim_end());
-                confirm("Turn safe mode off? [y/N]".to_owned()).await?;
-            } else if before.on && !session.out.json {
+                let question = if before.on { "Turn safe mode off?" } else { "Accept the index as correct?" };
+                confirm(format!("{question} [y/N]")).await?;
+            } else if releases_data && !session.out.json {
                 session.out.done(&before, details);
             }
             let after = directory.set_safe_mode(&SafeModeChange::off(&before)).await?;
@@ -61,9 +63,16 @@ fn describe(state: &SafeMode) -> String {
 fn details(state: &SafeMode) -> String {
     let causes = state.causes.iter().map(|cause| format!("cause ({}): {}\n", cause.reason, cause.detail));
     let at_least = if state.truncated { "at least " } else { "" };
+    let unconfirmed = match state.unconfirmed_orphans {
+        0 => String::new(),
+        count => format!(
+            "{count} of these were stored before a directory node restarted, and are kept. If no file is missing, \
+             release them with `ringmaster safe-mode off`.\n"
+        ),
+    };
     format!(
         "{}{}:\n  {at_least}{} copies of deleted, replaced or moved data\n  \
-         {at_least}{} copies ({}) that belong to no file in the index, after a quarantine of {}\n",
+         {at_least}{} copies ({}) that belong to no file in the index, after a quarantine of {}\n{unconfirmed}",
         causes.collect::<Vec<_>>().concat(),
         if state.on { "to be deleted once safe mode is off" } else { "to be deleted" },
         state.released_copies,

@@ -16,7 +16,7 @@ use ringmaster_client::blobs::ServerAddress;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::command::Orphan;
 use ringmaster_domain::query::{self, BlobRange, Held, HeldCopy, Missing, Reporter};
-use ringmaster_domain::{BlobId, CopyAt, CopySum, ExtentAt};
+use ringmaster_domain::{BlobId, CopyAt, CopySum, ExtentAt, ServerId, safe_mode};
 use ringmaster_platform::task;
 use ringmaster_protocol::blob::MAX_INVENTORY_ITEMS;
 use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
@@ -73,7 +73,7 @@ impl FileServer {
         let server = server.ok_or_else(|| ApiError::internal("the reporting file server has no record"))?;
         self.is_known(server.uuid).await?;
         let Unnamed { orphans, strays } = classify(node, report, surplus.orphans).await?;
-        let orphans = node.quarantine(report.server_id, &orphans).await?;
+        let orphans = quarantine(node, report.server_id, &held, orphans).await?;
         let mut owed = node.report_copies(&surplus.damaged).await?;
         let cut_short = settle_strays(node, strays).await?;
         let range = BlobRange { through: cut_short.or(range.through), ..range };
@@ -128,6 +128,18 @@ async fn classify(node: &App, report: &InventoryReport, copies: Vec<CopyAt>) -> 
         Ok(unnamed)
     });
     Ok(classified.await?)
+}
+
+/// Quarantines `orphans`, and marks those that are older than this node's run. Returns how many were not listed yet.
+async fn quarantine(node: &App, server_id: ServerId, held: &[Held], orphans: Vec<Orphan>) -> ApiResult<u32> {
+    let era = node.handle().read_local(|store| safe_mode::era(store)).await?;
+    let run_ms = node.continuity.observe(&node.clock, era);
+    let (recent, older): (Vec<_>, Vec<_>) = orphans.into_iter().partition(|orphan| {
+        let position = held.binary_search_by_key(&orphan.blob_id, |item| item.blob_id).ok();
+        // A copy without a date has lost its checksums too, so no index could use it.
+        position.and_then(|at| held[at].copy.as_ref()).is_none_or(|copy| u128::from(copy.age_ms) < run_ms)
+    });
+    Ok(node.quarantine(server_id, &recent, false).await? + node.quarantine(server_id, &older, true).await?)
 }
 
 /// Starts to adopt or condemn strays, in tasks that outlive the request because verifying a large copy takes long.
@@ -197,7 +209,7 @@ fn read_report(report: &InventoryReport) -> ApiResult<(BlobRange, Vec<Held>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ringmaster_domain::{CopyId, Epoch, ServerId, Sha256};
+    use ringmaster_domain::{CopyId, Epoch, Sha256};
     use ringmaster_protocol::blob::{InventoryCopy, InventoryItem};
 
     fn item(blob: u128) -> InventoryItem {

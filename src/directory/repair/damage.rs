@@ -116,7 +116,12 @@ impl Node {
     }
 
     /// Puts copies of blobs that no record names into quarantine, and returns how many were not there yet.
-    pub(crate) async fn quarantine(&self, server_id: ServerId, orphans: &[command::Orphan]) -> ApiResult<u32> {
+    pub(crate) async fn quarantine(
+        &self,
+        server_id: ServerId,
+        orphans: &[command::Orphan],
+        predate_restart: bool,
+    ) -> ApiResult<u32> {
         if Bug::NoOrphanQuarantine.is_injected() {
             let copy =
                 |orphan: &command::Orphan| CopyAt { server_id, blob_id: orphan.blob_id, copy_id: orphan.copy_id };
@@ -127,8 +132,11 @@ impl Node {
             return Ok(0);
         }
         let mut rows = 0;
+        let needs_confirmation = predate_restart && self.handle().schema() >= Schema::THIRD;
         for batch in orphans.chunks(MAX_COPIES_LISTED) {
-            rows += self.propose_rows(command::Quarantine { server_id, orphans: batch.to_vec() }.into()).await?;
+            rows += self
+                .propose_rows(command::Quarantine { server_id, orphans: batch.to_vec(), needs_confirmation }.into())
+                .await?;
         }
         if rows > 0 {
             RarePath::OrphanQuarantined.reached();

@@ -20,6 +20,7 @@ mod assess;
 mod commit;
 mod compaction;
 mod confirmation;
+pub(crate) mod continuity;
 pub(crate) mod damage;
 pub(crate) mod deletion;
 mod duty_cycle;

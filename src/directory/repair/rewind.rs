@@ -20,7 +20,8 @@ use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::{ReadStore, Schema, ServerId, command, query, safe_mode};
 use ringmaster_protocol::safe_mode::LogPosition;
 
-/// A rollback by less than this may go unnoticed here. Each new position costs a log entry, and a sync per file server.
+/// A rollback by less than this may go unnoticed here; `continuity` protects its copies.
+/// Each new position costs a log entry, and a sync per file server.
 const PERIOD: Duration = Duration::from_secs(2);
 /// How soon the first change after a pause is noticed.
 const IDLE_PERIOD: Duration = Duration::from_millis(250);
@@ -48,6 +49,9 @@ struct Confirmed {
 
 /// Looks for a rollback before a starting node serves clients, so that it issues no id of the lost history.
 pub(crate) async fn check_at_startup(node: &App) {
+    if let Ok(own) = position(node).await {
+        node.continuity.observe(&node.clock, own.era);
+    }
     let Ok(servers) = node.handle().read_local(|store| query::servers(store)).await else { return };
     let asking = exchange_with_all(node, servers.iter().map(address).collect(), LogPosition::default());
     if tokio::time::timeout(STARTUP_TIMEOUT, asking).await.is_err() {

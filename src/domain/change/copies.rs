@@ -138,7 +138,7 @@ impl Change<'_> {
                 server,
                 blob,
                 copy,
-                &Garbage { since, deleted_at: None, orphan_bytes: None, replaced },
+                &Garbage { since, deleted_at: None, orphan_bytes: None, replaced, needs_confirmation: false },
             )?;
             self.count(extent.blob_id, replica, position, extent.size, false)?;
         }
@@ -152,7 +152,13 @@ impl Change<'_> {
     }
 
     pub(crate) fn list_garbage(&mut self, server: ServerId, blob: BlobId, copy: CopyId) -> Result<(), Fault> {
-        let row = Garbage { since: self.now, deleted_at: None, orphan_bytes: None, replaced: None };
+        let row = Garbage {
+            since: self.now,
+            deleted_at: None,
+            orphan_bytes: None,
+            replaced: None,
+            needs_confirmation: false,
+        };
         tables::put_garbage(self.store, server, blob, copy, &row)
     }
 

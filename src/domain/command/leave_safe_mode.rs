@@ -4,11 +4,12 @@ use crate::record::declare::record;
 use crate::rows::SweepKind;
 use crate::safe_mode::{self, Evidence, SafeModeReason};
 use crate::stop::{Stop, reject};
-use crate::tables::keys;
+use crate::tables::{self, keys};
 use crate::{Outcome, RejectionKind, Table, UserId, id_floor, rules};
 
 record! {
-    /// Turns safe mode off and accepts the evidence so far, so that only new evidence turns it on again.
+    /// Turns safe mode off and accepts the evidence so far, so that only new evidence turns it on again. Whether or not
+    /// safe mode is on, it releases the orphans that await confirmation.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LeaveSafeMode as "end of safe mode" {
         pub admin: UserId = 1,
@@ -32,6 +33,10 @@ impl Act for LeaveSafeMode {
             return Err(reject(RejectionKind::VersionConflict, detail));
         }
         if causes.is_empty() {
+            if tables::schema(change.store)? >= Some(Schema::THIRD) {
+                let evidence = Evidence { confirmed_at: Some(change.now), ..safe_mode::evidence(change.store)? };
+                safe_mode::put_evidence(change.store, &evidence)?;
+            }
             return Ok(Outcome::Done);
         }
         let Evidence { mut era, highest_era_seen, .. } = safe_mode::evidence(change.store)?;

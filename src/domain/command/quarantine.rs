@@ -34,6 +34,8 @@ record! {
         pub server_id: ServerId = 1,
         /// 1 to `MAX_COPIES_LISTED`.
         pub orphans: Vec<Orphan> = 2,
+        /// The proposing node has not been running since these copies were stored.
+        pub needs_confirmation: bool = 3 since Schema::THIRD,
     }
 }
 
@@ -55,7 +57,13 @@ impl Act for Quarantine {
         for &Orphan { blob_id, copy_id, size } in &self.orphans {
             let listed = tables::garbage(change.store, self.server_id, blob_id, copy_id)?.is_some();
             if !listed && tables::extent_of_blob(change.store, &servers, blob_id)?.is_none() {
-                let row = Garbage { since: change.now, deleted_at: None, orphan_bytes: Some(size), replaced: None };
+                let row = Garbage {
+                    since: change.now,
+                    deleted_at: None,
+                    orphan_bytes: Some(size),
+                    replaced: None,
+                    needs_confirmation: self.needs_confirmation,
+                };
                 tables::put_garbage(change.store, self.server_id, blob_id, copy_id, &row)?;
                 rows += 1;
                 bytes = bytes.saturating_add(size);

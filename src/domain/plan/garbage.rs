@@ -78,7 +78,7 @@ impl Planner<'_> {
         let (now, pressed) = (self.observed.now, &self.observed.pressed);
         let policy = tables::policy(self.store)?;
         let linger_ms = policy.garbage_linger_ms;
-        let accepted_at = safe_mode::evidence(self.store)?.accepted_at;
+        let evidence = safe_mode::evidence(self.store)?;
         if !std::mem::replace(&mut position.listed, true) {
             // The time for which all stay may be shorter by now.
             position
@@ -103,10 +103,12 @@ impl Planner<'_> {
             let is_full = self.scene.servers.get(id).is_some_and(|server| server.full);
             let is_reachable = self.scene.servers.get(id).is_some_and(Server::is_serving) && self.scene.answers(*id);
             let (mut due, mut obsolete) = (Vec::new(), Vec::new());
-            for (_, copy, row) in rows.iter().filter(|(.., row)| row.deleted_at.is_none()) {
+            for (_, copy, row) in
+                rows.iter().filter(|(.., row)| row.deleted_at.is_none() && !evidence.awaits_confirmation(row))
+            {
                 let is_orphan = row.orphan_bytes.is_some();
                 let due_at = if is_orphan {
-                    row.since.max(accepted_at).plus_ms(linger_ms.max(policy.quarantine_ms()))
+                    row.since.max(evidence.accepted_at).plus_ms(linger_ms.max(policy.quarantine_ms()))
                 } else {
                     row.since.plus_ms(linger_ms).max(backup_retention::retained_until(self.store, row)?)
                 };

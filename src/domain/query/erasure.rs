@@ -7,7 +7,7 @@ use super::Asked;
 use crate::redundancy::RedundancyModel;
 use crate::rows::{Extent, Server};
 use crate::stop::settle;
-use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, ServerId, rules, tables};
+use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, ServerId, rules, safe_mode, tables};
 
 /// The most garbage rows that [`pending_deletions`] reads.
 const MAX_COUNTED: usize = 100_000;
@@ -80,7 +80,12 @@ pub fn holds_last_copies(store: &dyn ReadStore, id: ServerId) -> Result<bool, Fa
     {
         return Ok(false);
     }
-    for (_, copy, row) in tables::garbage_at(store, id, &[], MAX_EXAMINED)? {
+    let rows = tables::garbage_at(store, id, &[], MAX_EXAMINED)?;
+    // Any row that is not examined may list a last copy.
+    if rows.len() == MAX_EXAMINED {
+        return Ok(true);
+    }
+    for (_, copy, row) in rows {
         if row.deleted_at.is_none()
             && let Some((_, extent)) = judge.needed_by(store, copy)?
             && !extent.lost
@@ -138,6 +143,8 @@ pub struct PendingDeletions {
     /// Copies in quarantine.
     pub orphans: u64,
     pub orphan_bytes: u64,
+    /// Those of the orphans that stay until an admin confirms the index.
+    pub unconfirmed_orphans: u64,
     /// There are more rows than were counted.
     pub truncated: bool,
 }
@@ -148,11 +155,13 @@ pub struct PendingDeletions {
 /// When the storage fails.
 pub fn pending_deletions(store: &dyn ReadStore) -> Result<PendingDeletions, Fault> {
     let rows = tables::garbage_from(store, &[], MAX_COUNTED)?;
+    let evidence = safe_mode::evidence(store)?;
     let mut pending = PendingDeletions { truncated: rows.len() == MAX_COUNTED, ..PendingDeletions::default() };
     for (.., row) in rows.iter().filter(|(.., row)| row.deleted_at.is_none()) {
         match row.orphan_bytes {
             Some(bytes) => {
                 pending.orphans += 1;
+                pending.unconfirmed_orphans += u64::from(evidence.awaits_confirmation(row));
                 pending.orphan_bytes = pending.orphan_bytes.saturating_add(bytes);
             }
             None => pending.released += 1,

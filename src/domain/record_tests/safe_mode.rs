@@ -5,11 +5,21 @@ use crate::safe_mode::{Cause, Evidence, OrphanCount, SafeModeReason, SentPositio
 
 pub(super) fn records(golden: &mut Golden) {
     let (server_id, reason, since) = (ServerId(1), SafeModeReason::TooManyOrphans, ClusterTime(2));
-    golden.add("row.garbage.orphan", &Garbage { since, deleted_at: None, orphan_bytes: Some(0), replaced: None });
+    golden.add(
+        "row.garbage.orphan",
+        &Garbage { since, deleted_at: None, orphan_bytes: Some(0), replaced: None, needs_confirmation: false },
+    );
     golden.add("row.safe_mode.cause", &Cause { reason, detail: "why".to_owned() });
     let orphans = vec![OrphanCount { server_id, since, copies: 3, bytes: 4 }];
-    golden
-        .add("row.safe_mode.evidence", &Evidence { era: 5, highest_era_seen: 6, orphans, accepted_at: ClusterTime(7) });
+    golden.add(
+        "row.safe_mode.evidence",
+        &Evidence { era: 5, highest_era_seen: 6, orphans, accepted_at: ClusterTime(7), confirmed_at: None },
+    );
+    golden.add("row.safe_mode.evidence.confirmed", &Evidence { confirmed_at: Some(since), ..Evidence::default() });
+    golden.add(
+        "row.garbage.unconfirmed",
+        &Garbage { since, deleted_at: None, orphan_bytes: Some(0), replaced: None, needs_confirmation: true },
+    );
     golden.add("row.policy.growing", &Policy { raises_copies: true, raises_min_copies: true, ..Policy::default() });
     golden.add(
         "row.directory.stays",
@@ -18,7 +28,10 @@ pub(super) fn records(golden: &mut Golden) {
     let positions = vec![SentPosition { server_id, era: 2, index: 3 }];
     golden.add("row.safe_mode.sent_positions", &SentPositions { positions });
     let replaced = Some(crate::rows::Replaced { file_id: Some(FileId(3)), until: ClusterTime(4) });
-    golden.add("row.garbage.replaced", &Garbage { since, deleted_at: None, orphan_bytes: None, replaced });
+    golden.add(
+        "row.garbage.replaced",
+        &Garbage { since, deleted_at: None, orphan_bytes: None, replaced, needs_confirmation: false },
+    );
     golden.command("note_positions", command::NotePositions { era: 2, index: 3, servers: vec![server_id] }.into());
     golden.command("note_backup", command::NoteBackup {}.into());
     golden.command("check_state", command::CheckState {}.into());
@@ -28,5 +41,5 @@ pub(super) fn records(golden: &mut Golden) {
     let rewind = command::ReportRewind { server_id, era: 1, index: 2, seen_era: 3, seen_index: 4 };
     golden.command("report_rewind", rewind.into());
     let orphans = vec![command::Orphan { blob_id: BlobId(2), copy_id: CopyId(3), size: 4 }];
-    golden.command("quarantine", command::Quarantine { server_id, orphans }.into());
+    golden.command("quarantine", command::Quarantine { server_id, orphans, needs_confirmation: false }.into());
 }

@@ -14,6 +14,8 @@ record! {
         /// The size of an orphan in quarantine; `None` for a copy that a command has released.
         pub orphan_bytes: Option<u64> = 3 since Schema::SECOND,
         pub replaced: Option<Replaced> = 60 since Schema::THIRD,
+        /// The orphan may stem from an unnoticed rollback, so it stays until an admin has confirmed the index.
+        pub needs_confirmation: bool = 61 since Schema::THIRD,
     }
 }
 

@@ -9,12 +9,17 @@ use super::{Operator, POLL, Task};
 use crate::checks;
 use crate::scenario::Disaster;
 use crate::world::{self, millis};
+use ringmaster_domain::query;
 use ringmaster_domain::safe_mode::{self, Cause, SafeModeReason};
-use ringmaster_protocol::safe_mode::SafeModeChange;
+use ringmaster_protocol::safe_mode::{SafeMode, SafeModeChange};
 
 /// Why safe mode is on. This stands for the alert, which costs no request.
 pub(super) fn causes() -> Vec<Cause> {
     checks::with_committed(|store| safe_mode::causes(store).unwrap_or_default())
+}
+
+fn has_unconfirmed_orphans() -> bool {
+    checks::with_committed(|store| query::pending_deletions(store).is_ok_and(|pending| pending.unconfirmed_orphans > 0))
 }
 
 impl Operator<'_> {
@@ -29,6 +34,10 @@ impl Operator<'_> {
             }
             if !causes.is_empty() && self.may_leave() {
                 self.track(Task::LeaveSafeMode, self.leave_safe_mode()).await;
+            } else if has_unconfirmed_orphans() && self.may_leave() {
+                // This accepts no cause, so it cannot end a safe mode that has begun meanwhile.
+                let confirmation = SafeModeChange::off(&SafeMode::default());
+                _ = self.cluster.as_admin(|client| async move { client.set_safe_mode(&confirmation).await }).await;
             }
         }
     }

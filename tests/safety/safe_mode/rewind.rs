@@ -91,6 +91,25 @@ async fn many_orphans_reveal_an_old_index_that_the_log_position_does_not() {
     assert_eq!(cluster.blobs_on_disks().len(), 70);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_that_looks_like_a_crash_erases_nothing_until_an_admin_confirms() {
+    let mut cluster = Cluster::set_up(quick(1, 1).with("RINGMASTER__GARBAGE__QUARANTINE", "1s")).await;
+    swap_disks(&mut cluster, "old", None).await;
+    store(&cluster, 0..2).await;
+    // As if the directory had stopped before it sent the next log position.
+    cluster.servers[0].kill();
+    _ = fs::remove_file(cluster.servers[0].data.join("log-position.json"));
+    swap_disks(&mut cluster, "new", Some("old")).await;
+    cluster.servers[0].start();
+    until("the orphans are found", async || state(&cluster).await["orphans"] == 2).await;
+    let_garbage_collection_run(&cluster).await;
+    assert_eq!(cluster.blobs_on_disks().len(), 2);
+    assert_eq!(state(&cluster).await["on"], false);
+
+    assert!(cli(&cluster, &["safe-mode", "off", "--yes"]).contains("2 of these were stored before"));
+    until("the orphans are erased", async || cluster.blobs_on_disks().is_empty()).await;
+}
+
 async fn applied_index(cluster: &Cluster) -> u64 {
     cluster.metric(0, "ringmaster_raft_applied_index").await
 }

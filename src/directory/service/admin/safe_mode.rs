@@ -40,6 +40,7 @@ impl Caller {
         shown.released_copies = pending.released;
         shown.orphans = pending.orphans;
         shown.orphan_bytes = pending.orphan_bytes;
+        shown.unconfirmed_orphans = pending.unconfirmed_orphans;
         shown.quarantine_ms = policy.quarantine_ms();
         shown.truncated = pending.truncated;
         Ok(shown)

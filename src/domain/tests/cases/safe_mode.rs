@@ -11,7 +11,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 fn quarantine(blobs: std::ops::Range<u128>, size: u64) -> Command {
     let orphans = blobs.map(|blob| command::Orphan { blob_id: BlobId(blob), copy_id: CopyId(9), size }).collect();
-    command::Quarantine { server_id: SERVER, orphans }.into()
+    command::Quarantine { server_id: SERVER, orphans, needs_confirmation: false }.into()
 }
 
 fn reasons(cluster: &Cluster) -> Vec<SafeModeReason> {
@@ -65,7 +65,8 @@ fn a_copy_of_a_blob_that_is_named_on_another_server_is_no_orphan() {
     let is_named = |blob: &BlobId| query::extent_of_blob(&cluster.store, &servers, *blob).unwrap().is_some();
     let blob_id = (0..10).map(BlobId).find(is_named).unwrap();
     let orphans = vec![command::Orphan { blob_id, copy_id: CopyId(9), size: 1 }];
-    let outcome = cluster.must(command::Quarantine { server_id: ServerId(3), orphans }.into());
+    let outcome =
+        cluster.must(command::Quarantine { server_id: ServerId(3), orphans, needs_confirmation: false }.into());
     assert_eq!(outcome, Outcome::Progress { rows: 0, more: false });
 }
 
@@ -149,4 +150,17 @@ fn the_quarantine_starts_again_when_safe_mode_is_turned_off() {
     assert_eq!(erased(&cluster, false), 0);
     cluster.now += 1;
     assert_eq!(erased(&cluster, false), 100);
+}
+
+#[test]
+fn an_orphan_from_before_a_restart_stays_until_an_admin_confirms_the_index() {
+    let mut cluster = Cluster::new();
+    leave(&mut cluster);
+    let orphans = vec![command::Orphan { blob_id: BlobId(500), copy_id: CopyId(9), size: 1 }];
+    cluster.must(command::Quarantine { server_id: SERVER, orphans, needs_confirmation: true }.into());
+    cluster.must(command::ServerFull { server_id: SERVER, epoch: Epoch(1), full: true }.into());
+    cluster.now = 100 * DAY_MS;
+    assert_eq!([erased(&cluster, false), erased(&cluster, true)], [0, 0]);
+    leave(&mut cluster);
+    assert_eq!(erased(&cluster, false), 1);
 }

@@ -346,7 +346,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         }
         126 => command::NotePositions { era: s.pick(2), index: s.number(), servers: s.many(Source::server) }.into(),
         127 => command::NoteBackup {}.into(),
-        98 => command::Quarantine { server_id: s.server(), orphans: s.many(orphan) }.into(),
+        98 => command::Quarantine { server_id: s.server(), orphans: s.many(orphan), needs_confirmation: false }.into(),
         99 => {
             let metadata = FolderMetadata { content_type: s.text(), attributes: s.attributes() };
             command::PutFolder { user: s.user(), at: s.at(), metadata, exists: s.maybe(Source::flag) }.into()

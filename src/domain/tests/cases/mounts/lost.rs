@@ -127,7 +127,7 @@ fn a_written_off_extent_outlives_its_servers_until_it_is_revived_or_deleted() {
     let (at, server_id, blob_id) = (extents[0], ServerId(3), BlobId(extents[0].content_id.0));
     let orphans = vec![command::Orphan { blob_id, copy_id: CopyId(1), size: 100 }];
     assert_eq!(
-        cluster.must(command::Quarantine { server_id, orphans }.into()),
+        cluster.must(command::Quarantine { server_id, orphans, needs_confirmation: false }.into()),
         Outcome::Progress { rows: 0, more: false }
     );
     let mut receipt = cluster.content().receipts.remove(0);

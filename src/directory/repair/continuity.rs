@@ -1,0 +1,58 @@
+//! Tells whether a node has run without interruption since a copy was stored.
+//!
+//! A rollback of the last few seconds leaves no trace in the log positions, so its orphans look like those of a crash.
+//! A node that was running all the time is the evidence that the index has not lost their files.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use ringmaster_platform::clock::SharedClock;
+
+/// A larger step of the wall clock may mean that the machine was resumed from a snapshot of its memory.
+const MAX_STEP_MS: u128 = 2_000;
+
+/// The start of this node's uninterrupted run.
+#[derive(Default)]
+pub(crate) struct Continuity(Mutex<Option<Observation>>);
+
+#[derive(Clone, Copy)]
+struct Observation {
+    monotonic: Duration,
+    wall_ms: u64,
+    era: u64,
+}
+
+impl Continuity {
+    /// The age in milliseconds below which an orphan cannot stem from an unnoticed rollback. The first call starts the run.
+    pub(crate) fn observe(&self, clock: &SharedClock, era: u64) -> u128 {
+        self.advance(Observation { monotonic: clock.monotonic(), wall_ms: clock.wall_ms(), era })
+    }
+
+    fn advance(&self, now: Observation) -> u128 {
+        let mut start = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let start = start.get_or_insert(now);
+        let elapsed_ms = now.monotonic.saturating_sub(start.monotonic).as_millis();
+        if (u128::from(start.wall_ms) + elapsed_ms).abs_diff(now.wall_ms.into()) > MAX_STEP_MS {
+            *start = now;
+            return 0;
+        }
+        // The era rises when an admin accepts a rollback, which covers all older copies.
+        if now.era > start.era { u128::MAX } else { elapsed_ms }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_step_ends_the_run_and_an_accepted_rollback_covers_everything() {
+        let continuity = Continuity::default();
+        let at = |seconds, wall_ms, era| {
+            continuity.advance(Observation { monotonic: Duration::from_secs(seconds), wall_ms, era })
+        };
+        assert_eq!([at(5, 100_000, 0), at(15, 110_500, 0)], [0, 10_000]);
+        assert_eq!([at(16, 200_000, 0), at(17, 201_000, 0)], [0, 1_000]);
+        assert_eq!([at(18, 202_000, 1), at(19, 300_000, 1)], [u128::MAX, 0]);
+    }
+}
