@@ -21,7 +21,7 @@ use super::rows::{
     FileVersion, Grant, GrantRow, Group, Layout, NO_PARENT, Notifications, Number, OldVersion, ProgramKey, PropertyRow,
     PublicAccessBlock, PublishedName, Retention, Span, Trashed, Usage, User,
 };
-use super::stop::{Stop, reject, require};
+use super::stop::{Stop, reject};
 use super::tables::{self, keys};
 use super::terms::Policy;
 use super::{

@@ -9,7 +9,7 @@ use crate::record::declare::{numbered, record};
 use crate::rows::Garbage;
 use crate::simulation::RarePath;
 use crate::tables::{self, keys};
-use crate::{ClusterTime, Fault, ReadStore, ServerId, Store, Table};
+use crate::{ClusterTime, Fault, ReadStore, Schema, ServerId, Store, Table};
 
 /// The longest description of a cause, in bytes. A longer one is cut.
 pub const MAX_DETAIL_BYTES: usize = 1_000;
