@@ -96,6 +96,7 @@ actions! {
 const OTHER_ACTIONS: &[&str] = &[
     "CreateBucket",
     "DeleteBucketWebsite",
+    "ForceDeleteBucket",
     "GetAnalyticsConfiguration",
     "GetIntelligentTieringConfiguration",
     "GetInventoryConfiguration",
@@ -103,8 +104,10 @@ const OTHER_ACTIONS: &[&str] = &[
     "GetObjectTorrent",
     "GetObjectVersionForReplication",
     "GetObjectVersionTorrent",
+    "HeadBucket",
     "ListAllMyBuckets",
     "ListenBucketNotification",
+    "ListenNotification",
     "ObjectOwnerOverrideToBucketOwner",
     "PutAccelerateConfiguration",
     "PutAnalyticsConfiguration",
@@ -115,10 +118,12 @@ const OTHER_ACTIONS: &[&str] = &[
     "PutIntelligentTieringConfiguration",
     "PutInventoryConfiguration",
     "PutMetricsConfiguration",
+    "PutObjectFanOut",
     "PutReplicationConfiguration",
     "ReplicateDelete",
     "ReplicateObject",
     "ReplicateTags",
+    "ResetBucketReplicationState",
     "RestoreObject",
 ];
 
@@ -130,6 +135,16 @@ impl Action {
             Self::PutNewObjectTagging => "PutObjectTagging",
             _ => self.variant(),
         }
+    }
+
+    /// Whether its resource is an object and not the bucket.
+    pub fn is_on_object(self) -> bool {
+        self < Self::ListBucket
+    }
+
+    /// Whether a lower-case pattern of a policy matches it.
+    pub fn is_named_by(self, pattern: &Pattern) -> bool {
+        matches(pattern, &self.name().to_ascii_lowercase(), None)
     }
 
     /// Whether it changes nothing.

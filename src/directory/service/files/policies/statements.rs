@@ -2,9 +2,9 @@
 
 use super::conditions::{self, pattern};
 use super::json::{Json, Members, Parsed};
-use ringmaster_domain::iam::{self, MAX_POLICY_BYTES, Syntax};
+use ringmaster_domain::iam::{self, Action, MAX_POLICY_BYTES, Syntax};
 use ringmaster_domain::query::{Principal, PrincipalRef};
-use ringmaster_domain::rows::{BucketPolicy, Effect, Pattern, Statement};
+use ringmaster_domain::rows::{BucketPolicy, Effect, Pattern, PatternPart, Statement};
 
 /// Bounds the rows that one policy makes a node look up.
 const MAX_PRINCIPALS: usize = 500;
@@ -97,9 +97,38 @@ impl Draft {
             not_resources,
             conditions: conditions.unwrap_or_default(),
         };
+        check_denial(&statement, &self.policy.bucket)?;
         self.policy.statements.push(statement);
         Ok(())
     }
+}
+
+/// Refuses a `Deny` with an action that applies to none of its resources, because it would protect nothing. Such an `Allow` is
+/// harmless, and other servers accept it.
+fn check_denial(statement: &Statement, bucket: &str) -> Parsed<()> {
+    if statement.effect != Effect::Deny || statement.not_actions || statement.not_resources {
+        return Ok(());
+    }
+    let has_bucket = statement.resources.iter().any(|resource| iam::may_match_bucket(resource, bucket));
+    let has_objects = statement.resources.iter().any(|resource| match &resource.parts[..] {
+        // No key is empty.
+        [PatternPart::Text(text)] => text.split_once('/').is_some_and(|(_, key)| !key.is_empty()),
+        parts => parts.iter().any(|part| match part {
+            PatternPart::Text(text) => text.contains('/'),
+            other => matches!(other, PatternPart::AnyText),
+        }),
+    });
+    for pattern in &statement.actions {
+        let mut named = Action::ALL.iter().copied().filter(|action| action.is_named_by(pattern)).peekable();
+        let Some(&first) = named.peek() else { continue };
+        if !named.any(|action| if action.is_on_object() { has_objects } else { has_bucket }) {
+            let (name, keys) = (first.name(), if first.is_on_object() { "/*" } else { "" });
+            return Err(format!(
+                "the action s3:{name} applies to none of the resources: add arn:aws:s3:::{bucket}{keys}"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn optional_text(members: &mut Members, name: &str) -> Parsed<Option<String>> {
