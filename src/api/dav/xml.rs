@@ -6,17 +6,26 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use roxmltree::{Document, Node, ParsingOptions};
+use roxmltree::{Document, Node};
 
 use crate::markup::{escaped, is_allowed};
+use crate::xml::{Limits, XmlError, elements, parse};
 use ringmaster_directory::error::{ApiError, ApiResult};
 
 pub(super) const DAV: &str = "DAV:";
 const XML: &str = "http://www.w3.org/XML/1998/namespace";
 /// Elements inside one another. Properties that people have are flat.
 const DEEPEST: usize = 32;
-/// Attributes of a whole document, declarations of namespaces among them. Each is compared with others.
-const MOST_ATTRIBUTES: usize = 1024;
+const LIMITS: Limits = Limits { nodes: 20_000, attributes: 1024, attributes_in_scope: 1024 };
+/// A stored value has a namespace declaration for each of its elements and attributes.
+const STORED_LIMITS: Limits =
+    Limits { attributes: 8192, attributes_in_scope: 2 * LIMITS.attributes + DEEPEST, ..LIMITS };
+
+impl From<XmlError> for ApiError {
+    fn from(error: XmlError) -> Self {
+        Self::invalid(error.to_string())
+    }
+}
 
 /// The name of a property.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -145,14 +154,8 @@ pub(super) fn lock_info(text: &str) -> ApiResult<LockInfo> {
 }
 
 fn parsed(text: &str) -> ApiResult<Document<'_>> {
-    let begins_value = |rest: &str| rest.trim_start().starts_with(['"', '\'']);
-    if text.split('=').skip(1).filter(|rest| begins_value(rest)).count() > MOST_ATTRIBUTES {
-        return Err(ApiError::invalid("the body has more than 1,024 attributes: send fewer at once"));
-    }
-    // Without document types there are no entities to expand.
-    let options = ParsingOptions { allow_dtd: false, nodes_limit: 20_000, ..ParsingOptions::default() };
-    let document = Document::parse_with_options(text, options)
-        .map_err(|error| ApiError::invalid(format!("the body is not valid XML for this method: {error}")))?;
+    let document = parse(text, LIMITS)?;
+    refuse_stray_text(document.root_element())?;
     let nowhere = |node: Node<'_, '_>| node.namespaces().any(|space| space.name().is_some() && space.uri().is_empty());
     if document.descendants().any(nowhere) {
         return Err(ApiError::invalid(
@@ -160,6 +163,15 @@ fn parsed(text: &str) -> ApiResult<Document<'_>> {
         ));
     }
     Ok(document)
+}
+
+/// Checks the elements that structure a request. Properties, owners and unknown elements (section 17) may contain anything.
+fn refuse_stray_text(node: Node<'_, '_>) -> Result<(), XmlError> {
+    let is_structure = |child: &Node<'_, '_>| {
+        let names = ["allprop", "include", "lockscope", "locktype", "prop", "propname", "remove", "set"];
+        !node.has_tag_name((DAV, "prop")) && names.into_iter().any(|name| child.has_tag_name((DAV, name)))
+    };
+    elements(node)?.filter(is_structure).try_for_each(refuse_stray_text)
 }
 
 fn rooted<'a, 'text>(document: &'a Document<'text>, name: &str) -> ApiResult<Node<'a, 'text>> {
@@ -206,7 +218,7 @@ fn content(node: Node<'_, '_>, deepest: usize, into: &mut String) -> ApiResult<(
 /// A stored value as XML. Other doors take any text: what is no XML is shown as that text.
 pub(super) fn value(stored: &str) -> Cow<'_, str> {
     let is_plain = !stored.contains(['<', '&', '>']) && stored.chars().all(is_allowed);
-    if is_plain || Document::parse(&format!("<v>{stored}</v>")).is_ok() {
+    if is_plain || parse(&format!("<v>{stored}</v>"), STORED_LIMITS).is_ok() {
         Cow::Borrowed(stored)
     } else {
         escaped(stored)
@@ -231,7 +243,7 @@ mod tests {
         assert_eq!(of("<a:propname/>").ok(), Some(Wanted::Names));
         let these = Wanted::These(vec![name(DAV, "getetag"), name("urn:x", "color"), name("", "plain")]);
         assert_eq!(of("<a:prop><a:getetag/><color xmlns='urn:x'/><plain/></a:prop>").ok(), Some(these));
-        for wrong in ["", "<a:nothing/>", "<a:prop>"] {
+        for wrong in ["", "<a:nothing/>", "<a:prop>getetag</a:prop>", "text<a:allprop/>", "<a:prop>"] {
             assert!(of(wrong).is_err(), "{wrong}");
         }
         assert!(of("<a:prop><b:c xmlns:b=''/></a:prop>").is_err(), "a prefix of nothing");

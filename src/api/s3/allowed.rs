@@ -1,37 +1,26 @@
-//! The operations that are implemented, and the parameters and headers that each one accepts.
+//! The operations that are implemented, and the parameters and headers that each one acts on. [`others`] decides whether the
+//! rest of a request is ignored or refused.
 //!
 //! s3s routes a request with an unknown sub-resource to the plain operation of its method, so `DELETE key?annotation`
-//! would delete the object, and it skips unknown headers. These are allow-lists because Amazon keeps adding to the API.
+//! would delete the object, and it skips unknown headers.
 
-use http::{HeaderMap, Method};
+mod others;
+
+use std::sync::Arc;
+
+use http::{HeaderMap, HeaderName, Method};
 use s3s::{S3Error, S3Result, s3_error};
 
+pub(super) use self::others::is_on;
+use self::others::{Names, is_listed};
 use super::body::{is_algorithm, is_checksum_header};
-use super::metadata::refuse_promises;
 use super::version_ids;
 
-/// Names of headers or parameters. One that ends in a dash is a prefix.
-type Names = &'static [&'static str];
-
-/// Headers that every operation accepts: those of the signature and the transfer, and those without an effect here.
-const COMMON: Names = &[
-    "x-amz-content-sha256",
-    "x-amz-date",
-    "x-amz-decoded-content-length",
-    "x-amz-expected-bucket-owner",
-    "x-amz-security-token",
-    "x-amz-api-version",
-    "x-amz-checksum-mode",
-    "x-amz-request-payer",
-    "x-amz-sdk-checksum-algorithm",
-    "x-amz-te",
-    "x-amz-user-agent",
-    // RFC 9110 defines these for reads, and says that other methods ignore them.
-    "if-modified-since",
-    "if-range",
-];
+/// Headers that every operation acts on.
+const COMMON: Names =
+    &["x-amz-content-sha256", "x-amz-date", "x-amz-decoded-content-length", "x-amz-expected-bucket-owner"];
 /// `check_checksums` narrows the prefix down to the algorithms that are verified.
-const CHECKSUMS: Names = &["x-amz-checksum-", "x-amz-trailer"];
+const CHECKSUMS: Names = &["x-amz-checksum-", "x-amz-sdk-checksum-algorithm", "x-amz-trailer"];
 const ACL: Names = &[
     "x-amz-acl",
     "x-amz-grant-full-control",
@@ -52,61 +41,37 @@ const SOURCE: Names = &[
     "x-amz-copy-source-if-unmodified-since",
     "x-amz-source-expected-bucket-owner",
 ];
-const COPY: Names = &[
-    "x-amz-checksum-algorithm",
-    "x-amz-metadata-directive",
-    "x-amz-tagging-directive",
-    // Objects have no annotations to copy or to leave out.
-    "x-amz-object-annotation-directive",
-    // s3cmd sends back the headers of its HEAD request.
-    "x-amz-tagging-count",
-];
-/// There is no MFA delete, so its proof changes nothing.
-const OVERRIDES: Names = &["x-amz-bypass-governance-retention", "x-amz-mfa"];
-/// Clients send the parameters of one kind of listing with another, often without a value.
-const LISTING: Names = &[
-    "continuation-token",
-    "delimiter",
-    "encoding-type",
-    "fetch-owner",
-    "key-marker",
-    "list-type",
-    "marker",
-    "max-keys",
-    "max-uploads",
-    "prefix",
-    "start-after",
-    "upload-id-marker",
-    "version-id-marker",
-];
+const COPY: Names = &["x-amz-checksum-algorithm", "x-amz-metadata-directive", "x-amz-tagging-directive"];
+const BYPASS: Names = &["x-amz-bypass-governance-retention"];
+/// The original date and ETag of a version, from `ringmaster import`.
+const IMPORT: Names = &["x-amz-ringmaster-import"];
+/// MinIO's request to delete all versions of a key, and everything below it.
+pub(super) const FORCE_DELETE: &str = "x-minio-force-delete";
 
 /// Headers with a fixed set of values.
-const ENUMERATIONS: [(&str, Names); 3] = [
+const ENUMERATIONS: [(&str, Names); 4] = [
     ("x-amz-checksum-type", &["COMPOSITE", "FULL_OBJECT"]),
     ("x-amz-metadata-directive", &["COPY", "REPLACE"]),
     ("x-amz-tagging-directive", &["COPY", "REPLACE"]),
+    ("x-amz-transition-default-minimum-object-size", &["all_storage_classes_128K", "varies_by_storage_class"]),
 ];
 
 /// The query parameters and the headers of an operation that changes data.
 fn of_write(operation: &str) -> Option<(Names, &'static [Names])> {
     let lists: (Names, &'static [Names]) = match operation {
-        "CreateBucket" => (&[], &[ACL, &["x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"]]),
+        "CreateBucket" => (&[], &[ACL, CHECKSUMS, &["x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"]]),
         "DeleteBucket" => (&[], &[]),
         "PutBucketCors" => (&["cors"], &[CHECKSUMS]),
         "DeleteBucketCors" => (&["cors"], &[]),
         "PutBucketVersioning" => (&["versioning"], &[CHECKSUMS]),
-        "PutObjectLockConfiguration" => (&["object-lock"], &[CHECKSUMS, &["x-amz-bucket-object-lock-token"]]),
+        "PutObjectLockConfiguration" => (&["object-lock"], &[CHECKSUMS]),
         "PutBucketTagging" => (&["tagging"], &[CHECKSUMS]),
         "DeleteBucketTagging" => (&["tagging"], &[]),
-        // Terraform always sends this header. It concerns transitions only, which are refused.
         "PutBucketLifecycleConfiguration" => {
             (&["lifecycle"], &[CHECKSUMS, &["x-amz-transition-default-minimum-object-size"]])
         }
         "DeleteBucketLifecycle" => (&["lifecycle"], &[]),
-        // No test event is sent to a destination in either case.
-        "PutBucketNotificationConfiguration" => {
-            (&["notification"], &[CHECKSUMS, &["x-amz-skip-destination-validation"]])
-        }
+        "PutBucketNotificationConfiguration" => (&["notification"], &[CHECKSUMS]),
         "PutBucketOwnershipControls" => (&["ownershipControls"], &[CHECKSUMS]),
         "DeleteBucketOwnershipControls" => (&["ownershipControls"], &[]),
         "PutPublicAccessBlock" => (&["publicAccessBlock"], &[CHECKSUMS]),
@@ -114,86 +79,81 @@ fn of_write(operation: &str) -> Option<(Names, &'static [Names])> {
         "PutBucketPolicy" => (&["policy"], &[CHECKSUMS, &["x-amz-confirm-remove-self-bucket-access"]]),
         "DeleteBucketPolicy" => (&["policy"], &[]),
         "PutBucketAcl" => (&["acl"], &[ACL, CHECKSUMS]),
-        "PutObject" => (&[], &[ACL, OBJECT_LOCK, DESCRIPTION, CHECKSUMS, CONDITIONS]),
+        "PutObject" => (&[], &[ACL, OBJECT_LOCK, DESCRIPTION, CHECKSUMS, CONDITIONS, IMPORT]),
         "CopyObject" => (&[], &[ACL, OBJECT_LOCK, DESCRIPTION, SOURCE, COPY, CONDITIONS]),
         "PutObjectAcl" => (&["acl", "versionId"], &[ACL, CHECKSUMS]),
-        "PutObjectRetention" => (&["retention", "versionId"], &[CHECKSUMS, &["x-amz-bypass-governance-retention"]]),
+        "PutObjectRetention" => (&["retention", "versionId"], &[CHECKSUMS, BYPASS]),
         "PutObjectLegalHold" => (&["legal-hold", "versionId"], &[CHECKSUMS]),
         "PutObjectTagging" => (&["tagging", "versionId"], &[CHECKSUMS]),
         "DeleteObjectTagging" => (&["tagging", "versionId"], &[]),
-        "DeleteObject" => {
-            (&["versionId"], &[OVERRIDES, &["if-match", "x-amz-if-match-last-modified-time", "x-amz-if-match-size"]])
-        }
-        "DeleteObjects" => (&["delete"], &[OVERRIDES, CHECKSUMS]),
-        "CreateMultipartUpload" => {
-            (&["uploads"], &[DESCRIPTION, ACL, OBJECT_LOCK, &["x-amz-checksum-algorithm", "x-amz-checksum-type"]])
-        }
+        "DeleteObject" => (
+            &["versionId"],
+            &[BYPASS, IMPORT, &["if-match", "x-amz-if-match-last-modified-time", "x-amz-if-match-size", FORCE_DELETE]],
+        ),
+        "DeleteObjects" => (&["delete"], &[BYPASS, CHECKSUMS]),
+        "CreateMultipartUpload" => (
+            &["uploads"],
+            &[DESCRIPTION, ACL, OBJECT_LOCK, CONDITIONS, IMPORT, &["x-amz-checksum-algorithm", "x-amz-checksum-type"]],
+        ),
         "UploadPart" => (&["partNumber", "uploadId"], &[CHECKSUMS]),
         "UploadPartCopy" => (&["partNumber", "uploadId"], &[SOURCE, &["x-amz-copy-source-range"]]),
-        // minio-go repeats the description that it sent with CreateMultipartUpload.
-        "CompleteMultipartUpload" => {
-            (&["uploadId"], &[DESCRIPTION, ACL, CONDITIONS, &["x-amz-checksum-", "x-amz-mp-object-size"]])
-        }
+        "CompleteMultipartUpload" => (&["uploadId"], &[CONDITIONS, &["x-amz-checksum-", "x-amz-mp-object-size"]]),
         "AbortMultipartUpload" => (&["uploadId"], &[&["x-amz-if-match-initiated-time"]]),
         _ => return None,
     };
     Some(lists)
 }
 
-/// The query parameters of an operation that only reads.
-fn of_read(operation: &str) -> Option<&'static [Names]> {
-    let lists: &'static [Names] = match operation {
-        "ListBuckets" => &[&["bucket-region", "continuation-token", "max-buckets", "prefix"]],
-        "HeadBucket" | "ListObjects" | "ListObjectsV2" => &[LISTING],
-        "ListObjectVersions" => &[&["versions"], LISTING],
-        "ListMultipartUploads" => &[&["uploads"], LISTING],
-        "ListParts" => &[&["uploadId", "max-parts", "part-number-marker", "encoding-type"]],
-        "GetBucketLocation" => &[&["location"]],
-        "GetBucketCors" => &[&["cors"]],
-        "GetBucketVersioning" => &[&["versioning"]],
-        "GetObjectLockConfiguration" => &[&["object-lock"]],
-        "GetBucketTagging" => &[&["tagging"]],
-        // minio-go adds `withUpdatedAt`, which has a value.
-        "GetBucketLifecycleConfiguration" => &[&["lifecycle"]],
-        "GetBucketOwnershipControls" => &[&["ownershipControls"]],
-        "GetPublicAccessBlock" => &[&["publicAccessBlock"]],
-        "GetBucketAccelerateConfiguration" => &[&["accelerate"]],
-        "GetBucketEncryption" => &[&["encryption"]],
-        "GetBucketLogging" => &[&["logging"]],
-        "GetBucketNotificationConfiguration" => &[&["notification"]],
-        "GetBucketReplication" => &[&["replication"]],
-        "GetBucketRequestPayment" => &[&["requestPayment"]],
-        "GetBucketWebsite" => &[&["website"]],
-        "GetBucketAcl" => &[&["acl"]],
-        "GetBucketPolicy" => &[&["policy"]],
-        "GetBucketPolicyStatus" => &[&["policyStatus"]],
-        "GetObject" | "HeadObject" => &[&["partNumber", "versionId"]],
-        "GetObjectAcl" => &[&["acl", "versionId"]],
-        "GetObjectAttributes" => &[&["attributes", "versionId"]],
-        "GetObjectRetention" => &[&["retention", "versionId"]],
-        "GetObjectLegalHold" => &[&["legal-hold", "versionId"]],
-        "GetObjectTagging" => &[&["tagging", "versionId"]],
+/// The sub-resource of an operation that only reads. It is empty for those that have none.
+fn of_read(operation: &str) -> Option<&'static str> {
+    Some(match operation {
+        "ListBuckets" | "HeadBucket" | "ListObjects" | "ListObjectsV2" | "ListParts" | "GetObject" | "HeadObject" => "",
+        "ListObjectVersions" => "versions",
+        "ListMultipartUploads" => "uploads",
+        "GetBucketLocation" => "location",
+        "GetBucketCors" => "cors",
+        "GetBucketVersioning" => "versioning",
+        "GetObjectLockConfiguration" => "object-lock",
+        "GetBucketTagging" => "tagging",
+        "GetBucketLifecycleConfiguration" => "lifecycle",
+        "GetBucketOwnershipControls" => "ownershipControls",
+        "GetPublicAccessBlock" => "publicAccessBlock",
+        "GetBucketAccelerateConfiguration" => "accelerate",
+        "GetBucketEncryption" => "encryption",
+        "GetBucketLogging" => "logging",
+        "GetBucketNotificationConfiguration" => "notification",
+        "GetBucketReplication" => "replication",
+        "GetBucketRequestPayment" => "requestPayment",
+        "GetBucketWebsite" => "website",
+        "GetBucketAcl" => "acl",
+        "GetBucketPolicy" => "policy",
+        "GetBucketPolicyStatus" => "policyStatus",
+        "GetObjectAcl" => "acl",
+        "GetObjectAttributes" => "attributes",
+        "GetObjectRetention" => "retention",
+        "GetObjectLegalHold" => "legal-hold",
+        "GetObjectTagging" => "tagging",
         _ => return None,
-    };
-    Some(lists)
+    })
 }
 
 /// Checks that every part of a request that could change its meaning is implemented. `operation` is the one that s3s chose.
+/// Returns the headers without those that a write ignores, so that these reach neither its handler nor a policy's conditions.
 ///
 /// # Errors
 /// `NotImplemented` for an operation, parameter or header that is not; a client error for an invalid value.
-pub(super) fn check(operation: &str, method: &Method, query: &str, headers: &HeaderMap) -> S3Result<()> {
+pub(super) fn check(operation: &str, method: &Method, query: &str, sent: &Arc<HeaderMap>) -> S3Result<Arc<HeaderMap>> {
     let unknown = || s3_error!(NotImplemented, "the operation {operation} is not implemented");
     let mut query = url::form_urlencoded::parse(query.as_bytes());
+    let mut headers = sent.clone();
+    others::check_archives(operation, sent)?;
     if method.is_safe() {
-        let known = of_read(operation).ok_or_else(unknown)?;
-        // A sub-resource is a word without a value. Other parameters are harmless: applications add them to defeat caches.
-        let found = query.find(|(name, value)| {
-            value.is_empty() && name.starts_with(|first: char| first.is_ascii_alphabetic()) && !is_listed(known, name)
-        });
-        return found.map_or(Ok(()), |(name, _)| Err(unknown_parameter(method, &name)));
+        let own = of_read(operation).ok_or_else(unknown)?;
+        others::check_decryption(operation, sent)?;
+        let found = query.find(|(name, value)| name != own && others::selects_operation(operation, name, value));
+        return found.map_or(Ok(headers), |(name, _)| Err(unknown_parameter(method, &name)));
     }
-    let (parameters, allowed) = of_write(operation).ok_or_else(unknown)?;
+    let (parameters, used) = of_write(operation).ok_or_else(unknown)?;
     for (name, value) in query {
         match &*name {
             "x-id" if value != operation => {
@@ -206,58 +166,34 @@ pub(super) fn check(operation: &str, method: &Method, query: &str, headers: &Hea
             name => return Err(unknown_parameter(method, name)),
         }
     }
-    refuse_promises(headers)?;
-    for name in headers.keys().map(http::HeaderName::as_str).filter(|name| changes_meaning(name)) {
-        // RFC 9110, section 13.1.4.
-        let is_superseded = name == "if-unmodified-since" && headers.contains_key("if-match");
-        if !is_superseded && !is_listed(&[COMMON], name) && !is_listed(allowed, name) {
-            return Err(s3_error!(
-                NotImplemented,
-                "the header {name} is not implemented for {operation}: leave it out"
-            ));
+    for name in sent.keys().map(HeaderName::as_str).filter(|name| may_change_meaning(name)) {
+        let is_used = is_listed(&[COMMON], name) || is_listed(used, name);
+        if !is_used || (operation == "CopyObject" && is_taken_from_source(name, sent)) {
+            others::check_ignorable(operation, name, sent)?;
+            Arc::make_mut(&mut headers).remove(name);
         }
     }
-    check_checksums(headers)?;
-    check_values(headers)
+    check_checksums(&headers)?;
+    check_values(&headers)?;
+    Ok(headers)
 }
 
-/// The headers and parameters that an operation accepts but does not act on.
-#[derive(Clone, Copy)]
-pub(super) struct Ignored(&'static [Names]);
-
-impl Ignored {
-    pub(super) fn by(operation: &str, headers: &HeaderMap) -> Self {
-        let replaces = |directive| headers.get(directive).is_some_and(|value| value == "REPLACE");
-        Self(match operation {
-            "HeadBucket" => &[LISTING],
-            // The object gets what CreateMultipartUpload has sent.
-            "CompleteMultipartUpload" => &[DESCRIPTION, ACL],
-            "CopyObject" => match (replaces("x-amz-metadata-directive"), replaces("x-amz-tagging-directive")) {
-                (true, true) => &[],
-                (true, false) => &[&["x-amz-tagging"]],
-                (false, true) => &[&["x-amz-meta-", "x-amz-website-redirect-location"]],
-                (false, false) => &[&["x-amz-meta-", "x-amz-website-redirect-location", "x-amz-tagging"]],
-            },
-            _ => &[],
-        })
-    }
-
-    pub(super) fn contains(self, name: &str) -> bool {
-        is_listed(self.0, name)
-    }
+/// Whether a copy keeps its source's value instead of this header's.
+fn is_taken_from_source(name: &str, headers: &HeaderMap) -> bool {
+    let directive = match name {
+        "x-amz-tagging" => "x-amz-tagging-directive",
+        _ if is_listed(&[&["x-amz-meta-", "x-amz-website-redirect-location"]], name) => "x-amz-metadata-directive",
+        _ => return false,
+    };
+    headers.get(directive).is_none_or(|value| value != "REPLACE")
 }
 
 fn unknown_parameter(method: &Method, name: &str) -> S3Error {
     s3_error!(NotImplemented, "{method} with the query parameter \"{}\" is not implemented", name.escape_debug())
 }
 
-fn changes_meaning(header: &str) -> bool {
-    header.starts_with("x-amz-") || header.starts_with("if-") || matches!(header, "content-range" | "range")
-}
-
-fn is_listed(lists: &[Names], name: &str) -> bool {
-    let matches = |listed: &&str| if listed.ends_with('-') { name.starts_with(listed) } else { name == *listed };
-    lists.iter().any(|list| list.iter().any(matches))
+fn may_change_meaning(header: &str) -> bool {
+    is_listed(&[&["x-amz-", "x-minio-", "if-", "content-range"]], header)
 }
 
 /// The items of a header that may be a list or be repeated.
@@ -269,7 +205,7 @@ fn items(headers: &HeaderMap, name: &str) -> Vec<String> {
 fn check_checksums(headers: &HeaderMap) -> S3Result<()> {
     let is_setting =
         |name: &str| matches!(name, "x-amz-checksum-algorithm" | "x-amz-checksum-mode" | "x-amz-checksum-type");
-    let sent = headers.keys().map(http::HeaderName::as_str);
+    let sent = headers.keys().map(HeaderName::as_str);
     let sent = sent.filter(|name| name.starts_with("x-amz-checksum-") && !is_setting(name)).map(str::to_owned);
     let values = sent.chain(items(headers, "x-amz-trailer")).filter(|name| !is_checksum_header(name));
     let names = ["x-amz-checksum-algorithm", "x-amz-sdk-checksum-algorithm"].into_iter();

@@ -1,13 +1,17 @@
 //! `CreateBucket`, with the settings that it can carry.
 
-use s3s::dto::{CreateBucketInput, CreateBucketOutput};
+use s3s::dto::{CreateBucketInput, CreateBucketOutput, Tag};
+use s3s::xml::Deserializer;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Result, s3_error};
 
+use super::documents::CheckedDocument;
 use super::error::{About, of};
+use super::metadata::named_tags;
 use super::session::S3Session;
 use super::{acl, names, settings};
 use ringmaster_config::BucketRetention;
 use ringmaster_directory::error::ApiError;
+use ringmaster_domain::attributes::{NamedText, Tags};
 use ringmaster_domain::rows::{self, Acl, BucketChange, ObjectLockSettings, Ownership, Versioning};
 use ringmaster_protocol::problem::Code;
 
@@ -20,6 +24,7 @@ pub(super) async fn create(door: &S3Session, request: S3Request<CreateBucketInpu
         ownership: object_ownership.map(|name| settings::parse_ownership(&name).ok_or_else(invalid)).transpose()?,
         acl: acl::for_new_bucket(door, &request.headers, user).await?,
         object_lock: object_lock_enabled_for_bucket == Some(true),
+        tags: request.extensions.get::<CheckedDocument>().map(tags).transpose()?.unwrap_or_default(),
     };
     if wanted.acl.is_some() && wanted.ownership == Some(Ownership::BucketOwnerEnforced) {
         return Err(s3_error!(InvalidBucketAclWithObjectOwnership, "BucketOwnerEnforced allows only the private ACL"));
@@ -34,11 +39,25 @@ pub(super) async fn create(door: &S3Session, request: S3Request<CreateBucketInpu
     Ok(CreateBucketOutput { location: Some(format!("/{bucket}")) })
 }
 
+/// The tags in a `CreateBucketConfiguration`. Its only other element names a region.
+fn tags(CheckedDocument(document): &CheckedDocument) -> S3Result<Vec<NamedText>> {
+    let mut tags = Vec::new();
+    let read = Deserializer::new(document).for_each_element(|root, _| {
+        root.for_each_element(|element, name| match name {
+            b"Tags" => element.list_content::<Tag>("Tag").map(|list| tags.extend(list)),
+            _ => element.text(|_| Ok(())),
+        })
+    });
+    read.map_err(|_| s3_error!(MalformedXML, "each Tag must have one Key and one Value"))?;
+    Ok(named_tags(tags))
+}
+
 /// The settings that `CreateBucket` can carry.
 struct NewBucket {
     ownership: Option<Ownership>,
     acl: Option<Acl>,
     object_lock: bool,
+    tags: Vec<NamedText>,
 }
 
 impl NewBucket {
@@ -46,6 +65,9 @@ impl NewBucket {
         let mut changes = Vec::new();
         changes.extend(self.ownership.map(|ownership| BucketChange::Ownership { to: Some(ownership) }));
         changes.extend(self.acl.clone().map(|acl| BucketChange::Acl { to: Some(acl) }));
+        if !self.tags.is_empty() {
+            changes.push(BucketChange::Tags { to: Some(Tags(self.tags.clone())) });
+        }
         if self.object_lock {
             changes.push(BucketChange::Versioning(Versioning::Enabled));
             changes.push(BucketChange::ObjectLock(ObjectLockSettings::default()));
@@ -68,7 +90,12 @@ async fn check_existing(door: &S3Session, name: &str, wanted: &NewBucket, refuse
     let Some(existing) = page.buckets.first().filter(|bucket| bucket.name == name) else {
         return Err(S3Error::with_message(S3ErrorCode::BucketAlreadyExists, refused.detail));
     };
-    if !wanted.is_met_by(&existing.settings) {
+    let mut is_met = wanted.is_met_by(&existing.settings);
+    if !wanted.tags.is_empty() && existing.owner_id == page.user_id {
+        let stored = settings::read(door, name).await?.tags;
+        is_met &= stored.is_some_and(|Tags(stored)| wanted.tags.iter().all(|tag| stored.contains(tag)));
+    }
+    if !is_met {
         return Err(s3_error!(
             BucketAlreadyExists,
             "the bucket already exists with other settings: change them instead"

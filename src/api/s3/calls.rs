@@ -1,4 +1,4 @@
-//! The handler of each S3 operation. A new operation also needs an entry in `allowed`.
+//! The handler of each S3 operation. A new operation also needs an entry in `allowed`, and its XML body one in `documents`.
 
 use std::pin::Pin;
 
@@ -131,9 +131,9 @@ calls! {
         |door, request| door.soon(super::lifecycle::delete(door, request.input.bucket));
     list_objects: ListObjectsInput => ListObjectsOutput, |door, request| door.soon(listing::list(door, request.input));
     list_objects_v2: ListObjectsV2Input => ListObjectsV2Output,
-        |door, request| door.soon(listing::list_v2(door, request.input));
+        |door, request| listing::list_v2(door, request);
     list_object_versions: ListObjectVersionsInput => ListObjectVersionsOutput,
-        |door, request| listing::versions(door, request.input);
+        |door, request| listing::versions(door, request);
     get_object_retention: GetObjectRetentionInput => GetObjectRetentionOutput,
         |door, request| door.soon(object_lock::retention(door, request.input));
     put_object_retention: PutObjectRetentionInput => PutObjectRetentionOutput,
@@ -153,7 +153,7 @@ calls! {
     copy_object: CopyObjectInput => CopyObjectOutput,
         |door, request| copying::copy(door, with_source!(described!(request)));
     delete_object: DeleteObjectInput => DeleteObjectOutput,
-        |door, request| door.soon(deleting::delete(door, request.input));
+        |door, request| door.soon(deleting::delete(door, request));
     delete_objects: DeleteObjectsInput => DeleteObjectsOutput,
         |door, request| door.long(deleting::delete_many(door, request.input));
     get_object_tagging: GetObjectTaggingInput => GetObjectTaggingOutput,

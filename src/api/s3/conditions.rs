@@ -4,7 +4,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use http::{HeaderMap, HeaderValue, Method};
 use jiff::fmt::rfc2822::DateTimeParser;
-use s3s::dto::{Timestamp, TimestampFormat};
+use s3s::dto::{ETagCondition, Timestamp, TimestampFormat};
+use s3s::{S3Result, s3_error};
 
 /// The headers with entity tags, and whether they use the weak comparison.
 const BY_TAG: [(&str, bool); 4] = [
@@ -48,6 +49,15 @@ pub(super) fn normalize(method: &Method, headers: &mut HeaderMap) {
             headers.remove(name);
         }
     }
+}
+
+/// The normalized `If-Match` and `If-None-Match` of a write for which s3s has no such fields.
+pub(super) fn of_destination(headers: &HeaderMap) -> S3Result<(Option<ETagCondition>, Option<ETagCondition>)> {
+    let parse = |name: &str| {
+        let parsed = headers.get(name).map(|value| ETagCondition::parse_http_header(value.as_bytes()));
+        parsed.transpose().map_err(|_| s3_error!(InvalidArgument, "{name} must be an ETag or *"))
+    };
+    Ok((parse("if-match")?, parse("if-none-match")?))
 }
 
 /// The tags of a list that an object could have. Like Amazon, this accepts tags without quotes.

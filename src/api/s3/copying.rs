@@ -2,20 +2,20 @@
 
 use std::ops::Range;
 
-use http::{HeaderMap, HeaderName, header};
+use http::HeaderMap;
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::body::Claims;
 use super::buckets::check_exists;
 use super::etag::{self, Conditions};
-use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_promises, written};
+use super::metadata::{attributes, media_type, put_checksum, read_tags, written};
 use super::names::{self, Object};
 use super::reading::streamed;
 use super::session::S3Session;
 use super::time::stamp;
 use super::writing::{Cause, Condition, NewObject, protection, store, target};
-use super::{lifecycle, uploads, version_ids, versions};
+use super::{conditions, lifecycle, uploads, version_ids, versions};
 use ringmaster_directory::service::files::{Copy, Over, Target};
 use ringmaster_domain::attributes::{Algorithm, Attributes, Description, NamedText, Tags};
 use ringmaster_domain::response::{ContentStat, Stat};
@@ -147,7 +147,6 @@ pub(super) async fn copy(
 
 impl CopyRequest {
     async fn parse(door: &S3Session, request: S3Request<CopyObjectInput>) -> S3Result<Self> {
-        refuse_promises(&request.headers)?;
         let S3Request { input, headers, .. } = request;
         let on_source = Conditions {
             matches: input.copy_source_if_match,
@@ -170,14 +169,14 @@ impl CopyRequest {
         let tags = if tagged { Some(Tags(read_tags(input.tagging.as_deref())?)) } else { None };
         let algorithm = input.checksum_algorithm.map(|name| uploads::algorithm(name.as_str())).transpose()?;
         let is_same = source.object == object && source.version.is_none();
-        if is_same && described.is_none() && !tagged && algorithm.is_none() {
+        if is_same && described.is_none() && !tagged && algorithm.is_none() && input.storage_class.is_none() {
             return Err(s3_error!(
                 InvalidRequest,
                 "This copy request is illegal because it is trying to copy an object to itself without changing the object's \
-                 metadata, storage class, website redirect location or encryption attributes."
+                 metadata, tags, checksum or storage class."
             ));
         }
-        let conditions = (condition(&headers, &header::IF_MATCH)?, condition(&headers, &header::IF_NONE_MATCH)?);
+        let conditions = conditions::of_destination(&headers)?;
         let protection = protection(door, &headers, Attributes::default()).await?;
         Ok(Self { source, bucket: input.bucket, object, conditions, described, tags, algorithm, protection })
     }
@@ -259,9 +258,10 @@ impl CopyRequest {
             self.described.unwrap_or(Description { content_type: content.content_type, mtime, headers });
         let tags = self.tags.map_or(tags, |Tags(tags)| tags);
         let algorithm = self.algorithm.or(checksums.first().map(|checksum| checksum.algorithm));
+        let is_copy = !self.object.is_directory && door.caller.can_mark_copies();
         let new = NewObject {
             content_type: Some(content_type),
-            attributes: Attributes { mtime, headers, tags, ..self.protection },
+            attributes: Attributes { mtime, headers, tags, is_copy, ..self.protection },
             conditions: self.conditions,
             claims: Claims::of(&HeaderMap::new(), length)?.or_computed(algorithm),
             body,
@@ -278,14 +278,6 @@ fn replaces(directive: Option<&str>) -> S3Result<bool> {
         Some(MetadataDirective::REPLACE) => Ok(true),
         Some(_) => Err(s3_error!(InvalidArgument, "a metadata or tagging directive must be COPY or REPLACE")),
     }
-}
-
-/// Parses a condition on the destination, for which s3s has no field.
-fn condition(headers: &HeaderMap, name: &HeaderName) -> S3Result<Option<ETagCondition>> {
-    let mut values = headers.get_all(name).iter();
-    let Some(value) = values.next() else { return Ok(None) };
-    let parsed = ETagCondition::parse_http_header(value.as_bytes()).ok().filter(|_| values.next().is_none());
-    parsed.map(Some).ok_or_else(|| s3_error!(InvalidArgument, "{name} must be sent once, with an ETag or *"))
 }
 
 fn result(copy: &Stat) -> CopyObjectResult {

@@ -2,16 +2,18 @@
 
 use futures_util::{StreamExt, stream};
 use s3s::dto::*;
-use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+use s3s::{S3Error, S3ErrorCode, S3Request, S3Result, s3_error};
 
+use super::allowed::{FORCE_DELETE, is_on};
 use super::buckets::check_exists;
 use super::error::{About, of};
 use super::etag::{self, names as is_named};
 use super::names::{self, Object};
 use super::session::S3Session;
 use super::time::seconds;
-use super::{folders, version_ids};
+use super::{folders, origin, version_ids};
 use ringmaster_directory::service::files::{ChangedVersion, ObjectDeletion};
+use ringmaster_domain::attributes::Origin;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::Precondition;
@@ -24,7 +26,15 @@ const MOST_DELETED: usize = 1000;
 /// How often an object is looked at that changes under its deletion.
 const LOOKS: u32 = 4;
 
-pub(super) async fn delete(door: &S3Session, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {
+pub(super) async fn delete(door: &S3Session, request: S3Request<DeleteObjectInput>) -> S3Result<DeleteObjectOutput> {
+    let S3Request { input, headers, .. } = request;
+    if is_on(&headers, FORCE_DELETE) {
+        check_forced(door, &input).await?;
+    }
+    let origin = origin::from_headers(door, &headers).await?;
+    if origin.is_some() && names::object(&input.bucket, &input.key)?.is_directory {
+        return Err(s3_error!(InvalidArgument, "a folder object cannot have a delete marker"));
+    }
     let version = version_ids::parse(input.version_id.as_deref())?;
     let expected = Expected {
         tag: input.if_match,
@@ -32,13 +42,33 @@ pub(super) async fn delete(door: &S3Session, input: DeleteObjectInput) -> S3Resu
         size: input.if_match_size,
     };
     let bypass_governance = input.bypass_governance_retention == Some(true);
-    let removal = Removal { bucket: &input.bucket, key: &input.key, version, expected, bypass_governance };
+    let removal = Removal { bucket: &input.bucket, key: &input.key, version, expected, bypass_governance, origin };
     let deleted = removal.run(door).await?;
     Ok(DeleteObjectOutput {
         delete_marker: deleted.is_marker.then_some(true),
         version_id: deleted.id.map(version_ids::text),
         request_charged: None,
     })
+}
+
+/// Accepts a forced deletion only where a plain one has the same result.
+async fn check_forced(door: &S3Session, input: &DeleteObjectInput) -> S3Result<()> {
+    let refusal = || {
+        s3_error!(
+            NotImplemented,
+            "{FORCE_DELETE} is not implemented for prefixes and versioned buckets: delete each version, \
+             as mc rm --recursive --versions --force does"
+        )
+    };
+    if door.bucket()?.settings.versioning.is_some() || input.key.ends_with('/') {
+        return Err(refusal());
+    }
+    let Ok(object) = names::existing(&input.bucket, &input.key) else { return Ok(()) };
+    match door.caller.stat(door.file_at(&object.path)).await {
+        Ok(stat) if stat.content.is_none() => Err(refusal()),
+        Err(error) if error.code != Code::NotFound => Err(of(error, About::Object)),
+        _ => Ok(()),
+    }
 }
 
 /// What an object has to be for its deletion.
@@ -80,6 +110,7 @@ struct Removal<'a> {
     version: Option<VersionId>,
     expected: Expected,
     bypass_governance: bool,
+    origin: Option<Origin>,
 }
 
 impl Removal<'_> {
@@ -109,13 +140,14 @@ impl Removal<'_> {
                 self.expected.check(&found.stat)?;
                 precondition = Some(Precondition { exists: false, one_of: vec![found.etag] });
             }
-            match door.caller.delete_object(ObjectDeletion { at, version, precondition, bypass_governance }).await {
+            let deletion = ObjectDeletion { at, version, precondition, bypass_governance, origin: self.origin.clone() };
+            match door.caller.delete_object(deletion).await {
                 // A key that is merely absent succeeds, so this one is out of the caller's reach.
                 Err(error) if error.code == Code::NotFound => {
                     check_exists(door, self.bucket).await?;
                     return Err(s3_error!(AccessDenied, "the access key or the share does not cover this key"));
                 }
-                Err(error) if error.code == Code::VersionConflict => {}
+                Err(error) if error.code == Code::VersionConflict && self.origin.is_none() => {}
                 deleted => return deleted.map_err(|error| of(error, About::Object)),
             }
         }
@@ -134,7 +166,7 @@ impl Removal<'_> {
                 self.expected.check(&stat)?;
                 modified_at = Some(stat.modified_at);
             }
-            match door.caller.delete_folder(door.at(&object.path), modified_at).await {
+            match door.caller.delete_folder(door.at(&object.path), modified_at, self.bypass_governance).await {
                 Err(error) if error.code == Code::VersionConflict => {}
                 deleted => return deleted.map_err(|error| of(error, About::Object)),
             }
@@ -166,7 +198,7 @@ pub(super) async fn delete_many(door: &S3Session, input: DeleteObjectsInput) -> 
         let gone = async {
             let version = version_ids::parse(version_id.as_deref())?;
             let door = door.for_deletion(&key, version).await?;
-            Removal { bucket, key: &key, version, expected, bypass_governance }.run(&door).await
+            Removal { bucket, key: &key, version, expected, bypass_governance, origin: None }.run(&door).await
         };
         (gone.await, Some(key), version_id)
     });

@@ -17,6 +17,7 @@ use url::Url;
 use self::parts::{Fields, File};
 use self::policy::Policy;
 use super::body::End;
+use super::documents;
 use super::host::{self, Target};
 use super::metadata::is_descriptive;
 use super::signed;
@@ -173,6 +174,9 @@ fn headers(sent: &HeaderMap, fields: &Fields) -> S3Result<HeaderMap> {
             name if NOT_IN_FORMS.contains(&name) => {
                 return Err(s3_error!(InvalidArgument, "a form cannot have the field {name}: leave it out"));
             }
+            "x-minio-fanout-list" => {
+                return Err(s3_error!(NotImplemented, "x-minio-fanout-list is not implemented: upload each object"));
+            }
             name if V4_FIELDS.contains(&name) => continue,
             name if name.starts_with("x-amz-") || name == "content-md5" || is_descriptive(name) => {
                 (name, value.clone())
@@ -190,7 +194,8 @@ fn headers(sent: &HeaderMap, fields: &Fields) -> S3Result<HeaderMap> {
 
 /// Converts a `Tagging` document to the value of `x-amz-tagging`.
 fn tags(document: &str) -> S3Result<String> {
-    let mut reader = Deserializer::new(document.as_bytes());
+    let document = documents::tagging(document)?;
+    let mut reader = Deserializer::new(&document);
     let tagging = Tagging::deserialize(&mut reader).and_then(|tagging| reader.expect_eof().map(|()| tagging));
     let tagging = tagging.map_err(|_| s3_error!(MalformedXML, "the tagging field is not a Tagging document"))?;
     let pairs = tagging.tag_set.into_iter().map(|tag| (tag.key.unwrap_or_default(), tag.value.unwrap_or_default()));

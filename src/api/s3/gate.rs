@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock};
 
 use http::header::CONTENT_LENGTH;
+use http::{HeaderMap, Uri};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::dto::{PutObjectLegalHoldInput, PutObjectRetentionInput, PutObjectTaggingInput};
 use s3s::path::S3Path;
@@ -14,7 +15,7 @@ use super::error::{About, of};
 use super::prepared::Withheld;
 use super::session::{Facts, S3Session, deletion_actions};
 use super::signed::Signing;
-use super::{allowed, host, policy_context, version_ids};
+use super::{allowed, documents, host, policy_context, version_ids};
 use ringmaster_directory::service::shedding::Class;
 use ringmaster_domain::WallTime;
 use ringmaster_domain::iam::{Action, Context};
@@ -102,8 +103,25 @@ fn need(operation: &str) -> Option<Need> {
     })
 }
 
+/// The operation of a request that has passed the gate, and the headers that count for it.
+pub(super) struct Admitted {
+    pub(super) operation: String,
+    pub(super) headers: Arc<HeaderMap>,
+}
+
+/// Clones belong to the same request.
+#[derive(Clone)]
 pub(super) struct Gate {
     session: S3Session,
+    /// s3s gets the request twice: first without its body, only to have it admitted.
+    has_two_passes: bool,
+    state: Arc<GateState>,
+}
+
+#[derive(Default)]
+struct GateState {
+    /// Set by the first of two passes.
+    admitted: OnceLock<Admitted>,
     /// What remains to be authorised when the body has been parsed.
     deferred: OnceLock<(Option<VersionId>, Vec<Action>)>,
 }
@@ -111,19 +129,22 @@ pub(super) struct Gate {
 #[async_trait::async_trait]
 impl S3Access for Gate {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
-        // Only a request whose signature was verified, or that has none, has this extension.
-        let Some(Withheld { headers, signing, .. }) = request.extensions_mut().get::<Withheld>().cloned() else {
-            return Err(s3_error!(AccessDenied, "the request was not verified"));
+        let headers = match self.admitted() {
+            Some(admitted) => admitted.headers.clone(),
+            None => {
+                let (headers, operation) = (self.admit(request).await?, request.s3_op().name());
+                if self.has_two_passes || documents::is_expected(operation) {
+                    self.state.admitted.get_or_init(|| Admitted { operation: operation.to_owned(), headers });
+                    // Only an error stops s3s here. The response of a first pass is discarded.
+                    return Err(s3_error!(InternalError, "the body has not been checked"));
+                }
+                headers
+            }
         };
-        let is_secure = host::is_secure(self.session.caller.node(), request.extensions_mut());
-        let (operation, session) = (request.s3_op().name(), &self.session);
-        session.course.begins(operation, request.s3_path());
-        allowed::check(operation, request.method(), request.uri().query().unwrap_or_default(), &headers)?;
-        let need = need(operation).ok_or_else(|| s3_error!(NotImplemented, "{operation} is not supported"))?;
-        self.take_place(operation).await?;
-        let ignored = allowed::Ignored::by(operation, &headers);
-        let facts = Facts { headers, uri: request.uri().clone(), ignored, signing, is_secure };
-        self.authorize(need, request.s3_path(), facts).await
+        if let Some(withheld) = request.extensions_mut().get_mut::<Withheld>() {
+            withheld.headers = headers;
+        }
+        Ok(())
     }
 
     async fn put_object_tagging(&self, request: &mut S3Request<PutObjectTaggingInput>) -> S3Result<()> {
@@ -162,8 +183,31 @@ impl S3Access for Gate {
 }
 
 impl Gate {
-    pub(super) const fn new(session: S3Session) -> Self {
-        Self { session, deferred: OnceLock::new() }
+    pub(super) fn new(session: S3Session, has_two_passes: bool) -> Self {
+        Self { session, has_two_passes, state: Arc::default() }
+    }
+
+    /// `None` if the first pass has refused the request.
+    pub(super) fn admitted(&self) -> Option<&Admitted> {
+        self.state.admitted.get()
+    }
+
+    /// Returns the headers that count for the operation.
+    async fn admit(&self, request: &mut S3AccessContext<'_>) -> S3Result<Arc<HeaderMap>> {
+        // Only a request whose signature was verified, or that has none, has this extension.
+        let Some(Withheld { headers, signing, .. }) = request.extensions_mut().get::<Withheld>().cloned() else {
+            return Err(s3_error!(AccessDenied, "the request was not verified"));
+        };
+        let is_secure = host::is_secure(self.session.caller.node(), request.extensions_mut());
+        let operation = request.s3_op().name();
+        self.session.course.begins(operation, request.s3_path());
+        let headers = allowed::check(operation, request.method(), request.uri().query().unwrap_or_default(), &headers)?;
+        let need = need(operation).ok_or_else(|| s3_error!(NotImplemented, "{operation} is not supported"))?;
+        self.take_place(operation).await?;
+        // `HeadBucket` needs the permission to list, but ignores the parameters of a listing.
+        let uri = if operation == "HeadBucket" { Uri::default() } else { request.uri().clone() };
+        self.authorize(need, request.s3_path(), Facts { headers: headers.clone(), uri, signing, is_secure }).await?;
+        Ok(headers)
     }
 
     /// Counts the request among those in flight, or refuses it if the node is overloaded.
@@ -192,8 +236,8 @@ impl Gate {
         facts.check_owner(EXPECTED_OWNER, owner)?;
         let query = url::form_urlencoded::parse(facts.uri.query().unwrap_or_default().as_bytes());
         let version = query.into_iter().find(|(name, _)| name == "versionId").map(|(_, id)| id.into_owned());
-        // Reads accept any parameter, but an upload has no versions.
-        let has_versions = !matches!(need, Need::Object(Action::ListMultipartUploadParts, _));
+        // Reads accept any parameter, but buckets and uploads have no versions.
+        let has_versions = !matches!(need, Need::Bucket(_) | Need::Object(Action::ListMultipartUploadParts, _));
         let version = version_ids::parse(version.as_deref().filter(|_| has_versions))?;
         let pick = |plain, versioned| if version.is_some() { versioned } else { plain };
         let actions = match need {
@@ -207,7 +251,9 @@ impl Gate {
             Need::Deletion => deletion_actions(&facts, version.is_some()),
             Need::Document(plain, versioned) => {
                 let bypass = facts.bypasses_governance().then_some(Action::BypassGovernanceRetention);
-                self.deferred.get_or_init(|| (version, [pick(plain, versioned)].into_iter().chain(bypass).collect()));
+                self.state
+                    .deferred
+                    .get_or_init(|| (version, [pick(plain, versioned)].into_iter().chain(bypass).collect()));
                 return check_document_size(&facts);
             }
             Need::EachKey | Need::Account => return check_document_size(&facts),
@@ -226,13 +272,13 @@ impl Gate {
         facts.check_owner(EXPECTED_OWNER, user)
     }
 
-    fn new_object_actions(&self, Facts { headers, ignored, .. }: &Facts) -> S3Result<Vec<Action>> {
+    fn new_object_actions(&self, Facts { headers, .. }: &Facts) -> S3Result<Vec<Action>> {
         let insiders: Vec<_> = self.session.requester().into_iter().chain([self.session.bucket()?.owner_id]).collect();
         let has = |name: &str| headers.get_all(name).iter().any(|value| !value.is_empty());
         let actions = [
             (true, Action::PutObject),
             (Stated::in_headers(headers)?.is_some_and(|acl| acl.reaches_beyond(&insiders)), Action::PutNewObjectAcl),
-            (!policy_context::sent_tags(headers, *ignored).is_empty(), Action::PutNewObjectTagging),
+            (!policy_context::sent_tags(headers).is_empty(), Action::PutNewObjectTagging),
             (has("x-amz-object-lock-mode") || has("x-amz-object-lock-retain-until-date"), Action::PutObjectRetention),
             (has("x-amz-object-lock-legal-hold"), Action::PutObjectLegalHold),
         ];
@@ -240,7 +286,7 @@ impl Gate {
     }
 
     async fn resume(&self, key: &str, complete: impl FnOnce(&mut Context, WallTime) + Send) -> S3Result<()> {
-        let (version, actions) = self.deferred.get().cloned().ok_or_else(|| s3_error!(AccessDenied))?;
+        let (version, actions) = self.state.deferred.get().cloned().ok_or_else(|| s3_error!(AccessDenied))?;
         self.session.authorize(Some(key), version, actions, complete).await
     }
 }

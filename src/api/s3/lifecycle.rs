@@ -6,16 +6,17 @@ use s3s::{S3Result, s3_error};
 use super::session::S3Session;
 use super::settings;
 use super::time::stamp;
-use ringmaster_domain::WallTime;
 use ringmaster_domain::attributes::NamedText;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::{self, BucketChange, Lifecycle};
+use ringmaster_domain::{Schema, WallTime};
 
 pub(super) async fn get(door: &S3Session, bucket: String) -> S3Result<GetBucketLifecycleConfigurationOutput> {
     let not_set = || s3_error!(NoSuchLifecycleConfiguration, "the bucket has no lifecycle configuration");
     let lifecycle = settings::read(door, &bucket).await?.lifecycle.ok_or_else(not_set)?;
+    let transition_default_minimum_object_size = Some(transition_minimum(lifecycle.transition_minimum_varies));
     let rules = Some(lifecycle.rules.into_iter().map(describe).collect());
-    Ok(GetBucketLifecycleConfigurationOutput { rules, transition_default_minimum_object_size: None })
+    Ok(GetBucketLifecycleConfigurationOutput { rules, transition_default_minimum_object_size })
 }
 
 pub(super) async fn put(
@@ -24,8 +25,21 @@ pub(super) async fn put(
 ) -> S3Result<PutBucketLifecycleConfigurationOutput> {
     let sent = input.lifecycle_configuration.ok_or_else(|| s3_error!(MalformedXML, "the request has no rules"))?;
     let rules = sent.rules.into_iter().map(parse).collect::<S3Result<_>>()?;
-    settings::change(door, &input.bucket, BucketChange::Lifecycle { to: Some(Lifecycle { rules }.with_ids()) }).await?;
-    Ok(PutBucketLifecycleConfigurationOutput::default())
+    let varies = input.transition_default_minimum_object_size == Some(transition_minimum(true))
+        && door.has_schema(Schema::THIRD);
+    let lifecycle = Lifecycle { rules, transition_minimum_varies: varies }.with_ids();
+    settings::change(door, &input.bucket, BucketChange::Lifecycle { to: Some(lifecycle) }).await?;
+    Ok(PutBucketLifecycleConfigurationOutput {
+        transition_default_minimum_object_size: Some(transition_minimum(varies)),
+    })
+}
+
+/// Terraform polls a new configuration until it has this header.
+fn transition_minimum(varies: bool) -> TransitionDefaultMinimumObjectSize {
+    TransitionDefaultMinimumObjectSize::from_static(match varies {
+        true => TransitionDefaultMinimumObjectSize::VARIES_BY_STORAGE_CLASS,
+        false => TransitionDefaultMinimumObjectSize::ALL_STORAGE_CLASSES_128K,
+    })
 }
 
 pub(super) async fn delete(door: &S3Session, bucket: String) -> S3Result<DeleteBucketLifecycleOutput> {
@@ -59,7 +73,7 @@ fn parse(sent: LifecycleRule) -> S3Result<rows::LifecycleRule> {
     for transition in &transitions {
         transition.date.as_ref().map(midnight).transpose()?;
     }
-    if !transitions.is_empty() || sent.noncurrent_version_transitions.is_some_and(|list| !list.is_empty()) {
+    if !transitions.is_empty() {
         return Err(s3_error!(NotImplemented, "transitions are not implemented: there is only one storage class"));
     }
     let noncurrent = sent.noncurrent_version_expiration;

@@ -7,10 +7,11 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use s3s::dto::*;
-use s3s::{S3Error, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::buckets::check_exists;
 use super::error::{About, of};
+use super::listed_metadata::{self, ListedMetadata};
 use super::owners::Owners;
 use super::session::S3Session;
 use super::time::stamp;
@@ -120,7 +121,18 @@ pub(super) async fn list(door: &S3Session, mut input: ListObjectsInput) -> S3Res
     })
 }
 
-pub(super) async fn list_v2(door: &S3Session, mut input: ListObjectsV2Input) -> S3Result<ListObjectsV2Output> {
+pub(super) async fn list_v2(
+    door: &S3Session,
+    request: S3Request<ListObjectsV2Input>,
+) -> S3Result<S3Response<ListObjectsV2Output>> {
+    Ok(door.soon(page_v2(door, request.input, listed_metadata::is_requested(&request.uri))).await?.output)
+}
+
+async fn page_v2(
+    door: &S3Session,
+    mut input: ListObjectsV2Input,
+    with_metadata: bool,
+) -> S3Result<S3Response<ListObjectsV2Output>> {
     input.delimiter = input.delimiter.filter(|text| !text.is_empty());
     let (written, limit) = (Written::new(input.encoding_type.as_ref())?, most(input.max_keys)?);
     let after = match input.continuation_token.as_ref().filter(|token| !token.is_empty()) {
@@ -135,11 +147,11 @@ pub(super) async fn list_v2(door: &S3Session, mut input: ListObjectsV2Input) -> 
         prefix: input.prefix.clone().unwrap_or_default(),
         delimiter: input.delimiter.clone(),
         after,
-        limit: usize::try_from(limit).unwrap_or(0),
+        limit: listed_metadata::page_size(door, limit, with_metadata),
     };
     let page = page(door, &input.bucket, wanted).await?;
     let (objects, groups) = told(door, &page, written, input.fetch_owner == Some(true)).await?;
-    Ok(ListObjectsV2Output {
+    let mut response = S3Response::new(ListObjectsV2Output {
         key_count: i32::try_from(objects.len() + groups.len()).ok(),
         common_prefixes: Some(groups),
         contents: Some(objects),
@@ -153,7 +165,12 @@ pub(super) async fn list_v2(door: &S3Session, mut input: ListObjectsV2Input) -> 
         prefix: Some(written.text(input.prefix.unwrap_or_default())),
         request_charged: None,
         start_after: input.start_after.map(|text| written.text(text)),
-    })
+    });
+    if with_metadata {
+        let objects = page.objects.iter().map(|object| (object.key.as_str(), None, &object.stat)).collect();
+        response.extensions.insert(ListedMetadata::of(door, "</Contents>", objects).await?);
+    }
+    Ok(response)
 }
 
 /// For each entry of a `ListObjectVersions` page, whether it is a delete marker. s3s writes markers and versions as two lists,
@@ -184,24 +201,22 @@ impl VersionOrder {
 /// `ListObjectVersions`.
 pub(super) async fn versions(
     door: &S3Session,
-    input: ListObjectVersionsInput,
+    request: S3Request<ListObjectVersionsInput>,
 ) -> S3Result<S3Response<ListObjectVersionsOutput>> {
-    let (output, order) = door.soon(version_page(door, input)).await?.output;
-    let mut response = S3Response::new(output);
-    response.extensions.insert(order);
-    Ok(response)
+    Ok(door.soon(version_page(door, request.input, listed_metadata::is_requested(&request.uri))).await?.output)
 }
 
 async fn version_page(
     door: &S3Session,
     input: ListObjectVersionsInput,
-) -> S3Result<(ListObjectVersionsOutput, VersionOrder)> {
+    with_metadata: bool,
+) -> S3Result<S3Response<ListObjectVersionsOutput>> {
     let (written, limit) = (Written::new(input.encoding_type.as_ref())?, most(input.max_keys)?);
     let wanted = Wanted {
         prefix: input.prefix.unwrap_or_default(),
         delimiter: input.delimiter.filter(|text| !text.is_empty()),
         after: input.key_marker.unwrap_or_default(),
-        limit: usize::try_from(limit).unwrap_or(0),
+        limit: listed_metadata::page_size(door, limit, with_metadata),
     };
     let after = version_ids::parse(input.version_id_marker.as_deref())?;
     if after.is_some() && wanted.after.is_empty() {
@@ -210,7 +225,14 @@ async fn version_page(
     let bucket = door.at(&names::bucket(&input.bucket)?);
     let page = door.caller.object_versions(bucket, wanted.clone(), after).await.map_err(refusal)?;
     let owners = Owners::of_objects(door, page.versions.iter().map(|(_, found)| &found.stat).collect()).await?;
-    let order = VersionOrder(page.versions.iter().map(|(_, found)| found.is_marker).collect());
+    let mut extensions = http::Extensions::new();
+    extensions.insert(VersionOrder(page.versions.iter().map(|(_, found)| found.is_marker).collect()));
+    if with_metadata {
+        let objects = (page.versions.iter().filter(|(_, found)| !found.is_marker))
+            .map(|(key, found)| (key.as_str(), Some(found.id), &found.stat))
+            .collect();
+        extensions.insert(ListedMetadata::of(door, "</Version>", objects).await?);
+    }
     let (mut listed, mut markers) = (Vec::new(), Vec::new());
     for (key, found) in page.versions {
         let (key, version_id) = (Some(written.text(key)), Some(version_ids::text(found.id)));
@@ -250,7 +272,9 @@ async fn version_page(
         version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
         versions: Some(listed),
     };
-    Ok((output, order))
+    let mut response = S3Response::new(output);
+    response.extensions = extensions;
+    Ok(response)
 }
 
 /// `ListMultipartUploads`, ordered by key and then by upload id.

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, HeaderValue};
 use s3s::dto::{ChecksumType, GetObjectOutput, HeadObjectOutput, Metadata, Tag};
-use s3s::{S3Result, s3_error};
+use s3s::{S3Error, S3Result, s3_error};
 
 use super::etag;
 use super::time::stamp;
@@ -101,14 +101,19 @@ pub(super) fn media_type(said: Option<String>) -> String {
     said.filter(|said| !said.is_empty()).unwrap_or_else(|| OCTETS.to_owned())
 }
 
-/// Refuses what would be a promise that nobody keeps.
-pub(super) fn refuse_promises(headers: &HeaderMap) -> S3Result<()> {
-    if headers.keys().map(http::HeaderName::as_str).any(|name| {
-        name.starts_with("x-amz-server-side-encryption") || name.contains("-server-side-encryption-customer-")
-    }) {
-        return Err(s3_error!(NotImplemented, "server-side encryption is not supported: omit the encryption headers"));
+/// Moves the user metadata of a response into `headers` as UTF-8. s3s would encode it by RFC 2047, as Amazon does.
+pub(super) fn send_unencoded(output: &mut GetObjectOutput, headers: &mut HeaderMap) -> S3Result<()> {
+    for (name, value) in output.metadata.take().unwrap_or_default() {
+        let name = http::HeaderName::try_from(format!("{METADATA}{name}")).map_err(S3Error::internal_error)?;
+        headers.insert(name, HeaderValue::from_str(&value).map_err(S3Error::internal_error)?);
     }
     Ok(())
+}
+
+/// Whether the client is one of MinIO's SDKs that send and read metadata as UTF-8. Other clients fail on such headers.
+pub(super) fn reads_utf8(request: &HeaderMap) -> bool {
+    let agent = request.get(http::header::USER_AGENT).and_then(|agent| agent.to_str().ok());
+    agent.is_some_and(|agent| agent.contains(" minio-java/") || agent.contains(" minio-go/"))
 }
 
 /// Tags as they stand in a header, in the form of a query.
@@ -119,8 +124,12 @@ pub(super) fn read_tags(text: Option<&str>) -> S3Result<Vec<NamedText>> {
 
 /// Tags as they stand in a document.
 pub(super) fn tags_of(set: Vec<Tag>) -> S3Result<Vec<NamedText>> {
+    check_tags(named_tags(set))
+}
+
+pub(super) fn named_tags(set: Vec<Tag>) -> Vec<NamedText> {
     let named = |tag: Tag| NamedText { name: tag.key.unwrap_or_default(), value: tag.value.unwrap_or_default() };
-    check_tags(set.into_iter().map(named).collect())
+    set.into_iter().map(named).collect()
 }
 
 fn check_tags(tags: Vec<NamedText>) -> S3Result<Vec<NamedText>> {

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! CORS preflight (cors) → access key and signature (signed), or a form's policy (form) → large chunks cut (chunks)
-//!   → opaque headers taken out (prepared) → s3s: operation → allow-list (allowed) → s3s: input
+//!   → opaque headers taken out (prepared) → s3s: operation → headers and parameters (allowed) → permissions (gate)
+//!   → XML body checked (documents) → s3s: input
 //!   → one method of `S3Session` (calls) → the directory's service → s3s: response → missing fields added (responses)
 //! ```
 //!
@@ -24,19 +25,23 @@ mod context;
 mod copying;
 mod cors;
 mod deleting;
+mod documents;
 mod error;
 mod etag;
 mod folders;
 mod form;
 mod gate;
+mod guesses;
 mod health;
 mod host;
 mod lifecycle;
+mod listed_metadata;
 mod listing;
 mod metadata;
 mod names;
 mod notifications;
 mod object_lock;
+mod origin;
 mod owners;
 mod parts;
 mod payload;

@@ -9,18 +9,18 @@ use super::buckets::check_exists;
 use super::copying::Source;
 use super::error::{About, of};
 use super::etag::{self, Conditions, of_md5};
-use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_promises, written};
+use super::metadata::{attributes, media_type, put_checksum, read_tags, written};
 use super::owners::Owners;
 use super::session::S3Session;
 use super::time::{seconds, stamp};
 use super::uploads::{self, no_upload};
 use super::writing::{Cause, Condition, describe, protection, target, with_sums};
-use super::{acl, checksums, lifecycle, names, payload, versions};
+use super::{acl, checksums, conditions, lifecycle, names, payload, versions};
 use ringmaster_directory::service::files::{Described, NewPart, Target};
 use ringmaster_domain::attributes::{Algorithm, Attributes, NamedText};
 use ringmaster_domain::rows::{PartDigest, Upload};
-use ringmaster_domain::terms::Replace;
-use ringmaster_domain::{ContentId, Md5};
+use ringmaster_domain::terms::Purpose;
+use ringmaster_domain::{ContentId, Md5, Schema};
 use ringmaster_listener::Origin;
 use ringmaster_platform::hashing::Md5Hasher;
 use ringmaster_protocol::problem::Code;
@@ -32,7 +32,6 @@ pub(super) async fn begin(
     door: &S3Session,
     request: S3Request<CreateMultipartUploadInput>,
 ) -> S3Result<CreateMultipartUploadOutput> {
-    refuse_promises(&request.headers)?;
     let S3Request { input, headers, .. } = request;
     let object = names::object(&input.bucket, &input.key)?;
     if object.is_directory {
@@ -49,8 +48,16 @@ pub(super) async fn begin(
         said.headers.push(NamedText { name: uploads::ALGORITHM.to_owned(), value: name.as_str().to_owned() });
     }
     let described = Described::new(media_type(input.content_type), std::sync::Arc::new(move || said.clone()));
-    let target = Target::Replacing(door.at(&object.path), Replace::default());
-    let begun = door.caller.begin_parts(&target, described).await.map_err(|error| of(error, About::Object))?;
+    let (target, condition) = target(door, &input.bucket, &object.path, conditions::of_destination(&headers)?).await?;
+    // A node of an earlier release would complete the upload without its condition.
+    if condition != Condition::None && !door.has_schema(Schema::THIRD) {
+        return Err(s3_error!(
+            NotImplemented,
+            "until all nodes are upgraded, send the condition when completing the upload"
+        ));
+    }
+    let begun =
+        door.caller.begin_parts(&target, described).await.map_err(|error| condition.explain(Cause::Ours(error)))?;
     Ok(CreateMultipartUploadOutput {
         bucket: Some(input.bucket),
         checksum_algorithm: input.checksum_algorithm,
@@ -212,15 +219,15 @@ pub(super) async fn complete(
     }
     check_exists(door, &input.bucket).await?;
     let upload = uploads::find(door, upload_id, &path).await?;
-    let is_open = upload.is_some();
     // The bucket's settings may have changed since the upload began.
-    if let Some(stored) = upload.and_then(|upload| upload.attributes?.acl) {
-        acl::check(&stored, door.bucket()?)?;
+    if let Some(stored) = upload.as_ref().and_then(|upload| upload.attributes.as_ref()?.acl.as_ref()) {
+        acl::check(stored, door.bucket()?)?;
     }
     let checksum = checksums::whole(door, upload_id, list.iter().map(|(number, _)| *number), &input).await?;
     // A retry of a completion that succeeded gets the first response, although its conditions no longer hold.
-    let (target, condition) = if is_open {
-        let (target, condition) = target(door, &input.bucket, &path, (input.if_match, input.if_none_match)).await?;
+    let (target, condition) = if let Some(upload) = upload {
+        let requested = target(door, &input.bucket, &path, (input.if_match, input.if_none_match)).await?;
+        let (target, condition) = with_initial_condition(requested, upload.purpose)?;
         (Some(target), condition)
     } else {
         (None, Condition::None)
@@ -255,6 +262,22 @@ pub(super) async fn complete(
         output.checksum_type = Some(kind);
     }
     Ok(output)
+}
+
+/// Adds the condition of `CreateMultipartUpload` to those of the completion, because minio-go does not repeat it. The key must
+/// still be absent, or still have the version that met the condition.
+fn with_initial_condition(requested: (Target, Condition), initial: Purpose) -> S3Result<(Target, Condition)> {
+    let Purpose::Write { replace: initial, .. } = initial else { return Ok(requested) };
+    match (initial, requested) {
+        (Some(initial), requested) if initial.precondition.is_none() => Ok(requested),
+        (None, (Target::Replacing(at, _), Condition::None) | (Target::New(at), _)) => {
+            Ok((Target::New(at), Condition::Absent))
+        }
+        (Some(initial), (Target::Replacing(at, now), condition)) if condition == Condition::None || now == initial => {
+            Ok((Target::Replacing(at, initial), condition))
+        }
+        _ => Err(s3_error!(PreconditionFailed, "the object does not meet the condition with which the upload began")),
+    }
 }
 
 /// How a list names a part: by the MD5 that it was answered with.

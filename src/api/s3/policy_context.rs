@@ -6,7 +6,6 @@ use http::{HeaderMap, Uri};
 use percent_encoding::percent_decode_str;
 use s3s::dto::{Timestamp, TimestampFormat};
 
-use super::allowed::Ignored;
 use super::{metadata, time};
 use ringmaster_domain::WallTime;
 use ringmaster_domain::iam::{Action, Context};
@@ -17,13 +16,11 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// signature or the body.
 ///
 /// A header or parameter that has no effect on `action` is left out, because a client could add it just to meet a condition.
-/// Reads accept any header; for writes, `allowed` refuses those that the operation does not have, and `ignored` names the
-/// rest.
+/// `allowed` has already removed such headers from a write.
 pub(super) fn context(
     action: Action,
     headers: &HeaderMap,
     uri: &Uri,
-    ignored: Ignored,
     source: Option<IpAddr>,
     secure: bool,
     now: WallTime,
@@ -32,13 +29,13 @@ pub(super) fn context(
     // An empty value is no address, so a condition on an unknown source counts against the request.
     context.add("aws:SourceIp", &source.map(|address| address.to_canonical().to_string()).unwrap_or_default());
     context.add("aws:SecureTransport", if secure { "true" } else { "false" });
-    for (name, value) in headers.iter().filter(|(name, _)| !ignored.contains(name.as_str())) {
+    for (name, value) in headers {
         if !action.is_read() || matches!(name.as_str(), "referer" | "user-agent" | "x-amz-content-sha256") {
             add_header(&mut context, name.as_str(), &String::from_utf8_lossy(value.as_bytes()), now);
         }
     }
     if action == Action::PutObject {
-        let tags = sent_tags(headers, ignored);
+        let tags = sent_tags(headers);
         url::form_urlencoded::parse(tags.as_bytes()).for_each(|(key, value)| context.add_tag(&key, &value));
     }
     let parameters: &[&str] = match action {
@@ -47,7 +44,7 @@ pub(super) fn context(
         _ => &[],
     };
     for (name, value) in url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()) {
-        if parameters.contains(&&*name) && !ignored.contains(&name) {
+        if parameters.contains(&&*name) {
             context.add(&format!("s3:{name}"), &value);
         }
     }
@@ -55,8 +52,8 @@ pub(super) fn context(
 }
 
 /// The tags in the head of a write that will be stored, URL-encoded.
-pub(super) fn sent_tags(headers: &HeaderMap, ignored: Ignored) -> String {
-    metadata::text(headers, "x-amz-tagging").filter(|_| !ignored.contains("x-amz-tagging")).unwrap_or_default()
+pub(super) fn sent_tags(headers: &HeaderMap) -> String {
+    metadata::text(headers, "x-amz-tagging").unwrap_or_default()
 }
 
 fn add_header(context: &mut Context, name: &str, value: &str, now: WallTime) {

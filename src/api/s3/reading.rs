@@ -9,7 +9,7 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::error::custom;
 use super::etag::{self, Conditions, Verdict};
-use super::metadata::{cache_headers, head as head_of, only_head, put_checksum, written};
+use super::metadata::{cache_headers, head as head_of, only_head, put_checksum, reads_utf8, send_unencoded, written};
 use super::names::{self, Object};
 use super::session::S3Session;
 use super::{folders, lifecycle, object_lock, version_ids, versions};
@@ -39,6 +39,7 @@ struct Asked {
     /// Which part of it, and the bytes that this has in a content.
     part: Option<Part>,
     with_checksum: bool,
+    reads_utf8: bool,
 }
 
 struct Part {
@@ -62,7 +63,14 @@ impl Asked {
             return Err(s3_error!(InvalidRequest, "the request has both Range and partNumber: send one of them"));
         }
         let if_range = headers.get(header::IF_RANGE).cloned();
-        Ok(Self { conditions, range: range.map(str::to_owned), if_range, part, with_checksum })
+        Ok(Self {
+            conditions,
+            range: range.map(str::to_owned),
+            if_range,
+            part,
+            with_checksum,
+            reads_utf8: reads_utf8(headers),
+        })
     }
 
     /// The bytes that `Range` selects, or `None` for the whole object. A date in `If-Range` never matches, because two
@@ -109,7 +117,11 @@ impl Asked {
             put_checksum!(head, checksum.algorithm, Some(written(checksum, 0).0));
             head.checksum_type = of_whole.map(|whole| written(whole, 0).1);
         }
-        Ok((Head { output: head, headers: cache_headers(content), stat: stat.clone() }, wanted))
+        let mut headers = cache_headers(content);
+        if self.reads_utf8 {
+            send_unencoded(&mut head, &mut headers)?;
+        }
+        Ok((Head { output: head, headers, stat: stat.clone() }, wanted))
     }
 }
 

@@ -19,15 +19,16 @@ use tracing::Instrument as _;
 
 use super::context::RequestContext;
 use super::cors::CrossOrigin;
+use super::documents::{self, CheckedDocument};
 use super::error::{About, of};
 use super::form::{Form, FormSignature, Upload};
-use super::gate::Gate;
+use super::gate::{Admitted, Gate};
 use super::host::{Hosts, Target};
 use super::names::Buckets;
-use super::prepared::{LARGEST_DOCUMENT, Prepared, Verified, check_bucket_configuration, check_setting, prepare};
+use super::prepared::{Prepared, Verified, prepare};
 use super::session::S3Session;
 use super::signed::{Key, Place, Signing, call};
-use super::{chunks, cors, form, health, host, payload, responses, signed};
+use super::{guesses, chunks, cors, form, health, host, payload, responses, signed};
 use crate::connection;
 use crate::http::linger::{Lingering, expects_continue};
 use ringmaster_client::request_id::in_request;
@@ -42,9 +43,7 @@ const SANDBOX: HeaderValue =
 
 /// What answers at the port for S3.
 pub(crate) fn router(node: App, settings: ringmaster_config::S3) -> Router {
-    let mut config = S3Config::default();
-    config.xml_max_body_size = LARGEST_DOCUMENT;
-    let config: Arc<dyn S3ConfigProvider> = Arc::new(StaticConfigProvider::new(Arc::new(config)));
+    let config: Arc<dyn S3ConfigProvider> = Arc::new(StaticConfigProvider::new(Arc::new(S3Config::default())));
     let port = Port { node, settings: Arc::new(settings), config };
     Router::new().fallback(answer).with_state(Arc::new(port))
 }
@@ -129,10 +128,11 @@ impl Port {
         let (signing, caller, key) = match signed::signer(&mut head)? {
             Some((signing, access_key)) => {
                 let (caller, secret) = self.signing(&head, signing, &access_key, notes).await?;
-                match signing {
-                    Signing::V2(_) => signed::verify_v2(&mut head, target, &secret.0, self.node.clock.agreed_ms())?,
-                    _ => signed::accept_any_region(&mut head, &secret.0)?,
-                }
+                let checked = match signing {
+                    Signing::V2(_) => signed::verify_v2(&mut head, target, &secret.0, self.node.clock.agreed_ms()),
+                    _ => signed::accept_any_region(&mut head, &secret.0),
+                };
+                guesses::limit(&caller, checked)?;
                 (signing, caller, Key::new(&access_key, &secret.0))
             }
             // Boxed, so that other requests do not have to copy its large state.
@@ -160,7 +160,9 @@ impl Port {
             (_, Some(carrier)) => (carrier, Key::carrier()),
             (_, None) => return self.run(Verified { head, body, trailers: None, signing }, session, target).await,
         };
-        match signed::verify(self.service(session.clone()), key, http::Request::from_parts(verifiable, body)).await? {
+        let checked = signed::verify(self.service(session.clone()), key, http::Request::from_parts(verifiable, body)).await?;
+        guesses::limit_verified(&session.caller, &checked)?;
+        match checked {
             Ok((body, trailers)) => self.run(Verified { head, body, trailers, signing }, session, target).await,
             Err(refusal) => Ok(responses::finish(*refusal, course)),
         }
@@ -180,8 +182,8 @@ impl Port {
             None => (Signing::Anonymous, self.anonymous(&head), None),
         };
         let is_secure = host::is_secure(&self.node, &head.extensions);
-        let Upload { head, body, end, success } =
-            form.verify(head, &notes.target, is_secure, secret.as_deref(), self.node.clock.agreed_ms())?;
+        let checked = form.verify(head, &notes.target, is_secure, secret.as_deref(), self.node.clock.agreed_ms());
+        let Upload { head, body, end, success } = guesses::limit(&caller, checked)?;
         let session = S3Session::new(caller, self.settings.clone(), notes.course.clone());
         let target = self.hosts().target(&head);
         let verified = Verified { head, body: s3s::Body::http_body_unsync(body), trailers: None, signing };
@@ -211,23 +213,36 @@ impl Port {
 
     /// Has s3s parse the request and, once the gate has authorized it, run its operation.
     async fn run(&self, verified: Verified, session: S3Session, target: &Target) -> S3Result<Response> {
-        let (course, signing) = (session.course.clone(), verified.signing);
-        let Prepared { mut request, overrides, document } = prepare(verified)?;
-        check_bucket_configuration(&mut request, target).await?;
-        if let Err(error) = check_setting(&mut request).await {
-            return Err(document.and_then(|end| end.error()).unwrap_or(error));
+        let (course, signing, trailers) = (session.course.clone(), verified.signing, verified.trailers.clone());
+        let Prepared { mut request, overrides } = prepare(verified)?;
+        let has_two_passes = documents::is_possible(&request, target);
+        let gate = Gate::new(session.clone(), has_two_passes);
+        let service = || {
+            let mut service = self.service(session.clone());
+            // s3s consults the gate only if it has a source of keys, although the request has no signature any more.
+            service.set_auth(Key::carrier());
+            service.set_access(gate.clone());
+            service
+        };
+        // s3s has no hook between the gate and its XML parser, where a document must be read.
+        if has_two_passes {
+            let (mut head, mut body) = request.into_parts();
+            let refusal = call(service(), http::Request::from_parts(head.clone(), s3s::Body::empty())).await?;
+            let Some(Admitted { operation, headers }) = gate.admitted() else {
+                return Ok(responses::finish(refusal, &course));
+            };
+            if documents::is_expected(operation) {
+                let document = Box::pin(documents::read(operation, headers, body, trailers)).await?;
+                head.extensions.insert(CheckedDocument(document.clone()));
+                body = document.into();
+            }
+            request = http::Request::from_parts(head, body);
         }
-        let mut service = self.service(session.clone());
-        // s3s consults the gate only if it has a source of keys, although the request has no signature any more.
-        service.set_auth(Key::carrier());
-        service.set_access(Gate::new(session));
-        let mut response = call(service, request).await?;
-        if let Some(error) = document.and_then(|end| end.error()) {
-            return Err(error);
-        }
+        let mut response = call(service(), request).await?;
         if matches!(course.call(), "GetObject" | "HeadObject") {
             responses::finish_read(&mut response, &overrides);
-            if signing == Signing::Anonymous && response.status().is_success() {
+            let is_link = matches!(signing, Signing::Anonymous | Signing::V2(Place::Query) | Signing::V4(Place::Query));
+            if is_link && response.status().is_success() {
                 sandbox(response.headers_mut());
             }
         }
@@ -247,7 +262,7 @@ impl Port {
     }
 }
 
-/// Gives a public object an origin of its own, so that its scripts reach neither other buckets' pages nor a user's login.
+/// Gives a public or presigned object an origin of its own, so that its scripts reach neither other pages nor cookies.
 fn sandbox(headers: &mut HeaderMap) {
     // Browsers do not show a PDF file in a sandbox, and their viewers give it no access to its origin.
     if headers.get(CONTENT_TYPE).is_some_and(|kind| kind == "application/pdf") {

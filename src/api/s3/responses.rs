@@ -8,6 +8,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use super::attributes;
 use super::buckets::REGION;
 use super::context::{RequestContext, Subject};
+use super::listed_metadata::ListedMetadata;
 use super::listing::VersionOrder;
 use crate::markup::{escaped, is_allowed};
 
@@ -37,7 +38,11 @@ pub(super) fn finish(mut response: s3s::HttpResponse, context: &RequestContext) 
         } else if context.call() == "GetObjectAttributes" {
             attributes::unquoted(&document)
         } else {
-            response.extensions().get::<VersionOrder>()?.apply(&document)
+            let ordered = response.extensions().get::<VersionOrder>().and_then(|order| order.apply(&document));
+            match response.extensions().get::<ListedMetadata>() {
+                Some(metadata) => metadata.apply(&ordered.unwrap_or(document)),
+                None => ordered,
+            }
         }
     });
     if is_error {
@@ -69,11 +74,8 @@ fn complete_error(document: &str, subject: &Subject, request_id: &str) -> Option
 
 fn default_message(code: &str) -> &str {
     match code {
-        "MalformedXML" => {
-            "the XML body is not well-formed, lacks a required element, or has an element that is not implemented"
-        }
+        "MalformedXML" => "the XML body lacks a required element, repeats an element, or has an invalid value",
         "MissingRequestBodyError" => "the operation needs an XML body, and the request has none",
-        "MaxMessageLengthExceeded" => "the XML body is larger than 8 MiB",
         "MissingContentLength" => "the request needs a Content-Length header",
         "IncompleteBody" => "the body is shorter than its Content-Length",
         "SignatureDoesNotMatch" => {

@@ -3,9 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use http::{HeaderMap, Uri};
-use s3s::{S3Error, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3ErrorCode, S3Response, S3Result, s3_error};
 
-use super::allowed::Ignored;
 use super::context::RequestContext;
 use super::error::{About, of};
 use super::signed::Signing;
@@ -18,7 +17,7 @@ use ringmaster_domain::iam::{Action, Context};
 use ringmaster_domain::query::ResolvedBucket;
 use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{FileRef, PathRef};
-use ringmaster_domain::{FilePath, Permit, UserId, WallTime};
+use ringmaster_domain::{FilePath, Permit, Schema, UserId, WallTime};
 
 /// One request's access to one bucket or object. Clones share what the gate finds out.
 #[derive(Clone)]
@@ -42,7 +41,6 @@ struct Entered {
 pub(super) struct Facts {
     pub(super) headers: Arc<HeaderMap>,
     pub(super) uri: Uri,
-    pub(super) ignored: Ignored,
     pub(super) signing: Signing,
     pub(super) is_secure: bool,
 }
@@ -93,15 +91,8 @@ impl S3Session {
         let context = (!is_owner || bucket.settings.has_policy).then(|| {
             let now = WallTime(self.caller.node().clock.agreed_ms());
             let address = self.caller.address();
-            let mut context = policy_context::context(
-                action,
-                &facts.headers,
-                &facts.uri,
-                facts.ignored,
-                address,
-                facts.is_secure,
-                now,
-            );
+            let mut context =
+                policy_context::context(action, &facts.headers, &facts.uri, address, facts.is_secure, now);
             facts.signing.version().into_iter().for_each(|version| context.add("s3:signatureversion", version));
             facts.signing.auth_type().into_iter().for_each(|place| context.add("s3:authType", place));
             if let Some(version) = version {
@@ -173,6 +164,27 @@ impl S3Session {
     /// Whether the requester is also allowed another action on the object of the request.
     pub(super) async fn may(&self, action: Action) -> bool {
         self.require(action).await.is_ok()
+    }
+
+    /// Whether the requester is allowed an action on an object that this request has listed.
+    pub(super) async fn may_on_listed(&self, key: &str, version: Option<VersionId>, action: Action) -> S3Result<bool> {
+        if self.is_unrestricted() {
+            return Ok(true);
+        }
+        match self.without_permit().authorize(Some(key), version, vec![action], |_, _| {}).await {
+            Err(error) if matches!(error.code(), S3ErrorCode::AccessDenied | S3ErrorCode::NoSuchKey) => Ok(false),
+            other => other.map(|()| true),
+        }
+    }
+
+    /// Whether the requester owns the bucket, and it has no policy.
+    pub(super) fn is_unrestricted(&self) -> bool {
+        self.permit.get().is_some_and(|permit| permit.context.is_none())
+    }
+
+    /// Whether all nodes have been upgraded to `schema`.
+    pub(super) fn has_schema(&self, schema: Schema) -> bool {
+        self.caller.node().schema() >= schema
     }
 
     async fn require(&self, action: Action) -> S3Result<()> {

@@ -6,11 +6,11 @@ use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::error::{About, custom, of};
-use super::metadata::tag_set;
+use super::metadata::{named_tags, tag_set};
 use super::names;
 use super::session::S3Session;
 use ringmaster_directory::error::ApiError;
-use ringmaster_domain::attributes::{NamedText, Tags};
+use ringmaster_domain::attributes::Tags;
 use ringmaster_domain::query::BucketSettings;
 use ringmaster_domain::rows::{
     self, BucketChange, DefaultLock, MAX_LOCK_YEARS, ObjectLockMode, ObjectLockSettings, Ownership, PublicAccessBlock,
@@ -144,8 +144,7 @@ pub(super) async fn tags(door: &S3Session, bucket: String) -> S3Result<GetBucket
 }
 
 pub(super) async fn put_tags(door: &S3Session, input: PutBucketTaggingInput) -> S3Result<PutBucketTaggingOutput> {
-    let named = |tag: Tag| NamedText { name: tag.key.unwrap_or_default(), value: tag.value.unwrap_or_default() };
-    let tags = Tags(input.tagging.tag_set.into_iter().map(named).collect());
+    let tags = Tags(named_tags(input.tagging.tag_set));
     change(door, &input.bucket, BucketChange::Tags { to: Some(tags) }).await?;
     Ok(PutBucketTaggingOutput::default())
 }

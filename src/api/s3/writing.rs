@@ -15,7 +15,7 @@ use super::body::{Arriving, Claims, End};
 use super::buckets::check_exists;
 use super::error::{About, of};
 use super::etag::{self, names as is_named};
-use super::metadata::{attributes, media_type, put_checksum, read_tags, refuse_promises, written};
+use super::metadata::{attributes, media_type, put_checksum, read_tags, written};
 use super::names::{self, Object};
 use super::session::S3Session;
 use super::{acl, folders, lifecycle, object_lock, payload, versions};
@@ -44,14 +44,7 @@ pub(super) struct NewObject {
 }
 
 pub(super) async fn put(door: &S3Session, request: S3Request<PutObjectInput>) -> S3Result<PutObjectOutput> {
-    refuse_promises(&request.headers)?;
     let S3Request { input, headers, extensions, trailing_headers, .. } = request;
-    if input.write_offset_bytes.is_some() {
-        return Err(s3_error!(
-            NotImplemented,
-            "appending to objects is not supported: upload the whole object, or use a multipart upload"
-        ));
-    }
     let object = names::object(&input.bucket, &input.key)?;
     let attributes = attributes(&headers, input.metadata, read_tags(input.tagging.as_deref())?);
     let (body, signed) = payload::take(&extensions, input.body);
@@ -79,10 +72,11 @@ pub(super) async fn put(door: &S3Session, request: S3Request<PutObjectInput>) ->
     Ok(output)
 }
 
-/// Adds the ACL and the object lock that a write asks for.
+/// Adds the ACL, the object lock and the origin that a write asks for.
 pub(super) async fn protection(door: &S3Session, headers: &HeaderMap, attributes: Attributes) -> S3Result<Attributes> {
     let (retain_until, legal_hold) = object_lock::from_headers(door, headers)?;
-    Ok(Attributes { acl: acl::from_headers(door, headers).await?, retain_until, legal_hold, ..attributes })
+    let origin = super::origin::from_headers(door, headers).await?;
+    Ok(Attributes { acl: acl::from_headers(door, headers).await?, retain_until, legal_hold, origin, ..attributes })
 }
 
 /// Stores a file or a folder object.

@@ -4,7 +4,7 @@ use crate::record::declare::record;
 use crate::rows::BucketChange;
 use crate::stop::{Stop, reject, require};
 use crate::terms::{FileRef, PathRef};
-use crate::{FilePath, Outcome, RejectionKind, UserId, rules};
+use crate::{FilePath, Outcome, RejectionKind, UserId, rules, tables};
 
 /// More than there are kinds of settings.
 const MAX_SETTINGS: usize = 16;
@@ -36,8 +36,14 @@ impl Act for CreateBucket {
         let at = PathRef { owner: None, path: path.ok_or_else(|| reject(RejectionKind::InvalidPath, detail))? };
         let detail = "a new bucket can have at most 16 settings";
         require(settings.len() <= MAX_SETTINGS, RejectionKind::InvalidRequest, detail)?;
-        // The ownership controls of a new bucket admit nobody and keep nothing, so every key may choose them.
-        if !settings.iter().all(|setting| matches!(setting, BucketChange::Ownership { .. })) {
+        // The ownership controls and tags of a new bucket admit nobody and keep nothing, so every key may choose them.
+        let schema = tables::schema(change.store)?;
+        let needs_manage = |setting: &BucketChange| match setting {
+            BucketChange::Ownership { .. } => false,
+            BucketChange::Tags { .. } => schema < Some(Schema::THIRD),
+            _ => true,
+        };
+        if settings.iter().any(needs_manage) {
             rules::check_manage(change.store)?;
         }
         // `Mkdir` refuses the user's own names, without revealing those outside an access key's scope.

@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 
 use crate::attributes::NamedText;
 use crate::record::declare::{choice, record};
-use crate::{ContentId, FileId, UserId, Version, WallTime};
+use crate::{ContentId, FileId, Schema, UserId, Version, WallTime};
 
 record! {
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub struct Lifecycle as "lifecycle rules" {
         pub rules: Vec<LifecycleRule> = 1,
+        /// S3's minimum object size for transitions is `varies_by_storage_class`. There are no transitions, but clients
+        /// expect back what they sent.
+        pub transition_minimum_varies: bool = 70 since Schema::THIRD,
     }
 }
 

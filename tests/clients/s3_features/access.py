@@ -342,7 +342,7 @@ def test_headers_that_a_completion_repeats_meet_no_condition():
         body = f"<CompleteMultipartUpload>{part}</CompleteMultipartUpload>".encode()
         set_policy(bucket, statement("Allow", ["*"], bucket, Condition={"StringEquals": condition}))
         equal(OTHER.signed("PUT", f"/{bucket}/b", b"x", headers)[0], 200)
-        equal(OTHER.signed("PUT", f"/{bucket}/a?partNumber=2&uploadId={upload}", b"x", headers)[0], 501)
+        equal(OTHER.signed("PUT", f"/{bucket}/a?partNumber=2&uploadId={upload}", b"x", headers)[0], 403)
         equal(OTHER.signed("POST", f"/{bucket}/a?uploadId={upload}", body, headers)[0], 403)
         set_policy(bucket, statement("Allow", ["*"], bucket))
         equal(OTHER.signed("POST", f"/{bucket}/a?uploadId={upload}", body, headers)[0], 200)

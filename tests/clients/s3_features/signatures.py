@@ -83,6 +83,17 @@ def test_public_objects_are_sandboxed():
     equal(outcome(http("GET", f"{ENDPOINT}/{bucket}/page?response-content-type=application/pdf")), "400 InvalidRequest")
 
 
+def test_presigned_reads_are_sandboxed() -> None:
+    at = {"Bucket": ann.bucket(), "Key": "page"}
+    ann.s3.put_object(**at, Body=b"<p>", ContentType="application/pdf")
+    for s3 in (ann.s3, v2):
+        pdf = http("GET", s3.generate_presigned_url("get_object", at))[1]
+        equal((pdf["Content-Security-Policy"], pdf["X-Content-Type-Options"]), (None, "nosniff"))
+        page = http("GET", s3.generate_presigned_url("get_object", at | {"ResponseContentType": "text/html"}))[1]
+        policy = page["Content-Security-Policy"].split()
+        assert policy[0] == "sandbox" and "allow-same-origin" not in policy, policy
+
+
 def test_health_paths():
     for path in ("live", "ready", "cluster"):
         for method in ("GET", "HEAD"):

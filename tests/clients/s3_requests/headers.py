@@ -182,7 +182,7 @@ def bucket_configurations_are_not_ignored() -> None:
         return call("PUT", "/configured", body=document.encode()).code
 
     assert create("<Bucket><Type>Directory</Type></Bucket>") == "NotImplemented"
-    assert create("<Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags>") == "NotImplemented"
+    assert create("<StorageClass>GLACIER</StorageClass>") == "MalformedXML"
     assert call("HEAD", "/configured").status == 404
     assert create("<LocationConstraint>eu-west-1</LocationConstraint>") == "200"
 

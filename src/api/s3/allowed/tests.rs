@@ -6,8 +6,8 @@ fn verdict(operation: &str, query: &str, headers: &[(&'static str, &'static str)
     let headers = headers
         .iter()
         .map(|(name, value)| (http::HeaderName::from_static(name), http::HeaderValue::from_static(value)));
-    let checked = check(operation, &method, query, &headers.collect());
-    checked.map_or_else(|error| error.code().as_str().to_owned(), |()| "ok".to_owned())
+    let checked = check(operation, &method, query, &Arc::new(headers.collect()));
+    checked.map_or_else(|error| error.code().as_str().to_owned(), |_| "ok".to_owned())
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn writes_refuse_unknown_parameters() {
 fn reads_refuse_unknown_sub_resources_and_accept_cache_busters() {
     assert_eq!(verdict("GetObject", "annotation&annotationName=a", &[]), "NotImplemented");
     assert_eq!(verdict("ListObjects", "abac=", &[]), "NotImplemented");
-    assert_eq!(verdict("GetObject", "v=3&1700000000&versionId=", &[]), "ok");
+    assert_eq!(verdict("GetObject", "v=3&1700000000&e3485&download&utm_source=&session=7&versionId=", &[]), "ok");
     assert_eq!(verdict("ListObjectsV2", "list-type=2&prefix=&marker=&metadata=true", &[]), "ok");
 }
 
@@ -45,7 +45,10 @@ fn writes_refuse_headers_that_they_would_not_honour() {
         ("CreateMultipartUpload", "x-amz-checksum-algorithm", "XXHASH64"),
         ("DeleteObject", "if-none-match", "*"),
         ("DeleteBucket", "if-match", "*"),
-        ("UploadPart", "if-match", "*"),
+        ("PutObject", "x-amz-server-side-encryption", "AES256"),
+        ("PutObject", "x-amz-object-lock-event-hold", "ON"),
+        ("PutObject", "x-amz-future-feature", "1"),
+        ("PutObject", "x-minio-source-mtime", "2020-01-01T00:00:00Z"),
     ] {
         assert_eq!(verdict(operation, "", &[(name, value)]), "NotImplemented", "{operation} {name}");
     }
@@ -67,4 +70,21 @@ fn writes_accept_the_headers_that_sdks_add() {
         ("if-unmodified-since", "Sun, 06 Nov 1994 08:49:37 GMT"),
     ];
     assert_eq!(verdict("PutObject", "", &headers), "ok");
+}
+
+#[test]
+fn ignored_headers_are_removed() {
+    for (operation, name) in [
+        ("CreateMultipartUpload", "x-amz-metadata-directive"),
+        ("UploadPart", "if-match"),
+        ("UploadPart", "x-amz-storage-class"),
+        ("CopyObject", "x-amz-expiration"),
+        ("CopyObject", "x-amz-tagging"),
+        ("DeleteObject", "x-amz-server-side-encryption"),
+        ("DeleteBucket", FORCE_DELETE),
+    ] {
+        let sent = HeaderMap::from_iter([(HeaderName::from_static(name), http::HeaderValue::from_static("x"))]);
+        let kept = check(operation, &Method::PUT, "", &Arc::new(sent));
+        assert!(kept.is_ok_and(|kept| kept.is_empty()), "{operation} {name}");
+    }
 }

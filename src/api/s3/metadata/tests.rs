@@ -38,14 +38,6 @@ fn an_encoding_that_is_of_the_body_alone_is_none() {
 }
 
 #[test]
-fn what_would_not_be_kept_is_refused() {
-    let code =
-        |name, value| refuse_promises(&headers(&[(name, value)])).err().map(|error| error.code().as_str().to_owned());
-    assert_eq!(code("x-amz-server-side-encryption", "AES256").as_deref(), Some("NotImplemented"));
-    assert_eq!(code("x-amz-storage-class", "STANDARD"), None);
-}
-
-#[test]
 fn tags_are_as_many_and_as_long_as_those_of_s3() {
     let tags = read_tags(Some("colour=red+wine&empty=")).expect("they are tags");
     assert_eq!(tags[0], NamedText { name: "colour".into(), value: "red wine".into() });

@@ -12,7 +12,7 @@ use ringmaster_domain::rows::{
 };
 use ringmaster_domain::terms::{FileRef, NewContent, PathRef, Policy, SignupMode};
 use ringmaster_domain::{
-    AccessKey, Command, Permission, ReadStore, RejectionKind, Scoped, Table, UserId, command, query,
+    AccessKey, Command, Permission, ReadStore, RejectionKind, Schema, Scoped, Table, UserId, command, query,
 };
 
 use crate::cases::backup::refused;
@@ -168,6 +168,15 @@ fn public_objects_are_reported_while_their_acls_apply() {
     cluster.relocate("/www/a", "/other/a").expect("it is moved");
     assert_eq!(reported(&cluster, "other"), (false, false));
     cluster.sound();
+}
+
+#[test]
+fn any_key_may_tag_a_new_bucket_from_the_third_schema_on() {
+    let mut cluster = cluster();
+    let plain = make_key(&mut cluster, ADA, 1, None, false);
+    assert_eq!(cluster.refused_by(plain, create(ADA, "team", vec![tags(0..1)])), RejectionKind::Forbidden);
+    cluster.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
+    cluster.by(plain, create(ADA, "team", vec![tags(0..1)])).expect("tags need no manage right");
 }
 
 #[test]

@@ -1,0 +1,125 @@
+//! The elements of each XML request body. s3s checks their values, and which of them are required or may be repeated.
+
+use Content::{Elements, Ignored, Text, Unimplemented};
+
+/// The name of an element, and what it contains.
+pub(super) type Element = (&'static str, Content);
+
+#[derive(Clone, Copy)]
+pub(super) enum Content {
+    Text,
+    Elements(&'static [Element]),
+    /// A feature of Amazon or MinIO. It is refused unless the element is empty or turns it off.
+    Unimplemented,
+    /// A part of a response that clients send back.
+    Ignored,
+}
+
+const TAG: Element = ("Tag", Elements(&[("Key", Text), ("Value", Text)]));
+pub(super) const TAGGING: Element = ("Tagging", Elements(&[("TagSet", Elements(&[TAG]))]));
+
+const GRANTEE: Content = Elements(&[("DisplayName", Text), ("EmailAddress", Text), ("ID", Text), ("URI", Text)]);
+const ACL: &[Element] = &[
+    ("AccessControlList", Elements(&[("Grant", Elements(&[("Grantee", GRANTEE), ("Permission", Text)]))])),
+    ("Owner", Elements(&[("DisplayName", Text), ("ID", Text)])),
+];
+const NEW_BUCKET: &[Element] =
+    &[("Bucket", Unimplemented), ("Location", Unimplemented), ("LocationConstraint", Text), ("Tags", Elements(&[TAG]))];
+const CORS_RULE: Content = Elements(&[
+    ("AllowedHeader", Text),
+    ("AllowedMethod", Text),
+    ("AllowedOrigin", Text),
+    ("ExposeHeader", Text),
+    ("ID", Text),
+    ("MaxAgeSeconds", Text),
+]);
+const DELETED_OBJECT: Content =
+    Elements(&[("ETag", Text), ("Key", Text), ("LastModifiedTime", Text), ("Size", Text), ("VersionId", Text)]);
+const PART: Content = Elements(&[
+    ("ChecksumCRC32", Text),
+    ("ChecksumCRC32C", Text),
+    ("ChecksumCRC64NVME", Text),
+    ("ChecksumSHA1", Text),
+    ("ChecksumSHA256", Text),
+    ("ETag", Text),
+    ("PartNumber", Text),
+]);
+
+const EXPIRATION: Content = Elements(&[
+    ("Date", Text),
+    ("Days", Text),
+    ("ExpiredObjectAllVersions", Unimplemented),
+    ("ExpiredObjectDeleteMarker", Text),
+]);
+const LIFECYCLE_FILTER: Content = Elements(&[
+    ("And", Elements(&[("ObjectSizeGreaterThan", Text), ("ObjectSizeLessThan", Text), ("Prefix", Text), TAG])),
+    ("ObjectSizeGreaterThan", Text),
+    ("ObjectSizeLessThan", Text),
+    ("Prefix", Text),
+    TAG,
+]);
+const LIFECYCLE_RULE: Content = Elements(&[
+    ("AbortIncompleteMultipartUpload", Elements(&[("DaysAfterInitiation", Text)])),
+    ("AllVersionsExpiration", Unimplemented),
+    ("DelMarkerExpiration", Unimplemented),
+    ("Expiration", EXPIRATION),
+    ("Filter", LIFECYCLE_FILTER),
+    ("ID", Text),
+    ("NoncurrentVersionExpiration", Elements(&[("NewerNoncurrentVersions", Text), ("NoncurrentDays", Text)])),
+    ("NoncurrentVersionTransition", Unimplemented),
+    ("Prefix", Text),
+    ("Status", Text),
+    ("Transition", Elements(&[("Date", Text), ("Days", Text), ("StorageClass", Text)])),
+]);
+
+const FILTER_RULE: Element = ("FilterRule", Elements(&[("Name", Text), ("Value", Text)]));
+const KEY_FILTER: Element = ("Filter", Elements(&[("S3Key", Elements(&[FILTER_RULE]))]));
+const NOTIFICATIONS: &[Element] = &[
+    ("CloudFunctionConfiguration", Elements(&[("CloudFunction", Text), ("Event", Text), KEY_FILTER, ("Id", Text)])),
+    ("EventBridgeConfiguration", Elements(&[])),
+    ("QueueConfiguration", Elements(&[("Queue", Text), ("Event", Text), KEY_FILTER, ("Id", Text)])),
+    ("TopicConfiguration", Elements(&[("Topic", Text), ("Event", Text), KEY_FILTER, ("Id", Text)])),
+];
+
+const OBJECT_LOCK: &[Element] = &[
+    ("ObjectLockEnabled", Text),
+    ("Rule", Elements(&[("DefaultRetention", Elements(&[("Days", Text), ("Mode", Text), ("Years", Text)]))])),
+];
+const PUBLIC_ACCESS_BLOCK: &[Element] = &[
+    ("BlockPublicAcls", Text),
+    ("BlockPublicPolicy", Text),
+    ("IgnorePublicAcls", Text),
+    ("RestrictPublicBuckets", Text),
+];
+const VERSIONING: &[Element] = &[
+    ("ExcludeFolders", Unimplemented),
+    ("ExcludedPrefixes", Unimplemented),
+    // The spelling of MinIO's SDK for Python.
+    ("MFADelete", Unimplemented),
+    ("MfaDelete", Text),
+    ("Status", Text),
+];
+
+/// The root element of an operation's body, if that is XML.
+pub(super) fn root(operation: &str) -> Option<Element> {
+    let (name, children): (&'static str, &'static [Element]) = match operation {
+        "CompleteMultipartUpload" => ("CompleteMultipartUpload", &[("Part", PART)]),
+        "CreateBucket" => ("CreateBucketConfiguration", NEW_BUCKET),
+        "DeleteObjects" => ("Delete", &[("Object", DELETED_OBJECT), ("Quiet", Text)]),
+        "PutBucketAcl" | "PutObjectAcl" => ("AccessControlPolicy", ACL),
+        "PutBucketCors" => ("CORSConfiguration", &[("CORSRule", CORS_RULE)]),
+        "PutBucketLifecycleConfiguration" => {
+            ("LifecycleConfiguration", &[("ExpiryUpdatedAt", Ignored), ("Rule", LIFECYCLE_RULE)])
+        }
+        "PutBucketNotificationConfiguration" => ("NotificationConfiguration", NOTIFICATIONS),
+        "PutBucketOwnershipControls" => ("OwnershipControls", &[("Rule", Elements(&[("ObjectOwnership", Text)]))]),
+        "PutBucketTagging" | "PutObjectTagging" => return Some(TAGGING),
+        "PutBucketVersioning" => ("VersioningConfiguration", VERSIONING),
+        "PutObjectLegalHold" => ("LegalHold", &[("Status", Text)]),
+        "PutObjectLockConfiguration" => ("ObjectLockConfiguration", OBJECT_LOCK),
+        "PutObjectRetention" => ("Retention", &[("Mode", Text), ("RetainUntilDate", Text)]),
+        "PutPublicAccessBlock" => ("PublicAccessBlockConfiguration", PUBLIC_ACCESS_BLOCK),
+        _ => return None,
+    };
+    Some((name, Elements(children)))
+}
