@@ -5,7 +5,10 @@
 # shellcheck shell=bash
 
 # The other tools are pinned in the files that `python_requirements` names and in scripts/lint/package-lock.json.
-declare -A TOOL_VERSIONS=(['cargo-nextest']=0.9.132 ['cargo-deny']=0.19.0 ['cargo-deb']=3.8.0 ['shellcheck']=0.11.0)
+declare -A TOOL_VERSIONS=(
+    ['cargo-nextest']=0.9.132 ['cargo-deny']=0.19.0 ['cargo-deb']=3.8.0 ['shellcheck']=0.11.0
+    ['minio-server']=2025.01.20.14.49.07 ['minio-client']=2025.08.13.08.35.41
+)
 
 # tool_source TOOL: prints where the tool comes from. conda-forge has binaries, which saves minutes of compiling.
 tool_source() {
@@ -13,6 +16,7 @@ tool_source() {
     python-linters | zig) echo PyPI ;;
     javascript-linters) echo npm ;;
     cargo-deb) echo crates.io ;;
+    minio-*) echo conda-forge ;;
     cargo-*) if command -v micromamba >/dev/null; then echo conda-forge; else echo crates.io; fi ;;
     shellcheck) if command -v micromamba >/dev/null; then echo conda-forge; else echo apt; fi ;;
     *) echo apt ;;
@@ -24,6 +28,8 @@ tool_programs() {
     case $1 in
     python-linters) echo ruff mypy ;;
     javascript-linters) echo biome tsc ;;
+    minio-server) echo minio ;;
+    minio-client) echo mc ;;
     zig) echo python-zig cargo-zigbuild ;;
     *) echo "$1" ;;
     esac
