@@ -10,4 +10,5 @@ mod data;
 mod interfaces;
 mod legacy_interfaces;
 mod live_upgrade;
+mod protocols;
 mod release;
