@@ -160,9 +160,7 @@ pub(super) fn check(operation: &str, method: &Method, query: &str, sent: &Arc<He
                 return Err(s3_error!(NotImplemented, "x-id does not match the requested operation, {operation}"));
             }
             "versionId" if parameters.contains(&"versionId") => version_ids::parse(Some(&*value)).map(drop)?,
-            // Amazon leaves names that start with `x-` to applications.
-            name if name.starts_with("x-") && !name.to_ascii_lowercase().starts_with("x-amz-") => {}
-            name if parameters.contains(&name) => {}
+            name if parameters.contains(&name) || !others::may_redirect_write(operation, name, &value) => {}
             name => return Err(unknown_parameter(method, name)),
         }
     }

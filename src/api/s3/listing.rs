@@ -36,7 +36,7 @@ struct Written {
 impl Written {
     fn new(asked: Option<&EncodingType>) -> S3Result<Self> {
         match asked.map(EncodingType::as_str) {
-            None => Ok(Self { encoded: false }),
+            None | Some("") => Ok(Self { encoded: false }),
             Some(EncodingType::URL) => Ok(Self { encoded: true }),
             Some(_) => Err(s3_error!(InvalidArgument, "the encoding type must be \"url\", or omitted")),
         }

@@ -111,6 +111,7 @@ def zeros(length: int) -> str:
 # Members that are evaluated: a value that must stop the request, and the error.
 STOPPING: dict[str, tuple[Any, str]] = {
     "ACL": ("other", "InvalidArgument"),
+    "BucketNamespace": ("account-regional", "NotImplemented"),
     "ChecksumCRC32": (zeros(4), "BadDigest"),
     "ChecksumCRC32C": (zeros(4), "BadDigest"),
     "ChecksumCRC64NVME": (zeros(8), "BadDigest"),

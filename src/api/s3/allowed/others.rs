@@ -79,6 +79,8 @@ pub(super) fn check_ignorable(operation: &str, name: &str, headers: &HeaderMap) 
         // RFC 9110, section 13.1.
         "if-modified-since" | "if-range" => true,
         "if-unmodified-since" => headers.contains_key("if-match"),
+        // It is about an upload that is aborted.
+        "x-amz-if-match-initiated-time" => true,
         "x-amz-bucket-namespace" => headers.get_all(name).iter().all(|value| value == "global"),
         "x-amz-server-side-encryption-bucket-key-enabled" => !is_on(headers, name),
         _ => false,
@@ -122,6 +124,21 @@ pub(super) fn selects_operation(operation: &str, name: &str, value: &str) -> boo
         _ => &[],
     };
     is_listed(&[of_minio], name) || (value.is_empty() && SUB_RESOURCES.contains(&name))
+}
+
+/// Whether a parameter that a write does not have may mean another operation, target or option. Any word without a value
+/// counts, because it may be a new sub-resource, and ignoring it would overwrite or delete the object.
+pub(super) fn may_redirect_write(operation: &str, name: &str, value: &str) -> bool {
+    let lower = name.to_ascii_lowercase();
+    // Amazon leaves the other names that start with `x-` to applications.
+    if lower.starts_with("x-") {
+        return lower.starts_with("x-amz-");
+    }
+    let is_word = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-');
+    let selects_target = matches!(&*lower, "annotationname" | "partnumber" | "uploadid" | "versionid");
+    // `DELETE bucket/?uploadId=1`, whose key is missing, must not delete the bucket.
+    let has_target = operation == "DeleteBucket" || !operation.contains("Bucket");
+    SUB_RESOURCES.contains(&name) || (is_word && value.is_empty()) || (selects_target && has_target)
 }
 
 /// Whether a Boolean header is present and not `false`.

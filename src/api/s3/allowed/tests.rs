@@ -11,12 +11,12 @@ fn verdict(operation: &str, query: &str, headers: &[(&'static str, &'static str)
 }
 
 #[test]
-fn writes_refuse_unknown_parameters() {
+fn writes_refuse_parameters_that_may_change_their_meaning() {
     for query in ["annotation", "renameObject=", "partNumber=1", "versionId=1", "x-id=CopyObject", "x-amz-acl=private"]
     {
         assert_eq!(verdict("PutObject", query, &[]), "NotImplemented", "{query}");
     }
-    assert_eq!(verdict("PutObject", "x-id=PutObject&x-trace=1", &[]), "ok");
+    assert_eq!(verdict("PutObject", "x-id=PutObject&x-trace=1&v=2&123&utm_source=", &[]), "ok");
     assert_eq!(verdict("PutObjectAcl", "acl&tagging", &[]), "NotImplemented");
     assert_eq!(verdict("PutObjectAcl", "acl&versionId=7", &[]), "InvalidArgument");
     assert_eq!(verdict("PutBucketWebsite", "website", &[]), "NotImplemented");
