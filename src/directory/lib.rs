@@ -44,6 +44,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use axum::Router;
+use futures_util::future::BoxFuture;
 use hyper_util::service::TowerToHyperService;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -75,6 +76,7 @@ use service::logins::Touches;
 use service::logins::guesses::Guesses;
 use service::logins::oidc::OidcLogins;
 use service::logins::passwords::Passwords;
+use service::logins::secret_guesses::SecretGuesses;
 use service::logins::signups::Signups;
 use service::request_budget::Budget;
 use service::shedding::Shedding;
@@ -176,7 +178,18 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
     start_on(ports, config, clock, doors).await
 }
 
-async fn start_on(
+/// Boxed, because every crate that awaits an `async fn` compiles its body.
+#[inline(never)]
+fn start_on(
+    ports: Ports,
+    config: DirectoryConfig,
+    clock: SharedClock,
+    routers: Routers,
+) -> BoxFuture<'static, anyhow::Result<Directory>> {
+    Box::pin(launch(ports, config, clock, routers))
+}
+
+async fn launch(
     ports: Ports,
     config: DirectoryConfig,
     clock: SharedClock,
@@ -236,6 +249,7 @@ async fn start_on(
         cors_origins: config.s3.cors_origins.clone(),
         public_url: config.http.public_url.clone(),
         s3_url: config.s3_url(),
+        serves_tls: tls.is_some(),
         servers,
         lookout: lookout.clone(),
         kept_blobs: Arc::new(BlobCache::new(config.storage.file_cache, &metrics)),
@@ -253,6 +267,7 @@ async fn start_on(
         adoptions: Arc::new(tokio::sync::Semaphore::new(repair::adoption::AT_ONCE)),
         clocks: Clocks::default(),
         passwords: Passwords::start(&metrics)?,
+        secret_guesses: SecretGuesses::new(config.logins.address_failures),
         guesses: Guesses::new(config.logins.clone(), &metrics),
         signups: Signups::new(config.logins.address_signups),
         touches: Touches::default(),

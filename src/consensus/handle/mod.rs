@@ -2,6 +2,8 @@
 
 mod address;
 mod batches;
+mod blocking;
+mod cancellation;
 mod changes;
 mod comparison;
 mod corruption;
@@ -9,6 +11,7 @@ mod free_space;
 mod generation;
 mod gossip;
 mod growth;
+mod headers;
 mod introductions;
 mod journal;
 mod leaders;
@@ -55,7 +58,7 @@ use super::state::StateDb;
 use super::status::{AskError, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck, Status};
 use super::tasks::Tasks;
 use super::types::TypeConfig;
-use ringmaster_domain::{ClusterId, ClusterTime, CommandResult, Fault, NodeId, Proposal, ReadStore, decode_answer};
+use ringmaster_domain::{ClusterId, ClusterTime, CommandResult, Fault, NodeId, Proposal, ReadStore};
 use ringmaster_rocks::Backlog;
 use ringmaster_telemetry::Histogram;
 
@@ -101,9 +104,11 @@ impl Handle {
 
     /// As [`Self::start`], with a listener that may be simulated.
     #[doc(hidden)]
-    pub async fn start_on(setup: Setup, service: Arc<dyn PeerService>) -> anyhow::Result<Self> {
+    // Boxed, because every crate that awaits an `async fn` compiles its body, which here includes openraft's core.
+    #[inline(never)]
+    pub fn start_on(setup: Setup, service: Arc<dyn PeerService>) -> BoxFuture<'static, anyhow::Result<Self>> {
         let machine = Arc::new(Replicated::new(setup.policy.clone()));
-        start(setup, service, machine).await
+        start(setup, service, machine).boxed()
     }
 
     fn new(node: Arc<Node>) -> Self {
@@ -122,9 +127,7 @@ impl Handle {
         async move {
             let repeatable = proposal.operation.is_some() || proposal.command.is_repeatable();
             let schema = self.node.storage.state.applied().schema;
-            let bytes = proposal.encode_for(schema).map_err(|fault| ProposeError::Refused(fault.0))?;
-            let answer = self.propose_bytes(bytes.into(), repeatable).await?;
-            decode_answer(&answer).map_err(|fault| ProposeError::OutcomeUnknown(fault.to_string()))
+            headers::propose_withholding(proposal, schema, |bytes| self.propose_bytes(bytes.into(), repeatable)).await
         }
         .boxed()
     }
@@ -181,7 +184,7 @@ impl Handle {
         query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
     ) -> BoxFuture<'_, Result<T, ReadError>> {
         async move {
-            self.node.catch_up().await?;
+            self.catch_up().await?;
             self.read_local_as(kind, query).await
         }
         .boxed()
@@ -205,7 +208,7 @@ impl Handle {
         query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
     ) -> BoxFuture<'_, Result<Option<T>, ReadError>> {
         async move {
-            let index = self.node.catch_up().await?;
+            let index = self.catch_up().await?;
             if seen.0 >= Some(index) && !self.node.storage.state.is_damaged() {
                 return Ok(None);
             }
@@ -252,7 +255,7 @@ impl Handle {
         answer
     }
 
-    /// As [`Self::read_local`], for a query of another kind.
+    /// As [`Self::read_local`], for a query of another kind. Dropping the future stops the query at its next read.
     ///
     /// # Errors
     /// The query's own fault.
@@ -267,18 +270,8 @@ impl Handle {
             {
                 return Ok(answer);
             }
-            let place = self.slots.take(kind).await;
-            let db = self.sound_state()?;
-            let run = move || {
-                let _place = place;
-                let answer = query(&db.view());
-                drop(db);
-                answer
-            };
-            match self.node.environment.tasks.query(run).await {
-                Ok(answer) => Ok(answer?),
-                Err(error) => Err(ReadError::Stopped(format!("the query did not complete: {error}"))),
-            }
+            let result = self.run_blocking(kind, Box::new(move |store| Ok(Box::new(query(store)?)))).await?;
+            Ok(*result.downcast::<T>().expect("the query returned this type"))
         }
         .boxed()
     }
@@ -293,7 +286,7 @@ impl Handle {
         &self,
         query: impl FnOnce(&dyn ReadStore, u64) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, ReadError> {
-        self.node.catch_up().await?;
+        self.catch_up().await?;
         let db = self.sound_state()?;
         let run = move || {
             // It comes to each row once, and must not drive out what others read again and again.
