@@ -67,7 +67,7 @@ pub(super) async fn new_password(what: &'static str) -> Result<String, CliError>
     reading.await.expect("reading a password does not panic, and nobody aborts it")
 }
 
-/// Warns about an imported secret key that could be guessed. Wrong signatures are not throttled, because one presigned URL is
+/// Warns about an imported secret key that could be guessed. Throttling does not suffice, because one presigned URL is
 /// enough to test guesses offline.
 pub(super) fn warn_about_short_secret(secret: &str) {
     if secret.len() < ADVISED_SECRET_BYTES {

@@ -2,7 +2,7 @@
 
 use super::MAX_PAGE;
 use crate::rows::{LinkTerms, ProgramKey};
-use crate::rules::{self, Describer};
+use crate::rules::{self, BulkAccess, Describer};
 use crate::stop::settle;
 use crate::{AccessKey, ClusterTime, Fault, FileId, FilePath, ReadStore, Scope, UserId, WallTime, tables};
 
@@ -18,6 +18,8 @@ pub struct StandingKey {
     pub wall_seen_at: Option<WallTime>,
     /// With these it opens its link alone.
     pub terms: Option<LinkTerms>,
+    /// A user chose its ID and its secret.
+    pub is_imported: bool,
 }
 
 /// An access key, while it holds. `floor` is as in [`session`](super::session).
@@ -34,6 +36,7 @@ pub fn access_key(store: &dyn ReadStore, key: AccessKey, floor: ClusterTime) -> 
         wall_expires_at: row.wall_expires_at,
         wall_seen_at: row.wall_seen_at,
         terms: row.terms,
+        is_imported: row.imported_id.is_some(),
     }))
 }
 
@@ -53,11 +56,11 @@ pub struct KeyStat {
 /// When the storage fails.
 pub fn access_keys(store: &dyn ReadStore, user: UserId, floor: ClusterTime) -> Result<Vec<KeyStat>, Fault> {
     let now = floor.max(tables::cluster_time(store)?);
-    let mut names = Describer::new(store);
+    let (mut names, mut access) = (Describer::new(store), BulkAccess::default());
     let mut found = Vec::new();
     for access_key in tables::keys_of(store, user, MAX_PAGE)? {
         let Ok((row, _)) = settle(rules::standing_key(store, access_key, now))? else { continue };
-        let place = row.bound_to.map(|entry| place(store, &mut names, user, entry)).transpose()?.flatten();
+        let place = row.bound_to.map(|entry| place(store, &mut names, &mut access, user, entry)).transpose()?.flatten();
         found.push(KeyStat { access_key, row, place });
     }
     found.sort_by_key(|key| std::cmp::Reverse((key.row.wall_created_at, key.access_key)));
@@ -67,9 +70,15 @@ pub fn access_keys(store: &dyn ReadStore, user: UserId, floor: ClusterTime) -> R
 fn place(
     store: &dyn ReadStore,
     names: &mut Describer<'_>,
+    access: &mut BulkAccess,
     user: UserId,
     entry: FileId,
 ) -> Result<Option<(String, FilePath)>, Fault> {
-    let Ok(reached) = settle(rules::reach_id(store, user, entry))? else { return Ok(None) };
+    let Some(entry) = tables::entry(store, entry)? else { return Ok(None) };
+    // The list has no pages, and must show every key so that it can be revoked. Only places in other trees are left out.
+    if entry.owner != user && access.allowance.is_spent(store)? {
+        return Ok(None);
+    }
+    let Some(reached) = access.reach(store, user, &entry)? else { return Ok(None) };
     Ok(Some((names.username(reached.entry.owner)?, reached.path)))
 }

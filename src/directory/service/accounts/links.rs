@@ -61,7 +61,7 @@ impl Caller {
     pub async fn links(&self, of: Option<FileRef>) -> ApiResult<Vec<OwnLink>> {
         let mut keys = self.keys().await?;
         keys.retain(|KeyStat { row, .. }| is_link(row.bound_to, row.permission, row.terms.as_ref()));
-        // An imported secret does not fit into a link.
+        // `Proof::check` never accepts an imported key as a link.
         keys.retain(|key| key.row.imported_id.is_none());
         if let Some(file) = of {
             let item = self.stat(file).await?;
@@ -119,7 +119,7 @@ impl Caller {
             let command = Command::from(command::CountDownload { access_key: link.key });
             let name = OperationName::of_visit(node, link.key, visit.visitor.as_deref(), self.connection());
             let operation = Some(name.operation(node, NOBODY, &Asked::change(command.clone())));
-            node.propose(Proposal { operation, key: None, session: None, permit: None, command }).await?;
+            node.propose(Proposal { operation, ..Proposal::new(command) }).await?;
         }
         Ok(Some(pass(&node.data_key(), link.key, node.clock.agreed_ms())))
     }

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
+use super::attempt::{SecretAttempt, refuse_for};
 use super::{Caller, Connection, Proof, SecretKey, not_proven};
 use crate::error::ApiResult;
 use crate::node::App;
@@ -25,8 +28,19 @@ impl Caller {
             Some(standing) => Some(standing),
             None => node.handle().read(look).await?,
         };
+        let signs_with_imported = standing.as_ref().is_some_and(|standing| standing.is_imported);
         let secret = standing.and_then(|standing| unseal(&node.data_key(), key, &standing.sealed));
         let secret = SecretKey(Arc::from(secret.ok_or_else(|| not_proven(true))?));
-        Ok((Self { is_s3: true, ..Self::new(node.clone(), Proof::Key(key, secret.clone()), by) }, secret))
+        let caller = Self::new(node.clone(), Proof::Key(key, secret.clone()), by);
+        Ok((Self { is_s3: true, signs_with_imported, attempt: SecretAttempt::exempt(), ..caller }, secret))
+    }
+
+    /// Records the result of checking the request's signature.
+    ///
+    /// # Errors
+    /// When too many signatures for an imported key were wrong at this address. The response must then not reveal the result.
+    pub fn record_signature(&self, is_wrong: bool) -> ApiResult<()> {
+        let key = self.proof.key().filter(|_| self.signs_with_imported);
+        refuse_for(key.and_then(|key| self.node.secret_guesses.record(key, self.by.address, is_wrong, Instant::now())))
     }
 }

@@ -118,7 +118,7 @@ impl<K, V> Default for Bounded<K, V> {
 
 impl<K: Clone + Eq + Hash, V: Copy + Default> Bounded<K, V> {
     /// What is remembered, if it was touched since then.
-    fn get(&self, key: &K, within: Duration, now: Instant) -> Option<V> {
+    pub(super) fn get(&self, key: &K, within: Duration, now: Instant) -> Option<V> {
         self.0.get(key).filter(|(touched, _)| now.duration_since(*touched) < within).map(|(_, value)| *value)
     }
 

@@ -1,0 +1,46 @@
+//! Counts a request against the limit on guessing imported secrets.
+
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::proof::{Known, Now, Proof};
+use crate::error::{ApiError, ApiResult};
+use crate::node::App;
+use ringmaster_domain::{Fault, ReadStore};
+use ringmaster_protocol::problem::Code;
+
+/// Whether a request is throttled, and for how long. Every step of a request checks the credentials, but only the first
+/// counts: a wrong secret is one guess, and an upload in progress is not interrupted by later guesses.
+#[derive(Clone, Default)]
+pub(super) struct SecretAttempt(Arc<OnceLock<Option<Duration>>>);
+
+impl SecretAttempt {
+    /// For a signed request, which `Caller::record_signature` counts instead.
+    pub(super) fn exempt() -> Self {
+        Self(Arc::new(OnceLock::from(None)))
+    }
+
+    /// [`Proof::check`] under the limit.
+    pub(super) fn check(
+        &self,
+        node: &App,
+        proof: &Proof,
+        address: Option<IpAddr>,
+        store: &dyn ReadStore,
+        now: Now,
+    ) -> Result<ApiResult<Option<Known>>, Fault> {
+        let known = proof.check(store, &node.data_key(), now, |key, is_wrong| {
+            self.0.get_or_init(|| node.secret_guesses.record(key, address, is_wrong, Instant::now()));
+        })?;
+        Ok(refuse_for(self.0.get().copied().flatten()).map(|()| known))
+    }
+}
+
+pub(super) fn refuse_for(wait: Option<Duration>) -> ApiResult<()> {
+    let detail = "too many requests from this address had a wrong secret or signature for this access key: check the \
+                  secret key, wait a while, then try again";
+    wait.map_or(Ok(()), |wait| Err(ApiError::new(Code::TooManyRequests, detail).after(wait)))
+}
