@@ -28,6 +28,18 @@ pub struct Webhook {
     /// The users whose buckets may use it; `None` for all.
     #[serde(default)]
     pub users: Option<Vec<String>>,
+    #[serde(default)]
+    pub format: WebhookFormat,
+}
+
+/// The structure of the messages that a webhook receives.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum WebhookFormat {
+    #[default]
+    Amazon,
+    Minio,
 }
 
 /// The URL is left out, because it can hold a secret.

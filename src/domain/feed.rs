@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::path::MAX_COMPONENTS;
-use super::rows::{Entry, Event, EventCause, EventFile, EventKind, EventPlace, NO_PARENT};
+use super::rows::{
+    Entry, Event, EventCause, EventFile, EventKind, EventMetadata, EventPlace, Expired, FileVersion, NO_PARENT,
+    VersionId,
+};
 use super::tables::{self, keys};
-use super::{Command, Fault, FileId, FilePath, Md5, Overlay, ReadStore, Stamped, Table, UserId, rules};
+use super::{Command, Fault, FileId, FilePath, Md5, Overlay, ReadStore, Schema, Stamped, Table, UserId, rules};
 
 /// A feed keeps at most this many events, and about this many bytes of them.
 const MAX_EVENTS: u64 = 100_000;
@@ -21,11 +24,28 @@ struct Touched {
     revoked: Vec<UserId>,
 }
 
-/// An entry that a path leads to.
-struct Visible<'a> {
+/// An entry that a path leads to. Its current version may be a delete marker.
+struct LocatedEntry<'a> {
     entry: &'a Entry,
     tree: UserId,
     place: EventPlace,
+}
+
+/// Which buckets get the events and fields that only notifications need. One command reads each bucket's rules once.
+#[derive(Default)]
+struct NotifyingBuckets(BTreeMap<FileId, bool>);
+
+impl NotifyingBuckets {
+    fn contains(&mut self, store: &dyn ReadStore, at: &LocatedEntry<'_>) -> Result<bool, Fault> {
+        let Some(&bucket) = at.place.above.get(1) else { return Ok(false) };
+        if let Some(known) = self.0.get(&bucket) {
+            return Ok(*known);
+        }
+        let notifies = tables::schema(store)? >= Some(Schema::THIRD)
+            && store.get(Table::Notifications, &keys::pair(at.tree.0, bucket.0))?.is_some();
+        self.0.insert(bucket, notifies);
+        Ok(notifies)
+    }
 }
 
 /// Appends the events of a command that turned `before` into `after`.
@@ -34,14 +54,14 @@ pub(crate) fn record(before: &dyn ReadStore, after: &mut Overlay<'_>, stamped: &
     if matches!(command, Command::Reap(_) | Command::Restore(_)) || tables::count_feeds(before)? == 0 {
         return Ok(());
     }
-    let mut events = Vec::new();
+    let (mut events, mut notifying) = (Vec::new(), NotifyingBuckets::default());
     for (id, touched) in touched(before, after)? {
         let (old, new) = (tables::entry(before, id)?, tables::entry(after, id)?);
         let Some(latest) = new.as_ref().or(old.as_ref()) else { continue };
         if !is_watched(after, latest.owner)? {
             continue;
         }
-        let event = |kind, at: &Visible<'_>| Event {
+        let event = |kind, at: &LocatedEntry<'_>| Event {
             kind,
             file_id: id,
             place: at.place.clone(),
@@ -49,24 +69,48 @@ pub(crate) fn record(before: &dyn ReadStore, after: &mut Overlay<'_>, stamped: &
             file: describe(latest),
             at: stamped.wall,
             by: stamped.proposal.operation.as_ref().map_or(UserId(0), |it| rules::author(before, it.user)),
-            cause: cause(command),
+            cause: cause(command, latest),
             revoked: Vec::new(),
+            removed: None,
+            metadata: None,
         };
-        match (locate(before, old.as_ref())?, locate(after, new.as_ref())?) {
+        let (was, is, first) = (locate(before, old.as_ref())?, locate(after, new.as_ref())?, events.len());
+        match (was.as_ref().filter(|at| !at.entry.deleted), is.as_ref().filter(|at| !at.entry.deleted)) {
             (Some(old), Some(new)) if old.tree == new.tree => {
                 if let Some(kind) = difference(old.entry, new.entry, &touched, command) {
-                    let from = (kind == EventKind::Moved).then_some(old.place);
-                    events.push((new.tree, Event { from, ..event(kind, &new) }));
+                    let from = (kind == EventKind::Moved).then(|| old.place.clone());
+                    events.push((new.tree, Event { from, ..event(kind, new) }));
                 }
                 if touched.grants {
-                    events.push((new.tree, Event { revoked: touched.revoked, ..event(EventKind::Grants, &new) }));
+                    events.push((new.tree, Event { revoked: touched.revoked, ..event(EventKind::Grants, new) }));
                 }
             }
             (old, new) => {
-                events.extend(old.map(|old| (old.tree, event(EventKind::Deleted, &old))));
-                events.extend(new.map(|new| (new.tree, event(EventKind::Created, &new))));
+                events.extend(old.map(|old| (old.tree, event(EventKind::Deleted, old))));
+                events.extend(new.map(|new| (new.tree, event(EventKind::Created, new))));
             }
         }
+        let (Some(at), Some(file)) = (is.as_ref().or(was.as_ref()), latest.file()) else { continue };
+        if !notifying.contains(before, at)? {
+            continue;
+        }
+        let mut removed = was.as_ref().map_or(Ok(Vec::new()), |was| removed_versions(before, after, was, command))?;
+        let is_by_id = cause(command, latest) == Some(EventCause::DeletedVersion);
+        match events[first..].iter_mut().map(|(_, event)| event).rfind(|event| event.kind != EventKind::Grants) {
+            Some(visible) if is_by_id => visible.removed = removed.pop(),
+            Some(visible) if matches!(visible.kind, EventKind::Created | EventKind::Updated | EventKind::Moved) => {
+                visible.metadata = Some(metadata(&file.current));
+            }
+            None if latest.deleted
+                && old.as_ref().and_then(Entry::file).is_none_or(|old| old.current.version < file.current.version) =>
+            {
+                events.push((at.tree, event(EventKind::History, at)));
+            }
+            _ => {}
+        }
+        events.extend(
+            removed.into_iter().map(|id| (at.tree, Event { removed: Some(id), ..event(EventKind::History, at) })),
+        );
     }
     sort(&mut events);
     for (tree, event) in &events {
@@ -101,14 +145,47 @@ fn touched(before: &dyn ReadStore, after: &Overlay<'_>) -> Result<BTreeMap<FileI
     Ok(found)
 }
 
+/// The versions of a changed file in a versioned bucket that the command has destroyed one by one.
+fn removed_versions(
+    before: &dyn ReadStore,
+    after: &Overlay<'_>,
+    was: &LocatedEntry<'_>,
+    command: &Command,
+) -> Result<Vec<VersionId>, Fault> {
+    let (id, Some(file)) = (was.entry.file_id, was.entry.file()) else { return Ok(Vec::new()) };
+    let mut removed = Vec::new();
+    match command {
+        Command::DeleteObject(delete) => removed.extend(delete.version),
+        Command::ApplyLifecycle(step) => {
+            let current = tables::entry(after, id)?.and_then(|entry| Some(entry.file()?.current.version));
+            for item in &step.due {
+                let version = match *item {
+                    Expired::Noncurrent { file_id, version, .. } if file_id == id => version,
+                    Expired::Current { file_id, version } if file_id == id && file.current.marker => version,
+                    _ => continue,
+                };
+                let existed = version == file.current.version || tables::version(before, id, version)?.is_some();
+                if existed && current != Some(version) && tables::version(after, id, version)?.is_none() {
+                    removed.push(file.id_of(id, version));
+                }
+            }
+        }
+        _ => {}
+    }
+    if !removed.is_empty() && rules::history(before, was.place.above.iter().rev().copied())?.is_none() {
+        removed.clear();
+    }
+    Ok(removed)
+}
+
 /// During a handover, entries in the heir's tree still have their old owner.
 fn is_watched(store: &dyn ReadStore, owner: UserId) -> Result<bool, Fault> {
     Ok(tables::live_feed(store, owner)?.is_some() || tables::removal(store, owner)?.is_some())
 }
 
-/// `None` if the entry is deleted, in the trash, or below one that is.
-fn locate<'a>(store: &dyn ReadStore, entry: Option<&'a Entry>) -> Result<Option<Visible<'a>>, Fault> {
-    let Some(entry) = entry.filter(|entry| !entry.deleted) else { return Ok(None) };
+/// `None` if the entry is in the trash or waits for the reaper, or is below one that does.
+fn locate<'a>(store: &dyn ReadStore, entry: Option<&'a Entry>) -> Result<Option<LocatedEntry<'a>>, Fault> {
+    let Some(entry) = entry else { return Ok(None) };
     let (mut above, mut names) = (Vec::new(), Vec::new());
     let (mut parent, mut name, mut tree) = (entry.parent, entry.name.clone(), entry.owner);
     while parent != NO_PARENT {
@@ -121,7 +198,7 @@ fn locate<'a>(store: &dyn ReadStore, entry: Option<&'a Entry>) -> Result<Option<
     }
     above.reverse();
     names.reverse();
-    Ok(FilePath::from_components(names).map(|path| Visible { entry, tree, place: EventPlace { path, above } }))
+    Ok(FilePath::from_components(names).map(|path| LocatedEntry { entry, tree, place: EventPlace { path, above } }))
 }
 
 fn difference(old: &Entry, new: &Entry, touched: &Touched, command: &Command) -> Option<EventKind> {
@@ -155,8 +232,18 @@ fn describe(entry: &Entry) -> Option<EventFile> {
     })
 }
 
-const fn cause(command: &Command) -> Option<EventCause> {
+fn metadata(version: &FileVersion) -> EventMetadata {
+    EventMetadata {
+        content_type: version.content_type.clone(),
+        headers: version.attributes.as_ref().map(|attributes| attributes.headers.clone()).unwrap_or_default(),
+        etag: version.imported().map(|origin| origin.etag.clone()).unwrap_or_default(),
+    }
+}
+
+fn cause(command: &Command, entry: &Entry) -> Option<EventCause> {
+    let is_copy = entry.file().and_then(|file| file.current.attributes.as_ref()).is_some_and(|it| it.is_copy);
     match command {
+        Command::Write(_) | Command::Update(_) | Command::FinishUpload(_) if is_copy => Some(EventCause::Copy),
         Command::CopyFile(_) | Command::RestoreVersion(_) => Some(EventCause::Copy),
         Command::FinishUpload(finish) if finish.sha256.is_none() => Some(EventCause::Multipart),
         Command::ApplyLifecycle(_) => Some(EventCause::Lifecycle),

@@ -29,7 +29,7 @@ enum Behaviour {
 struct Hook {
     behaviour: Behaviour,
     requests: usize,
-    /// The accepted records, each with the field `authorization` added.
+    /// The accepted records, each with the fields `authorization` and `envelope` (the rest of the body) added.
     records: Vec<Value>,
 }
 
@@ -88,6 +88,7 @@ async fn receive(
     Json(mut message): Json<Value>,
 ) -> impl IntoResponse {
     let mut record = message["Records"][0].take();
+    record["envelope"] = message;
     record["authorization"] = json!(headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()));
     let behaviour = mock.with(&name, |hook| {
         hook.requests += 1;
@@ -137,7 +138,9 @@ async fn rules_and_events_through_boto3() {
     let config = &cluster.nodes[0].config;
     std::fs::write(config.with_file_name("hook.token"), "sesame\n").expect("written");
     let hook = |name, more| format!("\n[[s3.webhooks]]\nname = '{name}'\nurl = '{}/{name}'\n{more}\n", mock.url);
-    let hooks = hook("app", "token_file = 'hook.token'") + &hook("private", "users = ['admin']");
+    let hooks = hook("app", "token_file = 'hook.token'")
+        + &hook("private", "users = ['admin']")
+        + &hook("minio", "format = 'minio'");
     std::fs::write(config, std::fs::read_to_string(config).expect("readable") + &hooks).expect("written");
     cluster.open().await;
     let mut command = Command::new("/usr/bin/python3");
@@ -230,6 +233,7 @@ async fn serve_checks_its_webhooks_and_delivers() {
         (valid.replace("\"app", "\"a:b"), "letters, digits"),
         (format!("{valid}}},{{{valid}"), "two webhooks"),
         (format!(r#"{valid},user="bob""#), "did you mean `users`"),
+        (format!(r#"{valid},format="kafka""#), "minio"),
         (format!(r#"{valid},token_file="absent""#), "cannot read its token_file"),
     ] {
         let output = serve(&fields).output().expect("it runs");

@@ -6,9 +6,11 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::events::{self, Source};
+use super::filter::KeyFilter;
 use super::webhooks::Outcome;
 use crate::node::App;
 use crate::placement::allocator::leads;
+use ringmaster_config::WebhookFormat;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::query::{self, PrincipalRef};
 use ringmaster_domain::{Fault, FileId, ReadStore, UserId, command};
@@ -46,7 +48,7 @@ struct Batch {
 }
 
 /// `None` if the route no longer exists.
-fn read_batch(store: &dyn ReadStore, route: &Route, next: u64) -> Result<Option<Batch>, Fault> {
+fn read_batch(store: &dyn ReadStore, route: &Route, format: WebhookFormat, next: u64) -> Result<Option<Batch>, Fault> {
     let mut found = query::notifying_bucket(store, route.owner, route.bucket)?;
     let stored = found.row.deliveries.iter().find(|delivery| delivery.target == route.target);
     let Some(saved) = stored.map(|delivery| delivery.next) else { return Ok(None) };
@@ -56,7 +58,8 @@ fn read_batch(store: &dyn ReadStore, route: &Route, next: u64) -> Result<Option<
     let next = next.max(saved);
     let (mut end, mut messages) = (next.max(feed.first), Vec::new());
     if let Some(owner) = &owner {
-        let source = Source { bucket: route.bucket, owner, epoch: feed.epoch, rules: &found.row.rules };
+        let rules: Vec<_> = found.row.rules.iter().map(|rule| (rule, KeyFilter::of(rule))).collect();
+        let source = Source { bucket: route.bucket, owner, epoch: feed.epoch, rules: &rules, format };
         for (number, event) in query::feed_events(store, route.owner, end, PAGE)? {
             end = number + 1;
             let matches = events::matches(&source, &event);
@@ -86,12 +89,14 @@ struct Delivery {
 /// Ends when the route is gone or the node no longer leads.
 #[tracing::instrument(name = "notifications", skip_all, fields(webhook = route.target, bucket_id = route.bucket.0))]
 pub(super) async fn run(node: App, route: Route) {
+    let format = node.webhooks.format(&route.target);
     let mut delivery =
         Delivery { node, route, next: 0, is_unsaved: false, saved_at: Instant::now(), backoff: Duration::ZERO };
     while leads(delivery.node.handle()) {
         let (route, next) = (delivery.route.clone(), delivery.next);
         // Linearizable, so that a deposed leader stops sending.
-        match delivery.node.handle().read_as(QueryKind::Job, move |store| read_batch(store, &route, next)).await {
+        match delivery.node.handle().read_as(QueryKind::Job, move |store| read_batch(store, &route, format, next)).await
+        {
             Ok(Some(batch)) => delivery.step(&batch).await,
             Ok(None) => return,
             Err(error) => {

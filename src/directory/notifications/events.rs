@@ -1,9 +1,11 @@
-//! Translates events of the change feed into Amazon's "Event message structure".
+//! Translates events of the change feed into Amazon's "Event message structure", or MinIO's variant of it.
 //!
 //! Only files are reported. A move is a removal and a copy, as an S3 client would perform it.
 
 use serde_json::{Value, json};
 
+use super::filter::KeyFilter;
+use ringmaster_config::WebhookFormat;
 use ringmaster_domain::FileId;
 use ringmaster_domain::query::key_segment;
 use ringmaster_domain::rows::{Event, EventCause, EventFile, EventKind, EventPlace, NotificationRule, VersionId};
@@ -50,7 +52,19 @@ pub(super) struct Source<'a> {
     pub(super) bucket: FileId,
     pub(super) owner: &'a str,
     pub(super) epoch: u64,
-    pub(super) rules: &'a [NotificationRule],
+    pub(super) rules: &'a [(&'a NotificationRule, KeyFilter)],
+    pub(super) format: WebhookFormat,
+}
+
+impl Source<'_> {
+    /// The name of an event in a message. MinIO reports an expiry as an ordinary removal.
+    fn reported(&self, name: &'static str) -> &'static str {
+        match (self.format, name) {
+            (WebhookFormat::Minio, EXPIRED) => DELETE,
+            (WebhookFormat::Minio, EXPIRED_MARKER) => MARKER,
+            _ => name,
+        }
+    }
 }
 
 /// A change of one key, and the first rule that selects it.
@@ -66,9 +80,9 @@ fn name(event: &Event, file: &EventFile) -> Option<&'static str> {
     Some(match (event.kind, event.cause) {
         (EventKind::Attributes | EventKind::Grants, _) => return None,
         (_, Some(EventCause::DeletedVersion)) => DELETE,
-        (_, Some(EventCause::Lifecycle)) if file.marker => EXPIRED_MARKER,
+        (_, Some(EventCause::Lifecycle)) if file.marker && event.removed.is_none() => EXPIRED_MARKER,
         (_, Some(EventCause::Lifecycle)) => EXPIRED,
-        (EventKind::Deleted, _) if file.marker => MARKER,
+        (EventKind::Deleted | EventKind::History, _) if file.marker => MARKER,
         (EventKind::Deleted, _) => DELETE,
         (EventKind::Moved, _) | (_, Some(EventCause::Copy)) => COPY,
         (_, Some(EventCause::Multipart)) => MULTIPART,
@@ -83,11 +97,12 @@ pub(super) fn matches<'a>(source: &Source<'a>, event: &'a Event) -> Vec<Match<'a
         let [bucket, directories @ .., last] = place.path.components() else { return None };
         let segments = directories.iter().map(|directory| key_segment(directory));
         let key = segments.chain([last.as_str()]).collect::<Vec<_>>().join("/");
-        let rule = source.rules.iter().find(|rule| {
-            let has_key = key.starts_with(&rule.prefix) && key.ends_with(&rule.suffix);
-            has_key && rule.events.iter().any(|pattern| selects(pattern, name))
+        let reported = source.reported(name);
+        let (rule, _) = source.rules.iter().find(|(rule, filter)| {
+            rule.events.iter().any(|pattern| selects(pattern, name) || selects(pattern, reported))
+                && filter.matches(&key)
         })?;
-        Some(Match { name, bucket, key, rule: &rule.id, file })
+        Some(Match { name: reported, bucket, key, rule: &rule.id, file })
     };
     let removal = event.from.as_ref().map(|from| (from, DELETE));
     removal.into_iter().chain(name(event, file).map(|name| (&event.place, name))).filter_map(select).collect()
@@ -102,22 +117,24 @@ pub(super) fn message(
     author: Option<&str>,
 ) -> Value {
     let (file, sequencer) = (found.file, format!("{:016X}{number:016X}", source.epoch));
-    let key = url::form_urlencoded::byte_serialize(found.key.as_bytes()).collect::<String>().replace("%2F", "/");
+    let key = encode(&found.key).replace("%2F", "/");
     let mut object = json!({"key": key, "sequencer": sequencer});
     if matches!(found.name, PUT | COPY | MULTIPART) {
         object["size"] = file.size.into();
-        if let Some(md5) = file.md5 {
+        if let Some(imported) = event.metadata.as_ref().filter(|metadata| !metadata.etag.is_empty()) {
+            object["eTag"] = imported.etag.as_str().into();
+        } else if let Some(md5) = file.md5 {
             let parts = if file.parts == 0 { String::new() } else { format!("-{}", file.parts) };
             object["eTag"] = format!("{:032x}{parts}", md5.0).into();
         }
     }
-    // If a deletion uncovers an older version, the event describes that one and not the deleted one.
+    // Events from before schema 3 lack `removed`. If such a deletion uncovers an older version, `file` describes that one.
     let uncovers = event.cause == Some(EventCause::DeletedVersion) && (event.kind != EventKind::Deleted || file.marker);
-    if file.version_id != VersionId::Null && !uncovers {
-        object["versionId"] = file.version_id.to_string().into();
+    if let Some(id) = event.removed.or((file.version_id != VersionId::Null && !uncovers).then_some(file.version_id)) {
+        object["versionId"] = id.to_string().into();
     }
     let is_lifecycle = event.cause == Some(EventCause::Lifecycle);
-    json!({"Records": [{
+    let record = json!({
         "eventVersion": if is_lifecycle { "2.3" } else { "2.1" },
         "eventSource": "aws:s3",
         "awsRegion": "us-east-1",
@@ -136,5 +153,47 @@ pub(super) fn message(
             },
             "object": object,
         },
-    }]})
+    });
+    if source.format == WebhookFormat::Minio {
+        minio_message(record, event, found)
+    } else {
+        json!({"Records": [record]})
+    }
+}
+
+fn encode(key: &str) -> String {
+    url::form_urlencoded::byte_serialize(key.as_bytes()).collect()
+}
+
+/// Turns a record in Amazon's format into the body that MinIO posts to a webhook.
+fn minio_message(mut record: Value, event: &Event, found: &Match<'_>) -> Value {
+    let name = format!("s3:{}", found.name);
+    record["eventVersion"] = "2.0".into();
+    record["eventSource"] = "minio:s3".into();
+    record["eventName"] = name.as_str().into();
+    record["requestParameters"]["principalId"] = record["userIdentity"]["principalId"].clone();
+    record["requestParameters"]["region"] = record["awsRegion"].clone();
+    record["source"] = json!({"host": "0.0.0.0", "port": "", "userAgent": ""});
+    let object = &mut record["s3"]["object"];
+    object["key"] = encode(&found.key).into();
+    if let Some(metadata) = event.metadata.as_ref().filter(|_| matches!(found.name, PUT | COPY | MULTIPART)) {
+        object["contentType"] = metadata.content_type.as_str().into();
+        object["userMetadata"] = json!({"content-type": metadata.content_type});
+        for header in &metadata.headers {
+            object["userMetadata"][minio_header_name(&header.name)] = header.value.as_str().into();
+        }
+    }
+    json!({"EventName": name, "Key": format!("{}/{}", found.bucket, found.key), "Records": [record]})
+}
+
+/// MinIO capitalizes the words of user metadata, as in `X-Amz-Meta-Camera`, and leaves standard headers in lower case.
+fn minio_header_name(name: &str) -> String {
+    if !name.starts_with("x-amz-meta-") {
+        return name.to_owned();
+    }
+    let previous = std::iter::once('-').chain(name.chars());
+    previous
+        .zip(name.chars())
+        .map(|(previous, this)| if previous == '-' { this.to_ascii_uppercase() } else { this })
+        .collect()
 }

@@ -5,5 +5,6 @@
 
 mod delivery;
 pub(crate) mod events;
+mod filter;
 pub(crate) mod leader;
 pub(crate) mod webhooks;

@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-use ringmaster_config::Webhook;
+use ringmaster_config::{Webhook, WebhookFormat};
 use ringmaster_platform::fs;
 use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Metrics};
 use ringmaster_trust::HttpClient;
@@ -73,6 +73,10 @@ impl Webhooks {
     /// Whether the webhook exists and the buckets of `owner` may use it.
     pub(crate) fn allows(&self, name: &str, owner: &str) -> bool {
         self.find(name, owner).is_some()
+    }
+
+    pub(super) fn format(&self, name: &str) -> WebhookFormat {
+        self.targets.get(name).map(|target| target.config.format).unwrap_or_default()
     }
 
     fn find(&self, name: &str, owner: &str) -> Option<&Target> {

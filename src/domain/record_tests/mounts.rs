@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::Md5;
+use crate::attributes::{self, NamedText};
 use crate::posix::{ByteRange, ChildRef, Edit, Inode, InodeKind, Nanos, Posix, PosixChange};
 use crate::rows::{
-    Content, ContentState, Delivery, Draft, Event, EventCause, EventFile, EventKind, EventPlace, Feed, FileVersion,
-    Layout, Lease, Lineage, NotificationRule, Notifications, PatchedFile, RangeLock, RangeLocks, Slice, Slices,
-    VersionId,
+    Content, ContentState, Delivery, Draft, Event, EventCause, EventFile, EventKind, EventMetadata, EventPlace, Feed,
+    FileVersion, Layout, Lease, Lineage, NotificationRule, Notifications, PatchedFile, RangeLock, RangeLocks, Slice,
+    Slices, VersionId,
 };
 use crate::terms::NewExtent;
 
@@ -25,7 +26,7 @@ pub(super) fn records(golden: &mut Golden) {
     patches(golden);
     feeds(golden);
     for (name, command) in commands() {
-        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command };
+        let proposal = Proposal::new(command);
         assert!(admit(&proposal.encode(), Schema::FIRST).is_err(), "{name}");
         golden.command(name, proposal.command);
     }
@@ -77,7 +78,9 @@ fn patches(golden: &mut Golden) {
         "row.draft",
         &Draft { key, file_id, owner, base, content_id, size: 6, shared: 7, shared_end: 8, losses: 9, expires_at },
     );
-    golden.add("row.lease", &Lease { key, expires_at, files: vec![file_id] });
+    let row = Lease { key, expires_at, files: vec![file_id], unchecked: Vec::new(), has_ended: false };
+    golden.add("row.lease", &row);
+    golden.add("row.lease.ended", &Lease { unchecked: vec![file_id], has_ended: true, ..row });
     golden.add("row.range_locks", &RangeLocks { locks: vec![LOCK] });
 }
 
@@ -88,14 +91,32 @@ fn feeds(golden: &mut Golden) {
     golden.add("row.notifications", &Notifications { rules: rules(), deliveries });
     let mut causes =
         [EventCause::Copy, EventCause::Lifecycle, EventCause::DeletedVersion, EventCause::Multipart].into_iter();
-    for kind in [Created, Updated, Moved, Deleted, Attributes, Grants] {
+    for kind in [Created, Updated, Moved, Deleted, Attributes, Grants, History] {
         let [place, from] = ["/a", "/b"].map(|text| EventPlace { path: path(text), above: vec![FileId(2)] });
         let (version, version_id) = (Version(1), VersionId::Null);
         let file = Some(EventFile { version, size: 2, md5: Some(Md5(3)), parts: 4, version_id, marker: true });
         let (at, by, cause, revoked) = (WallTime(6), UserId(7), causes.next(), vec![UserId(9)]);
-        let event = Event { kind, file_id: FileId(12), place, from: Some(from), file, at, by, cause, revoked };
+        let removed = (kind == History).then_some(version_id);
+        let headers = vec![NamedText { name: "a".to_owned(), value: "b".to_owned() }];
+        let metadata = removed.map(|_| EventMetadata { content_type: "c/d".to_owned(), headers, etag: "e".to_owned() });
+        let event = Event {
+            kind,
+            file_id: FileId(12),
+            place,
+            from: Some(from),
+            file,
+            at,
+            by,
+            cause,
+            revoked,
+            removed,
+            metadata,
+        };
         golden.add(&format!("row.event.{kind:?}"), &event);
     }
+    let attributes = attributes::Attributes { is_copy: true, ..Default::default() }.kept();
+    let write = command::Write::new(UserId(1), at(), NewContent { attributes, ..new_content() });
+    golden.command("write.copy", write.into());
 }
 
 fn commands() -> [(&'static str, Command); 16] {

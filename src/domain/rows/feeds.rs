@@ -1,8 +1,9 @@
 //! The change feed of a user's tree, and the bucket notifications that consume it.
 
+use crate::attributes::NamedText;
 use crate::record::declare::{numbered, record};
 use crate::terms::VersionId;
-use crate::{ClusterTime, FileId, FilePath, Md5, UserId, Version, WallTime};
+use crate::{ClusterTime, FileId, FilePath, Md5, Schema, UserId, Version, WallTime};
 
 /// A feed ends a day after it was last renewed.
 pub const FEED_MS: u64 = 24 * 60 * 60 * 1000;
@@ -30,6 +31,8 @@ numbered! {
         Deleted = 4,
         Attributes = 5,
         Grants = 6,
+        /// A version was removed, or a delete marker added, without a visible change. Only bucket notifications report it.
+        History = 7,
     }
 }
 
@@ -87,6 +90,22 @@ record! {
         pub cause: Option<EventCause> = 8,
         /// The users and groups that lost their grant.
         pub revoked: Vec<UserId> = 9,
+        /// The version or delete marker that was destroyed in a versioned bucket. This field and the next are recorded only in
+        /// buckets with notification rules.
+        pub removed: Option<VersionId> = 85 since Schema::THIRD,
+        pub metadata: Option<EventMetadata> = 86 since Schema::THIRD,
+    }
+}
+
+record! {
+    /// The description of a new object, which may be gone by the time of its notification.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct EventMetadata as "metadata of an event" {
+        pub content_type: String = 1,
+        /// See `Attributes::headers`.
+        pub headers: Vec<NamedText> = 2,
+        /// The ETag that an imported version has kept. Empty if `EventFile` determines it.
+        pub etag: String = 3,
     }
 }
 

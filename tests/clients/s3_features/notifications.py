@@ -1,4 +1,4 @@
-"""Bucket notifications. tests/cluster/webhooks.rs configures the webhooks `app` and `private` at WEBHOOK_URL."""
+"""Notifications. tests/cluster/webhooks.rs configures the webhooks `app`, `minio` and `private` at WEBHOOK_URL."""
 
 import json
 import os
@@ -26,11 +26,11 @@ def configure(bucket: str, configuration: dict[str, Any]) -> str:
     return bucket
 
 
-def received(bucket: str, *expected: str) -> list[dict[str, Any]]:
+def received(bucket: str, *expected: str, hook: str = "app") -> list[dict[str, Any]]:
     """Waits for exactly these events, each given as "NAME KEY", and returns their records."""
     deadline = time.monotonic() + 60
     while True:
-        records = json.loads(http("GET", os.environ["WEBHOOK_URL"] + "/app")[2])
+        records = json.loads(http("GET", os.environ["WEBHOOK_URL"] + "/" + hook)[2])
         records = [record for record in records if record["s3"]["bucket"]["name"] == bucket]
         if len(records) >= len(expected) or time.monotonic() > deadline:
             equal([f"{record['eventName']} {record['s3']['object']['key']}" for record in records], list(expected))
@@ -104,6 +104,7 @@ def test_event_names_and_fields() -> None:
     equal(sorted(objects[-1]), ["key", "sequencer"])
     assert objects[0]["sequencer"] < objects[-1]["sequencer"]
     first = records[0]
+    equal((list(first["envelope"]), sorted(objects[0])), (["Records"], ["eTag", "key", "sequencer", "size"]))
     equal((first["eventVersion"], first["eventSource"], first["authorization"]), ("2.1", "aws:s3", "Bearer sesame"))
     equal((first["userIdentity"]["principalId"], first["s3"]["configurationId"]), (user.name, "rule"))
 
@@ -129,7 +130,62 @@ def test_versions() -> None:
     s3.delete_bucket(Bucket=bucket)
     deleted = "ObjectRemoved:Delete k"
     records = received(bucket, "ObjectCreated:Put k", "ObjectRemoved:DeleteMarkerCreated k", deleted, deleted)
-    equal([record["s3"]["object"].get("versionId") for record in records], [*ids, None, ids[0]])
+    equal([record["s3"]["object"].get("versionId") for record in records], [*ids, *reversed(ids)])
+
+
+def test_old_versions_and_further_markers() -> None:
+    at = {"Bucket": user.bucket(), "Key": "k"}
+    s3.put_object(**at)
+    s3.put_bucket_versioning(Bucket=at["Bucket"], VersioningConfiguration={"Status": "Enabled"})
+    newest = s3.put_object(**at)["VersionId"]
+    bucket = configure(at["Bucket"], queue())
+    s3.delete_object(**at, VersionId=newest)
+    markers = [s3.delete_object(Bucket=bucket, Key=key)["VersionId"] for key in ["k", "k", "absent"]]
+    s3.delete_object(**at, VersionId="null")
+    s3.delete_object(Bucket=bucket, Key="absent", VersionId=markers[2])
+    marked, deleted = "ObjectRemoved:DeleteMarkerCreated ", "ObjectRemoved:Delete "
+    records = received(bucket, deleted + "k", *[marked + "k"] * 2, marked + "absent", deleted + "k", deleted + "absent")
+    equal([record["s3"]["object"].get("versionId") for record in records], [newest, *markers, "null", markers[2]])
+
+
+def test_encoded_filter_with_a_wildcard() -> None:
+    bucket = configure(user.bucket(), queue(Filter=key_filter(("prefix", "u/*/year%3D2026+"))))
+    for key in ["u/ann/year=2025 a", "u/ann/year=2026 a"]:
+        s3.put_object(Bucket=bucket, Key=key)
+    received(bucket, "ObjectCreated:Put u/ann/year%3D2026+a")
+
+
+def test_copy_that_computes_a_checksum() -> None:
+    bucket = configure(user.bucket(), queue())
+    s3.put_object(Bucket=bucket, Key="a", Body=b"abc")
+    s3.copy_object(Bucket=bucket, Key="b", CopySource=f"{bucket}/a", ChecksumAlgorithm="SHA1")
+    s3.put_object(Bucket=bucket, Key="b")
+    received(bucket, "ObjectCreated:Put a", "ObjectCreated:Copy b", "ObjectCreated:Put b")
+
+
+def test_minio_format() -> None:
+    bucket = configure(user.bucket(), queue(QueueArn="arn:minio:sqs::minio:webhook", Events=EVENTS[:2]))
+    s3.put_object(Bucket=bucket, Key="a/b c", ContentType="a/b", CacheControl="no-cache", Metadata={"my-lens": "x"})
+    rule = {"Status": "Enabled", "Prefix": "", "Expiration": {"Days": 1}}
+    s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
+    put, expired = received(bucket, "s3:ObjectCreated:Put a%2Fb+c", "s3:ObjectRemoved:Delete a%2Fb+c", hook="minio")
+    equal(put["envelope"], {"EventName": "s3:ObjectCreated:Put", "Key": f"{bucket}/a/b c", "Records": [None]})
+    equal((put["eventSource"], put["s3"]["object"]["contentType"]), ("minio:s3", "a/b"))
+    metadata = {"content-type": "a/b", "cache-control": "no-cache", "X-Amz-Meta-My-Lens": "x"}
+    equal(put["s3"]["object"]["userMetadata"], metadata)
+    equal(sorted(expired["s3"]["object"]), ["key", "sequencer"])
+
+
+def test_expiry_of_versions() -> None:
+    bucket = user.bucket()
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    version = s3.put_object(Bucket=bucket, Key="k")["VersionId"]
+    rule = {"Status": "Enabled", "Prefix": "", "Expiration": {"Days": 1}}
+    rules = {"Rules": [rule | {"NoncurrentVersionExpiration": {"NoncurrentDays": 1}}]}
+    s3.put_bucket_lifecycle_configuration(Bucket=configure(bucket, queue()), LifecycleConfiguration=rules)
+    records = received(bucket, "LifecycleExpiration:DeleteMarkerCreated k", *["LifecycleExpiration:Delete k"] * 2)
+    marker, *removed = [record["s3"]["object"]["versionId"] for record in records]
+    equal(removed, [version, marker])
 
 
 def test_lifecycle() -> None:

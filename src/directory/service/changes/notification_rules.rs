@@ -5,9 +5,14 @@ use crate::notifications::events;
 use crate::service::caller::Caller;
 use ringmaster_domain::rows::NotificationRule;
 use ringmaster_domain::terms::FileRef;
-use ringmaster_domain::{command, query};
+use ringmaster_domain::{Schema, command, query};
 
 impl Caller {
+    /// Whether the cluster's schema has `Attributes::is_copy`.
+    pub fn can_mark_copies(&self) -> bool {
+        self.node().handle().schema() >= Schema::THIRD
+    }
+
     /// # Errors
     /// When it is not a bucket of the caller.
     pub async fn notification_rules(&self, bucket: FileRef) -> ApiResult<Vec<NotificationRule>> {
