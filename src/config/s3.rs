@@ -1,6 +1,7 @@
 //! The port at which S3 is spoken.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 
 use serde::Deserialize;
 use serde::de::{Deserializer, Error};
@@ -18,6 +19,9 @@ pub struct S3 {
     #[serde(deserialize_with = "origins")]
     pub cors_origins: Origins,
     pub retention: BucketRetention,
+    /// The longest object lock that can be requested; `None` for no limit.
+    #[serde(default)]
+    pub max_retention_days: Option<NonZeroU32>,
     /// Whether AWS Signature Version 2 is accepted.
     pub signature_v2: bool,
     #[serde(default, deserialize_with = "webhooks::list")]

@@ -39,9 +39,11 @@ fn parse_hold(status: &str) -> Option<bool> {
 }
 
 fn retain_until(door: &S3Session, mode: Mode, date: &Timestamp) -> S3Result<RetainUntil> {
-    let date = wall_time(date).filter(|date| date.0 > door.caller.node().clock.agreed_ms());
+    let now = door.caller.node().clock.agreed_ms();
     let past = || s3_error!(InvalidArgument, "the retain-until date must be in the future");
-    Ok(RetainUntil::new(mode, date.ok_or_else(past)?))
+    let date = wall_time(date).filter(|date| date.0 > now).ok_or_else(past)?;
+    door.caller.check_lock_period(date.0 - now).map_err(|error| s3_error!(InvalidArgument, "{}", error.detail))?;
+    Ok(RetainUntil::new(mode, date))
 }
 
 /// The retain-until date and the legal hold that the headers of a write ask for.

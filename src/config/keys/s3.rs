@@ -1,7 +1,7 @@
 //! The keys for the port at which S3 is spoken.
 
 use super::DefaultValue::{Absent, Value};
-use super::Takes::{Address, Boolean, Choice, Origins, Text, Webhooks};
+use super::Takes::{Address, Boolean, Choice, Integer, Origins, Text, Webhooks};
 use super::{Key, key};
 
 pub(super) const LISTEN: Key =
@@ -17,4 +17,10 @@ pub(super) const RETENTION: Key = key(
     Choice(&["none", "inherit"]),
     Value("none"),
     "versions and trash in buckets created by S3: none, or as the cluster policy says",
+);
+pub(super) const MAX_RETENTION_DAYS: Key = key(
+    "s3.max_retention_days",
+    Integer,
+    Absent("no limit"),
+    "longest object lock that can be requested; same on all nodes",
 );

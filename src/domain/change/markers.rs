@@ -5,7 +5,7 @@
 
 use super::Change;
 use crate::rows::{Entry, EntryKind, File, FileVersion};
-use crate::rules::{History, Spot};
+use crate::rules::{self, History, Spot};
 use crate::stop::{Stop, astray, require};
 use crate::tables::{self, keys};
 use crate::{Fault, FileId, RejectionKind, UserId, Version};
@@ -49,6 +49,7 @@ impl Change<'_> {
     /// names deleted so far.
     fn mark_tree(&mut self, mut entry: Entry, resume: &[String], step: &mut Step<'_>) -> Result<bool, Stop> {
         let id = entry.file_id;
+        rules::check_destroy_folder(&entry, self.clocks(), false)?;
         let mut from = resume.first().cloned().unwrap_or_default();
         while entry.is_directory() && tables::has_children(self.store, id)? {
             let page = tables::children(self.store, id, &keys::name(id, &from), PAGE)?;

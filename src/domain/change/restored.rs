@@ -1,6 +1,7 @@
 //! What a restore puts in, kept as whole as what users make.
 
 use super::Change;
+use crate::attributes::Attributes;
 use crate::restored::{self, GAP};
 use crate::rows::{Children, Content, Entry, FileVersion, NO_PARENT, Restore};
 use crate::stop::{Stop, reject, require};
@@ -110,6 +111,14 @@ impl Change<'_> {
         Ok(tables::put_content(self.store, id, &Content { refs: 0, counted: None, ..content })?)
     }
 
+    /// Moves the deadline of an object lock to this cluster's time. It has no upper bound, and never ends before its date.
+    pub(crate) fn restore_deadline(&self, attributes: Option<&mut Attributes>, taken_at: ClusterTime) {
+        if let Some(retain) = attributes.and_then(|attributes| attributes.retain_until.as_mut()) {
+            let left = retain.deadline.0.saturating_sub(taken_at.0).max(retain.date.0.saturating_sub(self.wall.0));
+            retain.deadline = self.now.plus_ms(left);
+        }
+    }
+
     /// A version has come that names a content, which came before. What had no digest because it came in parts has one now:
     /// a restore sends it in order.
     pub(crate) fn name_restored(
@@ -121,11 +130,7 @@ impl Change<'_> {
         if file.marker {
             return restored::check_marker(file);
         }
-        if let Some(retain) = file.attributes.as_mut().and_then(|attributes| attributes.retain_until.as_mut()) {
-            // Unlike other deadlines, this one has no upper bound, and it never ends before its date.
-            let left = retain.deadline.0.saturating_sub(taken_at.0).max(retain.date.0.saturating_sub(self.wall.0));
-            retain.deadline = self.now.plus_ms(left);
-        }
+        self.restore_deadline(file.attributes.as_deref_mut(), taken_at);
         let early = || restored::unfit("a file precedes its content");
         let content = tables::content(self.store, file.content_id)?.ok_or_else(early)?;
         restored::check_named(file, &content)?;

@@ -3,14 +3,16 @@
 use super::Report;
 use crate::attributes::Attributes;
 use crate::rows::{DOOMED, Entry, FileVersion};
-use crate::{Fault, ReadStore, rules, tables};
+use crate::{Fault, ReadStore, Version, rules, tables};
 
 pub(super) fn entry(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
     let id = entry.file_id;
     if entry.deleted {
         deleted(report, store, entry)?;
     }
-    let Some(file) = entry.file() else { return Ok(()) };
+    let Some(file) = entry.file() else {
+        return object_lock(report, store, entry, entry.folder_attributes(), Version(0));
+    };
     report.expect("files_are_deleted_by_their_markers", entry.deleted == file.current.marker, || format!("file {id}"));
     let unused = file.highest.is_none_or(|highest| highest > file.current.version);
     report.expect("version_numbers_are_not_reused", unused, || format!("file {id}: {file:?}"));
@@ -45,15 +47,24 @@ pub(super) fn version(
     entry: &Entry,
     version: &FileVersion,
 ) -> Result<(), Fault> {
-    if !version.attributes.as_deref().is_some_and(Attributes::has_object_lock) {
+    object_lock(report, store, entry, version.attributes.as_deref(), version.version)
+}
+
+fn object_lock(
+    report: &mut Report<'_>,
+    store: &dyn ReadStore,
+    entry: &Entry,
+    attributes: Option<&Attributes>,
+    version: Version,
+) -> Result<(), Fault> {
+    if !attributes.is_some_and(Attributes::has_object_lock) {
         return Ok(());
     }
     let history = rules::history(store, rules::ancestors(store, entry)?.into_iter())?;
     let bucket = history.filter(|history| history.object_lock.is_some());
     let bucket = bucket.map(|history| tables::entry(store, history.bucket)).transpose()?.flatten();
     let holds = bucket.map(|bucket| rules::is_top_level(store, &bucket)).transpose()? == Some(true);
-    report.expect("object_locks_are_in_their_buckets", holds, || {
-        format!("version {} of file {}", version.version, entry.file_id)
-    });
+    report
+        .expect("object_locks_are_in_their_buckets", holds, || format!("version {version} of file {}", entry.file_id));
     Ok(())
 }

@@ -14,6 +14,7 @@ record! {
         pub directory: FileRef = 2,
         /// A precondition: the folder object exists and has this modification time.
         pub modified_at: Option<WallTime> = 3,
+        pub bypass_governance: bool = 85 since Schema::THIRD,
     }
 }
 
@@ -25,13 +26,21 @@ impl Act for DeleteFolder {
     const BY_KEY: bool = true;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let reached = rules::reach(change.store, self.user, &self.directory)?;
+        let mut reached = rules::reach(change.store, self.user, &self.directory)?;
         let mut entry = reached.entry.clone();
         require(entry.is_directory(), RejectionKind::NotFound, "there is no folder object at this path")?;
         let is_bucket = tables::bucket(change.store, entry.file_id)?.is_some();
         require(!is_bucket, RejectionKind::InvalidRequest, "this is a bucket, not a folder object")?;
         let unchanged = self.modified_at.is_none_or(|at| entry.is_folder_object() && entry.modified_at == at);
         require(unchanged, RejectionKind::VersionConflict, "the folder object has been replaced or deleted")?;
+        if rules::check_destroy_folder(&entry, change.clocks(), false).is_err() {
+            rules::check_destroy_folder(&entry, change.clocks(), self.bypass_governance)?;
+            rules::check_may_purge(change.store, reached.is_own)?;
+            // `delete` knows nothing of the bypass.
+            if let Some(attributes) = reached.entry.folder.as_mut().and_then(|folder| folder.attributes.as_mut()) {
+                attributes.retain_until = None;
+            }
+        }
         let how = Deletion { recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
         match change.delete(self.user, reached.clone(), &how) {
             // `delete` reports this after it has checked the permissions, and before it changes anything.

@@ -14,7 +14,7 @@ record! {
     pub struct SetVersion as "setting of a version" {
         pub user: UserId = 1,
         pub at: PathRef = 2,
-        /// The path names a folder object, which has only the null version and cannot be locked.
+        /// The path names a folder object, which has only the null version.
         pub folder: bool = 3,
         /// `None` for the current version.
         pub version: Option<VersionId> = 4,
@@ -90,7 +90,7 @@ impl SetVersion {
         let mut entry = reached.entry.clone();
         let mut metadata = *entry.folder.take().unwrap_or_default();
         metadata.attributes = self.changed(change, reached, history, metadata.attributes.take())?;
-        rules::check_folder(&metadata)?;
+        rules::check_folder(&metadata, tables::schema(change.store)?)?;
         entry.folder = metadata.stored();
         tables::put_entry(change.store, &entry)?;
         Ok(VersionId::Null)

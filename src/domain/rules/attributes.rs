@@ -6,7 +6,7 @@ use crate::attributes::{Attributes, Checksum, NamedText};
 use crate::rows::{FileVersion, FolderMetadata};
 use crate::stop::{Stop, require};
 use crate::terms::MAX_PARTS;
-use crate::{RejectionKind, WallTime, iam};
+use crate::{RejectionKind, Schema, WallTime, iam};
 
 /// Names and values of headers and tags together.
 const MAX_BYTES: usize = 8 * 1024;
@@ -17,6 +17,8 @@ const MAX_TAG_NAME: usize = 128;
 const MAX_TAG_VALUE: usize = 256;
 /// The end of the year 9999, the last one that times are written out for.
 pub(super) const MAX_TIME: WallTime = WallTime(253_402_300_799_999);
+/// The start of the year 2200, so that the longest lifecycle period still ends before [`MAX_TIME`].
+const MAX_IMPORTED_TIME: WallTime = WallTime(7_258_118_400_000);
 
 /// What a version says of itself.
 pub(crate) fn check_described(file: &FileVersion) -> Result<(), Stop> {
@@ -24,11 +26,15 @@ pub(crate) fn check_described(file: &FileVersion) -> Result<(), Stop> {
     check_attributes(file.attributes.as_deref())
 }
 
-/// A folder object's metadata has the same limits as a file's.
-pub(crate) fn check_folder(metadata: &FolderMetadata) -> Result<(), Stop> {
+/// A folder object's metadata has the same limits as a file's. It can have an object lock from schema 3 on.
+pub(crate) fn check_folder(metadata: &FolderMetadata, schema: Option<Schema>) -> Result<(), Stop> {
     super::check_content_type(&metadata.content_type)?;
     let locked = metadata.attributes.as_deref().is_some_and(Attributes::has_object_lock);
-    require(!locked, RejectionKind::InvalidRequest, "a folder object has no versions and cannot have an object lock")?;
+    require(
+        !locked || schema >= Some(Schema::THIRD),
+        RejectionKind::InvalidRequest,
+        "a folder object has no versions and cannot have an object lock",
+    )?;
     check_attributes(metadata.attributes.as_deref())
 }
 
@@ -44,6 +50,8 @@ pub(crate) fn check_attributes(attributes: Option<&Attributes>) -> Result<(), St
         invalid,
         "the file's modification time is after the year 9999: correct it",
     )?;
+    let is_dated = attributes.origin.as_ref().is_none_or(|origin| origin.modified_at < MAX_IMPORTED_TIME);
+    require(is_dated, invalid, "the date of an imported object must be before the year 2200: correct it")?;
     let counted = *parts <= MAX_PARTS && (*parts == 0 || md5.is_some());
     require(counted, invalid, "a file can have at most 10000 parts, and a part count requires an MD5 of the parts")?;
     require(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::object_lock::{Clocks, check_destroy};
+use super::object_lock::{Clocks, check_destroy, check_destroy_folder};
 use crate::attributes::NamedText;
 use crate::path::MAX_COMPONENTS;
 use crate::record::Record;
@@ -102,7 +102,7 @@ impl Enforcement {
         clocks: Clocks,
     ) -> Result<Self, Fault> {
         let row = tables::bucket(store, bucket.file_id)?.unwrap_or_default();
-        let (Lifecycle { mut rules }, saved_at) = match unsaved {
+        let (Lifecycle { mut rules, .. }, saved_at) = match unsaved {
             Some(lifecycle) => (lifecycle, clocks.now),
             None => (tables::bucket_lifecycle(store, bucket.file_id)?.unwrap_or_default(), ClusterTime(row.revision)),
         };
@@ -212,7 +212,7 @@ impl Enforcement {
         moves: &[WallTime],
         entry: &Entry,
     ) -> Result<Option<&LifecycleRule>, Fault> {
-        if !entry.is_folder_object() || entry.deleted {
+        if !entry.is_folder_object() || entry.deleted || check_destroy_folder(entry, self.clocks, false).is_err() {
             return Ok(None);
         }
         let attributes = entry.folder.as_ref().and_then(|folder| folder.attributes.as_deref());

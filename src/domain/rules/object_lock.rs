@@ -1,6 +1,7 @@
 //! Object lock: whether a version may be destroyed, and how its retain-until date may change.
 //!
 //! [`check_destroy`] guards the two places where a version's content is released: `release_version` and `remove_entry`.
+//! A folder object has no history to keep a locked state in, so [`check_destroy_folder`] refuses to delete or replace it.
 //!
 //! Only a bucket with object lock holds locked versions, and the operations that would hand one to the trash, the reaper or an
 //! expiry timer are refused; `check` verifies this as `object_locks_are_in_their_buckets`. If one gets there all the same, a
@@ -9,7 +10,7 @@
 use super::attributes::MAX_TIME;
 use super::history::History;
 use crate::attributes::{Attributes, RetainUntil};
-use crate::rows::{FileVersion, ObjectLockMode};
+use crate::rows::{DefaultLock, Entry, FileVersion, FolderMetadata, ObjectLockMode};
 use crate::stop::{Stop, require};
 use crate::{ClusterTime, RejectionKind, WallTime};
 
@@ -42,6 +43,48 @@ pub(crate) fn check_destroy(version: &FileVersion, clocks: Clocks, bypass_govern
     let detail = "this version is under a legal hold: lift the hold first";
     require(attributes.legal_hold != Some(true), RejectionKind::Forbidden, detail)?;
     attributes.retain_until.map_or(Ok(()), |retain| check_release(&retain, clocks, bypass_governance))
+}
+
+/// The same for a folder object. Any other entry passes.
+pub(crate) fn check_destroy_folder(entry: &Entry, clocks: Clocks, bypass_governance: bool) -> Result<(), Stop> {
+    let Some(attributes) = entry.folder_attributes() else { return Ok(()) };
+    let is_retained =
+        attributes.retain_until.is_some_and(|retain| check_release(&retain, clocks, bypass_governance).is_err());
+    let detail = "this would delete or replace a folder that is protected by object lock: wait until its retain-until \
+                  date, or lift its legal hold; the files in it can be deleted one by one";
+    require(!is_retained && attributes.legal_hold != Some(true), RejectionKind::Forbidden, detail)
+}
+
+/// Completes the object lock of the metadata that replaces that of `entry`. Clients repeat the PUT of a folder freely, so a
+/// locked one accepts the same description again, and keeps or extends its lock. The bucket's default does not apply.
+pub(crate) fn lock_folder(entry: &Entry, next: &mut FolderMetadata, clocks: Clocks) -> Result<(), Stop> {
+    let mut attributes = *next.attributes.clone().unwrap_or_default();
+    let mut retained = None;
+    if let (Err(refusal), Some(present)) = (check_destroy_folder(entry, clocks, false), entry.folder_attributes()) {
+        if entry.folder.as_ref().is_some_and(|it| it.content_type != next.content_type)
+            || present.headers != attributes.headers
+        {
+            return Err(refusal);
+        }
+        retained = present.retain_until;
+        attributes.legal_hold = attributes.legal_hold.max(present.legal_hold);
+    }
+    attributes.retain_until = match attributes.retain_until {
+        None => retained,
+        requested => changed_retain_until(retained, requested, clocks, false)?,
+    };
+    if attributes.has_object_lock() {
+        next.attributes = attributes.kept();
+    }
+    Ok(())
+}
+
+impl DefaultLock {
+    /// Leap days are rounded up, so the period is never shorter than the calendar years.
+    pub fn period_ms(self) -> u64 {
+        let years = u64::from(self.years);
+        (u64::from(self.days) + years * 365 + years.div_ceil(4)).saturating_mul(DAY_MS)
+    }
 }
 
 /// Whether a retain-until date may be removed or weakened.
@@ -84,10 +127,7 @@ pub(crate) fn initial_retain_until(
         return Some(clocks.until(retain.mode, retain.date));
     }
     let default = history.object_lock?.default?;
-    // Leap days are rounded up, so the period is never shorter than the calendar years.
-    let years = u64::from(default.years);
-    let days = u64::from(default.days) + years * 365 + years.div_ceil(4);
-    let date = WallTime(clocks.wall.0.saturating_add(days.saturating_mul(DAY_MS)));
+    let date = WallTime(clocks.wall.0.saturating_add(default.period_ms()));
     Some(clocks.until(default.mode, date.min(MAX_TIME)))
 }
 

@@ -87,7 +87,8 @@ fn buckets(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
 
 /// Turns versioning and object lock on for the top-level folder of an entry that needs them.
 fn protect_history(salvage: &mut Salvage<'_>, entry: &Entry, version: Option<&FileVersion>) -> Result<(), Fault> {
-    let is_locked = version.and_then(|version| version.attributes.as_deref()).is_some_and(Attributes::has_object_lock);
+    let attributes = version.map_or(entry.folder_attributes(), |version| version.attributes.as_deref());
+    let is_locked = attributes.is_some_and(Attributes::has_object_lock);
     if !is_locked && !entry.deleted {
         return Ok(());
     }

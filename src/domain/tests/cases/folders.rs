@@ -6,12 +6,21 @@ use ringmaster_domain::{Command, RejectionKind, WallTime, command, query};
 use crate::cases::cluster::{ADA, Cluster, at, file};
 
 fn put(path: &str, content_type: &str) -> Command {
-    let metadata = FolderMetadata { content_type: content_type.to_owned(), attributes: None };
+    put_with(path, FolderMetadata { content_type: content_type.to_owned(), attributes: None })
+}
+
+pub(crate) fn put_with(path: &str, metadata: FolderMetadata) -> Command {
     command::PutFolder { user: ADA, at: at(path), metadata, exists: None }.into()
 }
 
 fn delete(path: &str, modified_at: Option<u64>) -> Command {
-    command::DeleteFolder { user: ADA, directory: file(path), modified_at: modified_at.map(WallTime) }.into()
+    command::DeleteFolder {
+        user: ADA,
+        directory: file(path),
+        modified_at: modified_at.map(WallTime),
+        bypass_governance: false,
+    }
+    .into()
 }
 
 #[test]
