@@ -256,7 +256,7 @@ class S3Operation:
                 session.call(minimal_request("UploadPart", bucket, key, self.upload))
         if "{initiated}" in variant:
             initiated = element(session.call(minimal_request("ListMultipartUploads", bucket)), "Initiated")
-            # Release 33ec411 may list no upload here.
+            # Release 33ec411 lists uploads without this date.
             return {"initiated": format_datetime(datetime.fromisoformat(initiated), usegmt=True)} if initiated else {}
         if self.action == "CompleteMultipartUpload" and variant.startswith("x-amz-checksum-"):
             # These headers describe the object and not the request's body.
