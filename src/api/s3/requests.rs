@@ -28,7 +28,7 @@ use super::names::Buckets;
 use super::prepared::{Prepared, Verified, prepare};
 use super::session::S3Session;
 use super::signed::{Key, Place, Signing, call};
-use super::{guesses, chunks, cors, form, health, host, payload, responses, signed};
+use super::{chunks, cors, form, guesses, health, host, payload, responses, signed};
 use crate::connection;
 use crate::http::linger::{Lingering, expects_continue};
 use ringmaster_client::request_id::in_request;
@@ -160,7 +160,8 @@ impl Port {
             (_, Some(carrier)) => (carrier, Key::carrier()),
             (_, None) => return self.run(Verified { head, body, trailers: None, signing }, session, target).await,
         };
-        let checked = signed::verify(self.service(session.clone()), key, http::Request::from_parts(verifiable, body)).await?;
+        let checked =
+            signed::verify(self.service(session.clone()), key, http::Request::from_parts(verifiable, body)).await?;
         guesses::limit_verified(&session.caller, &checked)?;
         match checked {
             Ok((body, trailers)) => self.run(Verified { head, body, trailers, signing }, session, target).await,
