@@ -22,8 +22,8 @@ use super::stop::{Stop, reject, require, settle};
 use super::tables::{self, Ending};
 use super::terms::Operation;
 use super::{
-    ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection, RejectionKind, Schema, Scope, Scoped,
-    Store, audit, feed, idempotency, restored, rules,
+    ClientRequest, ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection, RejectionKind, Schema,
+    Scope, Scoped, Store, audit, feed, idempotency, restored, rules,
 };
 
 /// The furthest end of a node's name from now: 60 days. Eyeballed. A node counts on while nothing is written, but a new
@@ -48,7 +48,7 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
     if now != before {
         tables::put_cluster_time(store, now)?;
     }
-    let Proposal { operation, key, session, permit, command } = &stamped.proposal;
+    let Proposal { operation, key, session, permit, client, command } = &stamped.proposal;
     let scope = match key {
         None => permit.is_some().then_some(Scope::ANONYMOUS),
         Some(key) => match settle(rules::standing_key(store, *key, now))? {
@@ -83,8 +83,9 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
         _ => Ok(scope),
     };
     let scope = permitted.as_ref().map_or(scope, |permitted| *permitted);
-    let scoped = scope.map(|scope| Scoped::new(base, scope));
-    let seen = Seen::new(scoped.as_ref().map_or(base, |scoped| scoped));
+    let client = client.as_deref().map(|client| ClientRequest::new(client, stamped.wall));
+    let scoped = Scoped::for_request(base, scope, client.as_ref());
+    let seen = Seen::new(&scoped);
     let mut overlay = Overlay::new(&seen);
     let shown = operation.as_ref().map(|(operation, _)| operation.shown.clone()).unwrap_or_default();
     let keeps_parents = operation.as_ref().is_some_and(|(operation, _)| operation.keeps_parents);
@@ -102,6 +103,7 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
         Ok(_) => settle(run(change, set_up, command, operation.as_ref().map(|(operation, _)| *operation)))?,
         Err(refused) => Err(refused),
     };
+    let answer = client.as_ref().and_then(ClientRequest::missing_header).map_or(answer, Err);
     if answer.is_ok() {
         feed::record(&seen, &mut overlay, stamped)?;
         for (table, key, value) in overlay.into_changes() {

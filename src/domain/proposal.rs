@@ -12,7 +12,7 @@ use super::record::declare::record;
 use super::record::wire::{push_varint, take_varint};
 use super::record::{self, Field, Record, Schema, Wire, Writer, bad};
 use super::terms::Operation;
-use super::{AccessKey, ClusterTime, Fault, Permit, Sha256, WallTime};
+use super::{AccessKey, ClientInfo, ClusterTime, Fault, Permit, Sha256, WallTime};
 
 /// The most rows that one entry changes, about: the whole cluster waits while it is applied.
 pub const MAX_ROWS: usize = 1000;
@@ -55,6 +55,8 @@ record! {
         /// What an S3 request asks of its bucket. The command is refused unless that is still allowed. A proposal with a permit
         /// and without a key is anonymous.
         pub permit: Option<Box<Permit>> = 4 since Schema::SECOND,
+        /// The client of a request outside S3, for the conditions of bucket policies.
+        pub client: Option<Box<ClientInfo>> = 5 since Schema::THIRD,
         pub command: Command = choice,
     }
 }
@@ -88,6 +90,11 @@ impl LogEntry {
 }
 
 impl Proposal {
+    /// A node's own command, without an operation.
+    pub const fn new(command: Command) -> Self {
+        Self { operation: None, key: None, session: None, permit: None, client: None, command }
+    }
+
     /// The bytes in which a node of a cluster with this schema proposes it.
     ///
     /// # Errors

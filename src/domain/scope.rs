@@ -5,8 +5,8 @@
 //! compare paths instead; the next one would forget to.
 
 use super::response::Access;
-use super::store::Row;
-use super::{AccessKey, Fault, FileId, Permission, ReadStore, Table, UserId};
+use super::store::{CommandWork, Row};
+use super::{AccessKey, ClientRequest, Fault, FileId, Permission, ReadStore, RequestOrigin, Table, UserId};
 
 /// What an access key lets a program do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,16 +69,28 @@ impl Scope {
 pub struct Scoped<'a> {
     store: &'a dyn ReadStore,
     scope: Option<Scope>,
+    origin: RequestOrigin<'a>,
 }
 
 impl<'a> Scoped<'a> {
     pub fn new(store: &'a dyn ReadStore, scope: Scope) -> Self {
-        Self { store, scope: Some(scope) }
+        Self { store, scope: Some(scope), origin: store.origin() }
+    }
+
+    /// The store as one request sees it. A logged-in user has no scope, and an S3 request has no `client`.
+    #[doc(hidden)]
+    pub fn for_request(store: &'a dyn ReadStore, scope: Option<Scope>, client: Option<&'a ClientRequest<'a>>) -> Self {
+        Self { store, scope, origin: client.map_or(RequestOrigin::Unknown, RequestOrigin::Client) }
+    }
+
+    /// To judge what a user who did not send this request may do from somewhere.
+    pub(crate) fn for_absent_user(store: &'a dyn ReadStore) -> Self {
+        Self { store, scope: None, origin: RequestOrigin::Absent }
     }
 
     /// Without any bounds: to judge what others may do, or the user of a key in person.
     pub(crate) fn whole(store: &'a dyn ReadStore) -> Self {
-        Self { store, scope: None }
+        Self { store, scope: None, origin: store.origin() }
     }
 }
 
@@ -89,6 +101,14 @@ impl ReadStore for Scoped<'_> {
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
         self.store.scan(table, from, to, limit)
+    }
+
+    fn origin(&self) -> RequestOrigin<'_> {
+        self.origin
+    }
+
+    fn work(&self) -> Option<&CommandWork> {
+        self.store.work()
     }
 
     fn scope(&self) -> Option<&Scope> {

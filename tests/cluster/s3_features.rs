@@ -18,7 +18,11 @@ const LIFECYCLE_DAY_SECONDS: u64 = 2;
 
 /// `packages` has the Python packages that the script needs beyond boto3.
 async fn run(script: &str, packages: Option<PathBuf>) {
-    let setup = Setup::new(1, 2).with("RINGMASTER__TEST__LIFECYCLE_DAY", format!("{LIFECYCLE_DAY_SECONDS}s"));
+    run_in(Setup::new(1, 2), script, packages).await;
+}
+
+async fn run_in(setup: Setup, script: &str, packages: Option<PathBuf>) {
+    let setup = setup.with("RINGMASTER__TEST__LIFECYCLE_DAY", format!("{LIFECYCLE_DAY_SECONDS}s"));
     let cluster = Cluster::set_up(setup).await;
     let mut command = Command::new("/usr/bin/python3");
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/clients/s3_features/{script}.py")));
@@ -39,7 +43,27 @@ macro_rules! scripts {
     };
 }
 
-scripts!(access, buckets, cors, digests, forms, lifecycle, matrix, object_lock, objects, policy, signatures);
+scripts!(documents, extensions, ignored);
+scripts!(
+    access,
+    buckets,
+    cors,
+    digests,
+    forms,
+    imported_keys,
+    interfaces,
+    lifecycle,
+    matrix,
+    object_lock,
+    objects,
+    policy,
+    signatures
+);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lock_limits() {
+    run_in(Setup::new(1, 2).with("RINGMASTER__S3__MAX_RETENTION_DAYS", "30"), "lock_limits", None).await;
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn applications() {

@@ -9,6 +9,7 @@ use super::url::Place;
 use ringmaster_directory::error::ApiResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::response::Stat;
+use ringmaster_protocol::problem::Code;
 
 /// An entry of such a folder.
 pub(super) enum Child {
@@ -47,5 +48,9 @@ pub(super) async fn children(caller: &Caller, place: &Place) -> ApiResult<Option
 }
 
 pub(super) async fn leads_to_share(caller: &Caller, place: &Place) -> ApiResult<bool> {
-    Ok(children(caller, place).await?.is_some())
+    match children(caller, place).await {
+        // A bucket policy denies listing the parent, which is therefore inside a share.
+        Err(error) if error.code == Code::Forbidden => Ok(false),
+        found => Ok(found?.is_some()),
+    }
 }

@@ -8,7 +8,7 @@ use crate::rows::{Entry, File, FileVersion, VersionId};
 use crate::rules::{self, Describer, Reached};
 use crate::stop::{Stop, reject, require, settle};
 use crate::terms::{Etag, PathRef};
-use crate::{Fault, ReadStore, RejectionKind, Scope, UserId, Version, WallTime};
+use crate::{Fault, FileId, ReadStore, RejectionKind, Scope, UserId, Version, WallTime};
 
 /// A version of an object, or a delete marker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,11 +65,26 @@ pub(super) fn is_versioned(store: &dyn ReadStore, reached: &Reached) -> Result<b
     Ok(rules::history(store, reached.directories())?.is_some())
 }
 
-/// Old versions may hold data that a reader was not meant to see, so they need write access, or a bucket policy or ACL that
-/// allows this very request.
+/// For a listing of the bucket of an S3 request.
 pub(super) fn check_history(store: &dyn ReadStore, access: Access) -> Result<(), Stop> {
-    let is_allowed = access >= Access::Write || store.scope().is_some_and(Scope::is_delegated);
-    require(is_allowed, RejectionKind::Forbidden, "old versions require write access to the file: ask the owner")
+    check_history_in(store, access, store.scope().and_then(|scope| Some((scope.user, scope.authorized_in?))))
+}
+
+pub(super) fn check_file_history(store: &dyn ReadStore, user: UserId, file: &Reached) -> Result<(), Stop> {
+    // A deleted file cannot be found by its id, but its bucket can.
+    let bucket = store.scope().and_then(|scope| scope.authorized_in).filter(|_| file.entry.deleted);
+    check_history_in(store, file.access, Some((user, bucket.unwrap_or(file.entry.file_id))))
+}
+
+/// Old versions may hold data that a reader was not meant to see. They are for users with write access and their keys, except
+/// links, and for requests that a bucket policy or ACL allows.
+fn check_history_in(store: &dyn ReadStore, access: Access, entry: Option<(UserId, FileId)>) -> Result<(), Stop> {
+    let is_allowed = access >= Access::Write
+        || store.scope().is_some_and(Scope::is_delegated)
+        || entry.map_or(Ok(false), |(user, entry)| rules::key_reads_history(store, user, entry))?;
+    let detail = "old versions require write access to the file, and are closed to links and bound read-only keys: ask the \
+         owner, or use a key that is not bound to a path";
+    require(is_allowed, RejectionKind::Forbidden, detail)
 }
 
 pub(super) fn no_version() -> Stop {
@@ -103,7 +118,7 @@ pub(super) fn find(
         if !is_versioned(store, &reached)? {
             return Err(no_version());
         }
-        check_history(store, reached.access)?;
+        check_file_history(store, user, &reached)?;
     }
     let mut describer = Describer::new(store);
     let stat = describer.stat(&reached.entry, reached.path.clone(), reached.access)?;

@@ -5,6 +5,7 @@ use std::ops::Range;
 use super::cursor::{Cursor, Paged};
 use super::{Asked, ExtentStat, MAX_PAGE, object_versions};
 use crate::attributes::Checksum;
+use crate::iam::Action;
 use crate::response::{Outcome, Stat};
 use crate::rows::{Done, Layout, Part, PartDigest, PartsStat, VersionId};
 use crate::rules;
@@ -46,11 +47,12 @@ pub fn parts(
     cursor: Option<&str>,
     limit: usize,
 ) -> Asked<PartPage> {
-    let after = settle(Cursor::read(Paged::Parts, cursor))?;
-    match after.map(|cursor| u32::try_from(cursor.from).unwrap_or(u32::MAX)) {
-        Ok(after) => parts_after(store, user, id, after, limit),
-        Err(rejection) => Ok(Err(rejection)),
-    }
+    settle(Cursor::read(Paged::Parts, cursor).and_then(|cursor| {
+        let after = u32::try_from(cursor.from).unwrap_or(u32::MAX);
+        let page = part_page(store, user, id, after, limit.clamp(1, MAX_PAGE))?;
+        rules::denied_operations::check_upload(store, user, &page.upload.upload, Action::ListMultipartUploadParts)?;
+        Ok(page)
+    }))
 }
 
 /// Those whose numbers are higher than `after`.
@@ -63,6 +65,7 @@ pub fn parts_after(store: &dyn ReadStore, user: UserId, id: ContentId, after: u3
 
 fn part_page(store: &dyn ReadStore, user: UserId, id: ContentId, after: u32, limit: usize) -> Result<PartPage, Stop> {
     let upload = find(store, user, id)?;
+    rules::check_not_link(store, store.scope())?;
     let mut parts = tables::parts_after(store, id, after, limit + 1)?;
     let mut next = None;
     if parts.len() > limit {

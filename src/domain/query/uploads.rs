@@ -1,7 +1,9 @@
 //! Uploads under way, and the extents of what is read.
 
+use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
 use super::{Asked, MAX_PAGE};
+use crate::iam::Action;
 use crate::response::Stat;
 use crate::rows::{ContentState, Extent, Layout, Upload};
 use crate::rules::{self, Describer};
@@ -49,6 +51,8 @@ pub fn has_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Asked<(
 
 fn find_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<UploadStat, Stop> {
     let upload = rules::known_stream(store, user, id)?;
+    rules::check_not_link(store, store.scope())?;
+    rules::denied_operations::check_upload(store, user, &upload, Action::PutObject)?;
     Ok(described(store, id, upload)?)
 }
 
@@ -92,8 +96,10 @@ pub fn uploads(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit:
 }
 
 fn upload_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> Result<UploadPage, Stop> {
+    let store = &Budget::new(store);
     let cursor = Cursor::read(Paged::Uploads, cursor)?;
     rules::caller(store, user)?;
+    rules::check_not_link(store, store.scope())?;
     let after = cursor.after.first().and_then(|id| ContentId::parse(id));
     let mut rows = tables::uploads_of(store, user, after, limit + 1)?;
     let mut page = UploadPage::default();
@@ -111,8 +117,15 @@ fn upload_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit:
         }
         _ => rules::is_in_reach(store, user, upload),
     };
+    let mut filter = rules::denied_operations::UploadFilter::default();
     for (id, upload) in rows.into_iter().filter(|(_, upload)| is_listed(upload)) {
-        page.uploads.push(described(store, id, upload)?);
+        if !filter.hides(store, user, &upload)? {
+            page.uploads.push(described(store, id, upload)?);
+        }
+        if store.is_spent() {
+            page.next = Some(Cursor::new(Paged::Uploads, 0, vec![id.to_string()]).write());
+            break;
+        }
     }
     Ok(page)
 }

@@ -1,7 +1,7 @@
 //! What files were, what waits in the trash, and how much of it there is.
 
 use super::cursor::{Cursor, Paged};
-use super::object_versions::{check_history, no_version};
+use super::object_versions::{check_file_history, no_version};
 use super::{Asked, MAX_PAGE};
 use crate::iam::Action;
 use crate::response::Stat;
@@ -73,7 +73,7 @@ fn history(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<(Reach
     let Some(file) = reached.entry.file().cloned() else {
         return Err(reject(RejectionKind::InvalidRequest, "this is a directory: only files have versions"));
     };
-    check_history(store, reached.access)?;
+    check_file_history(store, user, &reached)?;
     rules::check_not_denied(store, user, &reached, Action::GetObjectVersion)?;
     Ok((reached, file))
 }
@@ -101,6 +101,7 @@ fn version_page(
 ) -> Result<VersionPage, Stop> {
     let cursor = Cursor::read(Paged::Versions, cursor)?;
     let (reached, file) = history(store, user, file)?;
+    rules::denied_operations::check_version_listing(store, user, &reached)?;
     let mut names = Describer::new(store);
     let mut page = VersionPage::default();
     let mut below = Version(cursor.from);
@@ -157,6 +158,7 @@ fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Ve
         let (reached, _) = history(store, user, file)?;
         let old = tables::version(store, reached.entry.file_id, version)?;
         let old = old.filter(|old| !old.file.marker).ok_or_else(no_version)?;
+        rules::denied_operations::check_old_version(store, user, &reached, &old.file)?;
         stat.content = Some(names.content(&old.file)?);
         stat.modified_at = old.made_at;
     }

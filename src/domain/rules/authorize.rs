@@ -6,6 +6,7 @@
 use super::buckets::{bound_bucket, is_top_level, public_access_block};
 use super::denial::also_denied_by;
 use super::history::find_version;
+use super::links::{check_not_link, is_closed_to_links};
 use super::reach::{access_through, caller, not_found};
 use crate::attributes::Attributes;
 use crate::iam::{self, Action, Context, Decision, Request, Requester, Target};
@@ -55,6 +56,9 @@ pub(crate) fn needs_delegation(
     let store = &Scoped::whole(store);
     let &first = permit.actions.first().ok_or_else(denied)?;
     let settings = tables::bucket(store, permit.bucket)?;
+    if is_closed_to_links(first, settings.as_ref()) {
+        check_not_link(store, Some(&own))?;
+    }
     if settings.is_none() && own.user == permit.owner {
         return Ok(false);
     }
@@ -88,8 +92,9 @@ pub(crate) fn needs_delegation(
     };
     let is_shared = |action| share >= Some(needed_share(action, object.is_current));
     let is_versioned = settings.as_ref().is_some_and(|settings| settings.versioning.is_some());
+    let searches = iam::SearchCache::default();
     for &action in &permit.actions {
-        let decide = |action| iam::evaluate(&Request { action, ..request }, &target);
+        let decide = |action| iam::evaluate_cached(&Request { action, ..request }, &target, &searches);
         let mut decision = decide(action);
         // A share does not tell versions from objects, so naming a version must not evade a `Deny` of the plain action.
         if decision == Decision::Unstated && without_version(action).map(decide) == Some(Decision::Denied) {

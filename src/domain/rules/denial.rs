@@ -1,66 +1,171 @@
-//! Applies the `Deny` statements of a bucket's policy to other users who come through REST or WebDAV.
+//! Applies the `Deny` statements of a bucket's policy to requests that come through another API than S3.
 //!
-//! An `Allow` gives these users nothing: only a share does. The state machine does not know the connection of such a request,
-//! so a condition on the connection or the time counts as met.
+//! A `Deny` binds everybody except the bucket's owner, logged in or with a `manage` key. An `Allow` gives nothing here: only
+//! ownership or a share does. `reach` checks getting, putting and deleting each entry, and `denied_operations` checks the rest.
+//!
+//! Before schema 3, all keys of the owner are exempt, and conditions on the connection or the time count as met.
 
+use super::prepared_policy::PreparedPolicy;
 use crate::attributes::NamedText;
-use crate::iam::{self, Action, Context, Decision, Request, Requester, Target};
-use crate::rows::{BucketPolicy, PublicAccessBlock};
+use crate::client::RequestOrigin;
+use crate::iam::{self, Action, Context, Decision, PolicyCost, Request, Requester, Target};
+use crate::rows::{Pattern, PatternPart, PublicAccessBlock, Statement};
 use crate::segments::key_segment;
 use crate::stop::{Stop, reject};
-use crate::{Fault, FileId, GroupId, ReadStore, RejectionKind, UserId, WallTime, tables};
+use crate::{Fault, FileId, GroupId, ReadStore, RejectionKind, Schema, UserId, WallTime, tables};
 
-/// A bucket's policy as it binds one user.
+const CONNECTION_KEYS: [&str; 6] =
+    ["aws:currenttime", "aws:epochtime", "aws:sourceip", "aws:securetransport", "aws:referer", "aws:useragent"];
+/// Prefixes of the condition keys whose values differ between the entries of a directory or the versions of a file.
+const ENTRY_KEYS: [&str; 5] =
+    ["s3:existingobjecttag/", "s3:requestobjecttag", "s3:prefix", "s3:versionid", "s3:x-amz-copy-source"];
+
+/// A bucket's policy as it binds one request.
 pub(crate) struct Denials {
-    policy: BucketPolicy,
-    is_versioned: bool,
+    /// Only the `Deny` statements.
+    policy: PreparedPolicy,
+    pub(super) is_versioned: bool,
+    /// The cluster has at least schema 3.
+    pub(super) has_third_schema: bool,
     owner: UserId,
     user: UserId,
     username: String,
     groups: Vec<GroupId>,
+    context: Context,
+    now: WallTime,
+}
+
+/// Whether the owner's request is exempt in all of the owner's buckets. S3 has authorised each bucket of its request by itself.
+pub(super) fn exempts_owner(store: &dyn ReadStore) -> bool {
+    store.scope().is_none_or(|scope| scope.manage || scope.authorized_in.is_some())
 }
 
 impl Denials {
-    /// `None` if the top-level entry has no policy, the user owns it, or the request was authorised for it through S3.
+    /// `None` if the top-level entry has no `Deny`, the request is exempt, or S3 has authorised it for this bucket.
     pub(crate) fn of(store: &dyn ReadStore, user: UserId, owner: UserId, top: FileId) -> Result<Option<Self>, Fault> {
-        if user == owner || store.scope().is_some_and(|scope| scope.authorized_in == Some(top)) {
+        if (user == owner && exempts_owner(store)) || store.scope().is_some_and(|it| it.authorized_in == Some(top)) {
             return Ok(None);
         }
-        let Some(policy) = tables::bucket_policy(store, top)? else { return Ok(None) };
+        let Some(mut policy) = PreparedPolicy::load(store, user, top)? else { return Ok(None) };
+        let has_third_schema = tables::schema(store)? >= Some(Schema::THIRD);
+        if policy.document.statements.is_empty() || (user == owner && !has_third_schema) {
+            return Ok(None);
+        }
+        let tests = |statement: &Statement, key: &str| statement.conditions.iter().any(|each| each.key == key);
+        let (mut context, mut now) = (Context::without_connection(), WallTime(0));
+        match store.origin() {
+            RequestOrigin::Client(request) if has_third_schema => {
+                context =
+                    request.context(|key| policy.document.statements.iter().any(|statement| tests(statement, key)));
+                now = request.now;
+            }
+            RequestOrigin::Absent if has_third_schema => {
+                policy.statements_mut().retain(|statement| !CONNECTION_KEYS.iter().any(|key| tests(statement, key)));
+            }
+            _ => {}
+        }
         let username = tables::user(store, user)?.map(|account| account.username).unwrap_or_default();
         let is_versioned = tables::bucket(store, top)?.is_some_and(|row| row.versioning.is_some());
-        Ok(Some(Self { policy, is_versioned, owner, user, username, groups: tables::groups_of(store, user)? }))
+        let groups = tables::groups_of(store, user)?;
+        Ok(Some(Self { policy, is_versioned, has_third_schema, owner, user, username, groups, context, now }))
+    }
+
+    pub(crate) fn cost(&self) -> PolicyCost {
+        PolicyCost::of(&self.policy.document)
+    }
+
+    /// Adds a condition key that the equivalent S3 request would have.
+    pub(super) fn with(mut self, key: &str, value: &str) -> Self {
+        self.context.add(key, value);
+        self
+    }
+
+    /// For a write that sets these tags.
+    pub(super) fn with_new_tags(mut self, tags: &[NamedText]) -> Self {
+        tags.iter().for_each(|tag| self.context.add_tag(&tag.name, &tag.value));
+        self
+    }
+
+    /// For a write that replaces nothing. A policy forbids overwrites by requiring `If-None-Match`.
+    pub(super) fn creating(self) -> Self {
+        if self.has_third_schema { self.with("s3:if-none-match", "*") } else { self }
+    }
+
+    /// For all versions of a file, or all entries of a directory: a condition that differs between them counts as met.
+    pub(super) fn for_any_entry(mut self) -> Self {
+        for statement in self.policy.statements_mut() {
+            statement.conditions.retain(|each| !ENTRY_KEYS.iter().any(|key| each.key.starts_with(key)));
+        }
+        self
+    }
+
+    /// Denies an action on objects if the policy might deny it for any key in the directory at `path`. This examines only the
+    /// policy, because a command cannot visit any number of entries.
+    pub(super) fn for_any_key_in(mut self, path: &[String]) -> Self {
+        let prefix = format!("{}/{}", self.policy.document.bucket, key_of(path, true));
+        self.policy.statements_mut().retain_mut(|statement| {
+            let resources = std::mem::take(&mut statement.resources);
+            match std::mem::replace(&mut statement.not_resources, true) {
+                true => !resources.iter().any(|pattern| matches_all_with(pattern, &prefix)),
+                false => resources.iter().any(|pattern| may_match_one_with(pattern, &prefix)),
+            }
+        });
+        self.for_any_entry()
     }
 
     /// Whether an action on the entry at `path`, which starts with the bucket's name, is denied.
     pub(crate) fn denies(&self, action: Action, path: &[String], is_directory: bool, tags: &[NamedText]) -> bool {
         let key = key_of(path, is_directory);
-        let (key, context) = (Some(key.as_str()).filter(|key| !key.is_empty()), Context::without_connection());
-        let is_denied = |action| self.evaluate(action, key, &context, tags);
+        let key = Some(key.as_str()).filter(|key| !key.is_empty());
+        let is_denied = |action| self.evaluate(action, key, &self.context, tags);
         is_denied(action) || also_denied_by(action, self.is_versioned).is_some_and(is_denied)
     }
 
     /// Whether listing the directory at `path` is denied.
     pub(crate) fn denies_listing(&self, path: &[String]) -> bool {
-        let mut context = Context::without_connection();
-        context.add("s3:prefix", &key_of(path, true));
+        self.denies_prefix(Action::ListBucket, &key_of(path, true))
+    }
+
+    /// Whether one of the actions that list a bucket is denied for a prefix.
+    pub(super) fn denies_prefix(&self, action: Action, prefix: &str) -> bool {
+        let mut context = self.context.clone();
+        context.add("s3:prefix", prefix);
         context.add("s3:delimiter", "/");
-        self.evaluate(Action::ListBucket, None, &context, &[])
+        self.evaluate(action, None, &context, &[])
     }
 
     fn evaluate(&self, action: Action, key: Option<&str>, context: &Context, object_tags: &[NamedText]) -> bool {
         let requester = Some(Requester { user: self.user, name: &self.username, groups: &self.groups });
         let target = Target {
             owner: self.owner,
-            policy: Some(&self.policy),
+            policy: Some(&*self.policy.document),
             bucket_acl: None,
             ownership: None,
             block: PublicAccessBlock::default(),
             object_acl: None,
             object_tags,
         };
-        iam::evaluate(&Request { requester, action, key, context, now: WallTime(0) }, &target) == Decision::Denied
+        iam::evaluate_cached(
+            &Request { requester, action, key, context, now: self.now },
+            &target,
+            &self.policy.searches,
+        ) == Decision::Denied
     }
+}
+
+/// False only if the pattern matches no text with this prefix.
+fn may_match_one_with(pattern: &Pattern, prefix: &str) -> bool {
+    match &pattern.parts[..] {
+        [PatternPart::Text(text), rest @ ..] => {
+            text.starts_with(prefix) || (!rest.is_empty() && prefix.starts_with(text))
+        }
+        _ => true,
+    }
+}
+
+/// True only if the pattern matches every text with this prefix.
+fn matches_all_with(pattern: &Pattern, prefix: &str) -> bool {
+    matches!(&pattern.parts[..], [PatternPart::Text(text), PatternPart::AnyText] if prefix.starts_with(text))
 }
 
 /// Another action whose `Deny` applies to this one. Without versioning, deleting an object deletes its only version.
@@ -69,7 +174,7 @@ pub(super) fn also_denied_by(action: Action, is_versioned: bool) -> Option<Actio
 }
 
 /// The object key of a path. It is empty for the bucket itself.
-fn key_of(path: &[String], is_directory: bool) -> String {
+pub(super) fn key_of(path: &[String], is_directory: bool) -> String {
     let below = path.get(1..).unwrap_or_default();
     let (directories, file) = below.split_at(below.len().saturating_sub(usize::from(!is_directory)));
     let segments = directories.iter().flat_map(|name| [key_segment(name), "/"]);
@@ -82,12 +187,4 @@ pub(super) fn refuse_if(is_denied: bool, action: Action) -> Result<(), Stop> {
     }
     let detail = format!("the policy of this bucket denies you s3:{}: ask the bucket's owner", action.name());
     Err(reject(RejectionKind::Forbidden, detail))
-}
-
-/// Whether a policy hides the names in a directory of `owner` from the user.
-pub(crate) fn hides_names(store: &dyn ReadStore, user: UserId, owner: UserId, path: &[String]) -> Result<bool, Fault> {
-    let Some(name) = path.first().filter(|_| user != owner) else { return Ok(false) };
-    let Some(account) = tables::user(store, owner)? else { return Ok(false) };
-    let Some(top) = tables::child(store, account.root, name)? else { return Ok(false) };
-    Ok(Denials::of(store, user, owner, top)?.is_some_and(|denials| denials.denies_listing(path)))
 }

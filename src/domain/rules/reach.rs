@@ -56,11 +56,11 @@ impl Reached {
     }
 
     pub(crate) fn denials(&self, store: &dyn ReadStore, user: UserId) -> Result<Option<Denials>, Fault> {
-        let Some(top) = self.top_level().filter(|_| !self.is_own) else { return Ok(None) };
-        Denials::of(store, user, self.entry.owner, top)
+        let Some(top) = self.top_level() else { return Ok(None) };
+        Denials::of(store, user, if self.is_own { user } else { self.entry.owner }, top)
     }
 
-    fn is_denied(&self, denials: &Denials, action: Action) -> bool {
+    pub(super) fn is_denied(&self, denials: &Denials, action: Action) -> bool {
         let attributes = self.entry.file().and_then(|file| file.current.attributes.as_deref());
         let tags: &[NamedText] = attributes.map_or(&[], |attributes| &attributes.tags);
         denials.denies(action, self.path.components(), self.entry.is_directory(), tags)
@@ -134,7 +134,12 @@ pub(crate) fn access_below(
 }
 
 /// The best that the user was given on any of `ids`, all in the tree of `owner`, whatever an access key leaves of it.
-fn given(store: &dyn ReadStore, receiver: &Receiver, owner: UserId, ids: &[FileId]) -> Result<Option<Access>, Fault> {
+pub(super) fn given(
+    store: &dyn ReadStore,
+    receiver: &Receiver,
+    owner: UserId,
+    ids: &[FileId],
+) -> Result<Option<Access>, Fault> {
     let user = receiver.user;
     // What is being handed over is its heir's at once.
     if user == owner || tables::removal(store, owner)?.is_some_and(|removal| removal.heir == user) {
@@ -241,22 +246,46 @@ pub(super) fn judge(
 ) -> Result<Reached, Stop> {
     let receiver = Receiver::new(user);
     let inherited = given(store, &receiver, entry.owner, &above)?;
+    let reached = judge_shares(store, &receiver, entry, path, above, inherited)?;
+    let Some(denials) = entry_denials(store, user, &reached)? else { return Ok(reached) };
+    restrict(reached, &denials)
+}
+
+/// The access that ownership, shares and the access key give. `inherited` is [`given`] for `above`.
+pub(super) fn judge_shares(
+    store: &dyn ReadStore,
+    receiver: &Receiver,
+    entry: Entry,
+    path: FilePath,
+    above: Vec<FileId>,
+    inherited: Option<Access>,
+) -> Result<Reached, Stop> {
     // Nothing that is given on the entry itself is more.
     let all = inherited >= Some(Access::Write);
-    let own = if all { None } else { given(store, &receiver, entry.owner, &[entry.file_id])? };
+    let own = if all { None } else { given(store, receiver, entry.owner, &[entry.file_id])? };
     let access = inherited.max(own).ok_or_else(not_found)?;
     let reached = Reached { entry, path, access, inherited, above, is_own: access == Access::Owner };
-    let mut reached = match store.scope() {
-        Some(scope) => within(reached, scope, user).ok_or_else(not_found)?,
+    Ok(match store.scope() {
+        Some(scope) => within(reached, scope, receiver.user).ok_or_else(not_found)?,
         None => reached,
-    };
-    let Some(denials) = reached.denials(store, user)? else { return Ok(reached) };
-    refuse_if(!reached.entry.is_directory() && reached.is_denied(&denials, Action::GetObject), Action::GetObject)?;
-    if reached.is_denied(&denials, Action::PutObject) {
+    })
+}
+
+/// The policy for [`restrict`]. It is the same for all files of a bucket, and for all its directories.
+pub(super) fn entry_denials(store: &dyn ReadStore, user: UserId, reached: &Reached) -> Result<Option<Denials>, Fault> {
+    Ok(reached
+        .denials(store, user)?
+        .map(|denials| if reached.entry.is_directory() { denials.creating() } else { denials }))
+}
+
+/// Removes the access that the bucket's policy denies.
+pub(super) fn restrict(mut reached: Reached, denials: &Denials) -> Result<Reached, Stop> {
+    refuse_if(!reached.entry.is_directory() && reached.is_denied(denials, Action::GetObject), Action::GetObject)?;
+    if reached.is_denied(denials, Action::PutObject) {
         reached.access = Access::Read;
     }
     let removal = if reached.above.len() == 1 { Action::DeleteBucket } else { Action::DeleteObject };
-    if reached.is_denied(&denials, removal) {
+    if reached.is_denied(denials, removal) {
         reached.inherited = reached.inherited.map(|_| Access::Read);
     }
     Ok(reached)
@@ -295,7 +324,9 @@ pub(crate) fn reach_or_pass(
         (Err(Stop::Rejected(refused)), Some(bound)) if refused.kind == RejectionKind::NotFound => bound,
         (reached, _) => {
             let reached = reached?;
-            let denials = if reached.entry.is_directory() { reached.denials(store, user)? } else { None };
+            // An upload link shows only the name of its directory.
+            let is_listed = reached.entry.is_directory() && !store.scope().is_some_and(|scope| scope.upload_only);
+            let denials = if is_listed { reached.denials(store, user)? } else { None };
             let is_hidden = denials.is_some_and(|denials| denials.denies_listing(reached.path.components()));
             return refuse_if(is_hidden, Action::ListBucket).map(|()| (reached, None));
         }

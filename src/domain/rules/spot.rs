@@ -166,26 +166,7 @@ fn look_in(store: &dyn ReadStore, user: UserId, owner: &User, at: &PathRef) -> R
     if let Some(&top) = above.get(1)
         && let Some(denials) = Denials::of(store, user, owner.user_id, top)?
     {
-        refuse_if(denials.denies(Action::PutObject, at.path.components(), false, &[]), Action::PutObject)?;
+        refuse_if(denials.creating().denies(Action::PutObject, at.path.components(), false, &[]), Action::PutObject)?;
     }
     Ok(Found::Nothing(Spot { owner: owner.user_id, path: at.path.clone(), nearest, above, access }))
-}
-
-/// Refuses to move a directory into, out of or within another user's bucket that has a policy: one row would change the keys
-/// of any number of objects. A file needs no check here, because its source and destination are authorised as get, delete and put.
-pub(crate) fn check_move(store: &dyn ReadStore, user: UserId, source: &Reached, to: &PathRef) -> Result<(), Stop> {
-    if source.is_own || !source.entry.is_directory() {
-        return Ok(());
-    }
-    let root = tree_of(store, user, to)?.root;
-    let destination = to.path.components().first().map(|name| tables::child(store, root, name)).transpose()?.flatten();
-    for top in source.top_level().into_iter().chain(destination) {
-        let detail = "only the owner can move a directory in a bucket that has a policy: move its files one by one";
-        require(
-            !tables::bucket(store, top)?.is_some_and(|bucket| bucket.has_policy),
-            RejectionKind::Forbidden,
-            detail,
-        )?;
-    }
-    Ok(())
 }

@@ -3,9 +3,12 @@
 //! The name of a file is chosen when the file is committed. Concurrent uploads of one name therefore all succeed, and no
 //! rejection reveals that a name is in use.
 
-use super::reach::{not_found, reach_id};
+use super::denial::{Denials, refuse_if};
+use super::reach::{access_through, not_found, reach_id};
 use super::spot::Spot;
+use crate::iam::Action;
 use crate::path::{MAX_COMPONENT_BYTES, MAX_COMPONENTS, MAX_PATH_BYTES};
+use crate::response::Access;
 use crate::rows::UploadTerms;
 use crate::stop::{Stop, reject, require};
 use crate::tables::{self, Counter};
@@ -45,7 +48,13 @@ pub(crate) fn upload_link_room(store: &dyn ReadStore, size: u64) -> Result<Optio
 pub(super) fn free_spot(store: &dyn ReadStore, scope: &Scope, at: &PathRef) -> Result<Spot, Stop> {
     let (_, wanted) = at.path.split_last().ok_or_else(|| reject(RejectionKind::InvalidPath, "the file has no name"))?;
     let folder = reach_id(store, scope.user, scope.bound_to.ok_or_else(not_found)?)?;
-    if !folder.entry.is_directory() || !folder.may_write() {
+    let denials = folder.denials(store, scope.user)?.filter(|it| it.has_third_schema).map(Denials::creating);
+    // The policy decides by the key of the file, not by that of its directory.
+    let access = match denials {
+        Some(_) => access_through(store, scope.user, folder.entry.owner, &Vec::from_iter(folder.directories()))?,
+        None => Some(folder.access),
+    };
+    if !folder.entry.is_directory() || access < Some(Access::Write) {
         return Err(not_found());
     }
     // Checked for the longest name, so that the result does not depend on whether a number is added.
@@ -55,12 +64,19 @@ pub(super) fn free_spot(store: &dyn ReadStore, scope: &Scope, at: &PathRef) -> R
     let too_deep = "the folder of this upload link is nested too deeply: ask the person who sent you the link";
     require(fits, RejectionKind::InvalidPath, too_deep)?;
 
+    let check_name = |name: &str| {
+        let path = [folder.path.components(), &[name.to_owned()]].concat();
+        refuse_if(denials.as_ref().is_some_and(|it| it.denies(Action::PutObject, &path, false, &[])), Action::PutObject)
+    };
+    check_name(wanted)?;
+
     let next_id = Counter::File.peek(store)?;
     let numbers = (2..2 + NUMBERS).chain(next_id..next_id.saturating_add(NUMBERS));
     for name in std::iter::once(wanted.to_owned()).chain(numbers.map(|number| numbered(wanted, number))) {
         if tables::child(store, folder.entry.file_id, &name)?.is_some() {
             continue;
         }
+        check_name(&name)?;
         components.push(name);
         let path = FilePath::from_components(components).ok_or_else(|| reject(RejectionKind::InvalidPath, too_deep))?;
         let above = folder.above.iter().rev().copied().chain([folder.entry.file_id]).collect();

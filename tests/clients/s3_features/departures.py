@@ -196,12 +196,6 @@ def keys_limit_requests(model, verdict, request, action):
     return every(verdict, None) if is_around and is_read(action) else False
 
 
-@departure("permits", "buckets.md", "Reading old versions needs write access, a policy or an ACL")
-def read_only_keys_lack_old_versions(model, verdict, request, action):
-    is_history = action == "ListBucketVersions" or (is_old(request) and is_read(action))
-    return every(verdict, None) if is_history and request.caller.right == "read" else verdict
-
-
 @departure("permits", "buckets.md", "to change settings, delete versions or bypass governance")
 def settings_and_versions_need_manage(model, verdict, request, action):
     needs_manage = action == "DeleteObjectVersion" or (request.setting and not is_read(action))

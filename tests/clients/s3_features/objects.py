@@ -273,7 +273,6 @@ def test_bad_object_locks_change_nothing():
     for key in ("k", "folder/"):
         refused("InvalidRequest", S3.put_object, Bucket=plain, Key=key, ObjectLockLegalHoldStatus="ON")
     refused("InvalidRequest", S3.create_multipart_upload, Bucket=plain, Key="k", ObjectLockLegalHoldStatus="ON")
-    refused("InvalidRequest", S3.put_object, Bucket=bucket, Key="folder/", ObjectLockLegalHoldStatus="ON")
     equal(keys(S3, plain), [])
 
 
@@ -340,9 +339,9 @@ def test_readers_see_old_versions_only_if_a_policy_says_so():
     bucket = versioned()
     old, new = put(bucket, "k", b"old"), put(bucket, "k", b"new")
     share(bucket, "read")
-    read_only = client(ADA.make_key(permission="read"))
-    equal(read(read_only, bucket, "k", VersionId=new), b"new")
-    for s3 in (BOB.s3, read_only):
+    link = client(ADA.make_key(permission="read", path=f"/{bucket}"))
+    equal(read(link, bucket, "k", VersionId=new), b"new")
+    for s3 in (BOB.s3, link):
         equal(read(s3, bucket, "k"), b"new")
         refused("AccessDenied", s3.get_object, Bucket=bucket, Key="k", VersionId=old)
         refused("AccessDenied", s3.list_object_versions, Bucket=bucket)

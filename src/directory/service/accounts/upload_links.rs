@@ -60,7 +60,8 @@ impl Caller {
     /// Replaces the messages that could name a path, a user or the owner's free space. The file has at least `size` bytes.
     async fn for_visitor(&self, error: ApiError, size: u64) -> ApiError {
         let detail = match error.code {
-            Code::Unauthenticated | Code::Forbidden | Code::NotFound => return no_link(),
+            Code::Unauthenticated | Code::NotFound => return no_link(),
+            Code::Forbidden => "the folder does not accept this file: ask the person who sent you the link".to_owned(),
             Code::Locked => "the folder does not accept files at the moment: try again later".to_owned(),
             Code::QuotaExceeded => match self.link(None).await {
                 Ok(link) => link.uploads.and_then(|limits| limits.refusal(size)).unwrap_or_else(|| {

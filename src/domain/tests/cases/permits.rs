@@ -1,11 +1,11 @@
 //! A permit is authorised at its position in the log, and confines a delegated request to its bucket.
 
 use ringmaster_domain::iam::{Action, CannedAcl, Context, Syntax, compile_pattern};
-use ringmaster_domain::rows::{BucketChange, BucketPolicy, Effect, Statement};
+use ringmaster_domain::rows::{BucketChange, BucketPolicy, ConditionTest, Effect, PolicyCondition, Statement};
 use ringmaster_domain::terms::{PathRef, Purpose};
 use ringmaster_domain::{
-    AccessKey, Command, CommandResult, ContentId, Permission, Permit, Proposal, RejectionKind, Schema, UserId, command,
-    query,
+    AccessKey, ClientInfo, Command, CommandResult, ContentId, Permission, Permit, PolicyHeader, Proposal,
+    RejectionKind, Schema, UserId, command, query,
 };
 
 use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
@@ -28,6 +28,10 @@ fn set(cluster: &mut Cluster, change: BucketChange) {
 }
 
 fn deny_puts(cluster: &mut Cluster) {
+    deny_puts_if(cluster, Vec::new());
+}
+
+fn deny_puts_if(cluster: &mut Cluster, conditions: Vec<PolicyCondition>) {
     let patterns = |text| Vec::from_iter(compile_pattern(text, Syntax { wildcards: true, variables: false }));
     let statement = Statement {
         effect: Effect::Deny,
@@ -38,7 +42,7 @@ fn deny_puts(cluster: &mut Cluster) {
         not_actions: false,
         resources: patterns("drop/*"),
         not_resources: false,
-        conditions: Vec::new(),
+        conditions,
     };
     let policy = BucketPolicy { text: "{}".to_owned(), bucket: "drop".to_owned(), statements: vec![statement] };
     set(cluster, BucketChange::Policy { to: Some(policy) });
@@ -59,7 +63,7 @@ fn make_key(
 }
 
 fn send(cluster: &mut Cluster, key: Option<AccessKey>, permit: &Permit, command: Command) -> CommandResult {
-    cluster.propose(Proposal { operation: None, key, session: None, permit: Some(Box::new(permit.clone())), command })
+    cluster.propose(Proposal { key, permit: Some(Box::new(permit.clone())), ..Proposal::new(command) })
 }
 
 /// Writes as ada, and returns the kind of the refusal.
@@ -164,7 +168,76 @@ fn a_deny_binds_other_users_without_a_permit_but_not_the_owner() {
 fn a_permit_needs_the_second_schema_and_survives_the_log() {
     let command = command::Mkdir { user: ADA, at: at("/drop/a"), keeps_nothing: false }.into();
     let permit = Some(Box::new(open_bucket().1));
-    let proposal = Proposal { operation: None, key: None, session: None, permit, command };
+    let proposal = Proposal { permit, ..Proposal::new(command) };
     proposal.encode_for(Schema::FIRST).expect_err("older nodes cannot read it");
     assert_eq!(Proposal::decode(&proposal.encode()).expect("it is valid"), proposal);
+}
+
+fn raise_to_third_schema(cluster: &mut Cluster) {
+    cluster.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
+}
+
+/// A write with ada's key outside S3.
+fn write_from(cluster: &mut Cluster, client: Option<ClientInfo>, path: &str) -> CommandResult {
+    let write = command::Write::new(ADA, at(path), cluster.content());
+    cluster.propose(Proposal { key: Some(ADAS), client: client.map(Box::new), ..Proposal::new(write.into()) })
+}
+
+fn client_with(referer: &str) -> ClientInfo {
+    let mut client = ClientInfo::new(Some([192, 0, 2, 1].into()), true);
+    client.add_header(PolicyHeader::Referer, referer.as_bytes());
+    client.add_header(PolicyHeader::UserAgent, b"an agent");
+    client
+}
+
+fn equals(key: &str, value: &str) -> Vec<PolicyCondition> {
+    let patterns = Vec::from_iter(compile_pattern(value, Syntax { wildcards: false, variables: false }));
+    let test = ConditionTest::Text { patterns };
+    vec![PolicyCondition { key: key.to_owned(), test, negated: false, for_all: false, if_absent: false }]
+}
+
+#[test]
+fn a_deny_binds_the_owners_key_from_the_third_schema_on() {
+    let (mut cluster, _) = open_bucket();
+    make_key(&mut cluster, ADA, ADAS, None, Permission::Write);
+    deny_puts_if(&mut cluster, equals("aws:securetransport", "false"));
+    write_from(&mut cluster, None, "/drop/a").expect("old entries apply as before");
+    raise_to_third_schema(&mut cluster);
+    for client in [None, Some(ClientInfo::new(None, false))] {
+        assert_eq!(
+            write_from(&mut cluster, client, "/drop/b").expect_err("it is denied").kind,
+            RejectionKind::Forbidden
+        );
+    }
+    write_from(&mut cluster, Some(ClientInfo::new(None, true)), "/drop/b").expect("it has TLS");
+}
+
+#[test]
+fn apply_asks_only_for_a_header_that_the_policy_tests() {
+    let (mut cluster, _) = open_bucket();
+    raise_to_third_schema(&mut cluster);
+    make_key(&mut cluster, ADA, ADAS, None, Permission::Write);
+    deny_puts_if(&mut cluster, equals("aws:referer", "bad"));
+    let mut write = |referer, disclosed: &[PolicyHeader], path| {
+        write_from(&mut cluster, Some(client_with(referer).disclosing(disclosed)), path)
+    };
+    write("bad", &[], "/other/a").expect("it has no policy");
+    let refused = write("bad", &[], "/drop/a").expect_err("the header is withheld");
+    assert_eq!((PolicyHeader::requested_by(&refused), refused.kind.is_final()), (Some(PolicyHeader::Referer), false));
+    let refused = write("bad", &[PolicyHeader::Referer], "/drop/a").expect_err("it is denied");
+    assert_eq!(refused.kind, RejectionKind::Forbidden);
+    write("good", &[PolicyHeader::Referer], "/drop/a").expect("the refusals changed nothing");
+}
+
+#[test]
+fn a_client_adds_few_bytes_to_the_log() {
+    let plain = Proposal::new(command::CheckState {}.into());
+    let client = Some(Box::new(client_with(&"private".repeat(100)).disclosing(&[])));
+    let proposal = Proposal { client, ..plain.clone() };
+    assert_eq!(proposal.encode().len() - plain.encode().len(), 18);
+    proposal.encode_for(Schema::SECOND).expect_err("older nodes cannot read it");
+    for referer in ["", "a"] {
+        let proposal = Proposal { client: Some(Box::new(client_with(referer))), ..plain.clone() };
+        assert_eq!(Proposal::decode(&proposal.encode()).expect("it is valid"), proposal);
+    }
 }

@@ -1,0 +1,24 @@
+//! Keeps a client's headers out of the log, unless `apply` asks for one. That costs another proposal.
+
+use crate::status::ProposeError;
+use ringmaster_domain::{CommandResult, PolicyHeader, Proposal, Schema, decode_answer};
+
+/// Proposes through `send`: once, and once more for each header that a bucket policy tests.
+pub(super) async fn propose_withholding<F: Future<Output = Result<bytes::Bytes, ProposeError>>>(
+    mut proposal: Proposal,
+    schema: Schema,
+    send: impl Fn(Vec<u8>) -> F,
+) -> Result<CommandResult, ProposeError> {
+    let client = proposal.client.take().filter(|_| schema >= Schema::THIRD);
+    let mut disclosed = Vec::new();
+    loop {
+        proposal.client = client.as_ref().map(|client| Box::new(client.disclosing(&disclosed)));
+        let bytes = proposal.encode_for(schema).map_err(|fault| ProposeError::Refused(fault.0))?;
+        let answer = send(bytes).await?;
+        let result = decode_answer(&answer).map_err(|fault| ProposeError::OutcomeUnknown(fault.to_string()))?;
+        match result.as_ref().err().and_then(PolicyHeader::requested_by) {
+            Some(header) if !disclosed.contains(&header) => disclosed.push(header),
+            _ => return Ok(result),
+        }
+    }
+}
