@@ -264,6 +264,9 @@ pub enum ReadError {
     Fault(#[from] Fault),
     #[error("this node is stopping: {0}")]
     Stopped(String),
+    /// The leader has confirmed this log index, but the read's deadline passed before this node had applied it.
+    #[error("this node did not apply entry {0} in time")]
+    Lagging(u64),
 }
 
 /// Why another node did not answer a call of the floor above.

@@ -58,6 +58,12 @@ impl ApiError {
         )
     }
 
+    /// A read has passed its deadline. Clients of every release retry the status 503.
+    pub fn timed_out() -> Self {
+        let detail = "the request timed out on this node, and nothing was changed: try again, or use another node";
+        Self::new(Code::Overloaded, detail).because("the request took too long")
+    }
+
     /// This node cannot read what it has stored: its disk fails, or what is there is damaged. Another one can.
     pub(crate) fn cannot_read(cause: impl ToString) -> Self {
         let cause = cause.to_string();
@@ -156,7 +162,8 @@ impl From<ReadError> for ApiError {
         let cause = error.to_string();
         match error {
             ReadError::Fault(_) => Self::cannot_read(cause),
-            _ => Self::no_leader().because(cause),
+            ReadError::Lagging(_) => Self::timed_out().because(cause),
+            ReadError::NoLeader(_) | ReadError::Stopped(_) => Self::no_leader().because(cause),
         }
     }
 }

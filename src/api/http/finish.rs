@@ -171,7 +171,7 @@ impl Asker {
 /// The waits of one request, each bounded by itself, must not add up to more than a client was promised.
 fn late(method: &Method) -> ApiError {
     if matches!(method.as_str(), "GET" | "HEAD" | "OPTIONS" | "PROPFIND") {
-        ApiError::no_leader().because("the request took too long")
+        ApiError::timed_out()
     } else {
         ApiError::unknown().because("the request took too long")
     }
@@ -210,7 +210,7 @@ mod tests {
         let told = |method: &str| late(&Method::from_bytes(method.as_bytes()).expect("a method")).code;
         for method in METHODS {
             let only_reads = ["GET", "HEAD", "OPTIONS", "PROPFIND"].contains(&method);
-            assert_eq!(told(method), if only_reads { Code::NoLeader } else { Code::OutcomeUnknown }, "{method}");
+            assert_eq!(told(method), if only_reads { Code::Overloaded } else { Code::OutcomeUnknown }, "{method}");
         }
     }
 }

@@ -44,7 +44,7 @@ impl Node {
                     let applied = self.unless_stopped(self.storage.state.wait_for_applied(index));
                     return match timeout_at(deadline, applied).await {
                         Ok(applied) => applied.map(|()| index).map_err(ReadError::Stopped),
-                        Err(_) => Err(late(format!("this node did not apply entry {index} in time"))),
+                        Err(_) => Err(ReadError::Lagging(index)),
                     };
                 }
                 Ok(Some(Err(reason))) => reason,

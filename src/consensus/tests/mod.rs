@@ -222,7 +222,7 @@ async fn get(node: &Handle, key: &str) -> Option<String> {
     loop {
         let key = key.to_owned();
         match node.read(move |store| look(store, &key)).await {
-            Err(ReadError::NoLeader(_)) if Instant::now() < deadline => {}
+            Err(ReadError::NoLeader(_) | ReadError::Lagging(_)) if Instant::now() < deadline => {}
             value => return value.unwrap(),
         }
     }

@@ -64,3 +64,25 @@ async fn listings_that_take_for_ever_keep_neither_jobs_nor_points_waiting() {
         assert_eq!(listing.await.unwrap().as_deref(), Some("1"));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_query_stops_when_its_request_ends() {
+    let cluster = Cluster::started(1, Tuning::default()).await;
+    set(cluster.node(1), "a", "1").await.unwrap();
+    let (node, gate) = (cluster.node(1).clone(), Arc::new(Gate::default()));
+    let (sender, mut reads) = tokio::sync::mpsc::channel(2);
+    let closed = Arc::clone(&gate);
+    let query = move |store: &dyn ReadStore| {
+        sender.try_send(look(store, "a").is_ok()).unwrap();
+        closed.wait();
+        sender.try_send(look(store, "a").is_ok()).unwrap();
+        look(store, "a")
+    };
+    let request = tokio::spawn(async move { node.read_local_as(QueryKind::Listing, query).await });
+    let first = reads.recv().await;
+    request.abort();
+    assert!(request.await.is_err());
+    gate.open();
+    assert_eq!((first, reads.recv().await), (Some(true), Some(false)));
+    assert_eq!(get(cluster.node(1), "a").await.as_deref(), Some("1"));
+}

@@ -68,7 +68,7 @@ impl Caller {
         }
         loop {
             let read = tokio::time::timeout(ANSWERED_WITHIN, self.subscribed_page(&file, start, limit)).await;
-            let read = read.map_err(|_| ApiError::no_leader().because("the request took too long"))?;
+            let read = read.map_err(|_| ApiError::timed_out())?;
             let Some((page, binding)) = read? else { return Ok(None) };
             let is_over = begun.elapsed() >= if page.more { wait.max(MAX_SKIP) } else { wait };
             let mut responds = is_over || !page.events.is_empty() || feeds.stopping.is_cancelled();
