@@ -8,7 +8,7 @@ mod render;
 
 use std::collections::HashMap;
 use std::panic::catch_unwind;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use axum::Extension;
@@ -17,7 +17,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use futures_util::TryStreamExt as _;
 use serde::Deserialize;
-use tokio::sync::Semaphore;
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use super::read::CACHE_CONTROL;
 use super::request::{Query, conditions, file_ref};
@@ -53,7 +53,7 @@ pub(super) fn handler() -> MethodRouter<ApiState> {
     let shared = Thumbnails {
         cache: Mutex::new(Cache::new(CACHE_BYTES)),
         queue: Queue::default(),
-        decoders: Arc::new(Semaphore::new(DECODERS)),
+        decoders: Decoders::new(),
         renderer: Renderer::default(),
     };
     get(thumbnail).layer(Extension(Arc::new(shared)))
@@ -125,7 +125,7 @@ impl Source {
 struct Thumbnails {
     cache: Mutex<Cache>,
     queue: Queue,
-    decoders: Arc<Semaphore>,
+    decoders: Decoders,
     renderer: Renderer,
 }
 
@@ -138,8 +138,9 @@ impl Thumbnails {
         version: Option<Version>,
         source: Source,
     ) -> ApiResult<(Source, Rendered)> {
-        let _queued = self.queue.enter(caller.user().await?).ok_or_else(busy)?;
-        let decoder = tokio::time::timeout(MAX_WAIT, Arc::clone(&self.decoders).acquire_owned()).await;
+        let user = caller.user().await?;
+        let _queued = self.queue.enter(user).ok_or_else(busy)?;
+        let decoder = tokio::time::timeout(MAX_WAIT, self.decoders.acquire(user)).await;
         let decoder = decoder.map_err(|_| busy())?.map_err(ApiError::internal)?;
         let cached = lock(&self.cache).get(&source.key);
         if let Some(rendered) = cached {
@@ -175,6 +176,31 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Gives each user at most one decoder, so users take turns however many requests each has queued.
+struct Decoders {
+    free: Arc<Semaphore>,
+    turns: Mutex<HashMap<UserId, Weak<Semaphore>>>,
+}
+
+impl Decoders {
+    fn new() -> Self {
+        Self { free: Arc::new(Semaphore::new(DECODERS)), turns: Mutex::default() }
+    }
+
+    async fn acquire(&self, user: UserId) -> Result<[OwnedSemaphorePermit; 2], AcquireError> {
+        let turn = self.turn_of(user).acquire_owned().await?;
+        Ok([turn, Arc::clone(&self.free).acquire_owned().await?])
+    }
+
+    fn turn_of(&self, user: UserId) -> Arc<Semaphore> {
+        let mut turns = lock(&self.turns);
+        turns.retain(|_, turn| turn.strong_count() > 0);
+        let turn = turns.get(&user).and_then(Weak::upgrade).unwrap_or_else(|| Arc::new(Semaphore::new(1)));
+        turns.insert(user, Arc::downgrade(&turn));
+        turn
+    }
+}
+
 /// Counts the queued requests of each user.
 #[derive(Default)]
 struct Queue(Mutex<HashMap<UserId, usize>>);
@@ -204,7 +230,25 @@ impl Drop for Queued<'_> {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
     use super::*;
+
+    #[test]
+    fn users_take_turns_at_the_decoders() {
+        let decoders = Decoders::new();
+        let request = |user| Box::pin(decoders.acquire(UserId(user)));
+        let first = request(1).now_or_never().expect("both decoders are free");
+        let (mut backlog, mut newcomer) = (request(1), request(3));
+        assert!(backlog.as_mut().now_or_never().is_none());
+        let second = request(2).now_or_never().expect("one user cannot take both decoders");
+        assert!(newcomer.as_mut().now_or_never().is_none());
+        drop(first);
+        assert!(backlog.as_mut().now_or_never().is_none());
+        let _third = newcomer.now_or_never().expect("it overtakes the other user's backlog");
+        drop(second);
+        assert!(backlog.now_or_never().is_some());
+    }
 
     #[test]
     fn the_queue_is_bounded_per_user_and_in_all() {
