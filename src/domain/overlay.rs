@@ -6,7 +6,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
-use super::{Fault, ReadStore, Scope, Store, Table, store::Row};
+use super::{
+    Fault, ReadStore, Scope, Store, Table,
+    store::{CommandWork, Row},
+};
 
 /// How many rows of the base one step of a merged scan reads at most, and at least: a scan for one row should not
 /// go back to the base for every row that was deleted here.
@@ -103,6 +106,14 @@ impl ReadStore for Overlay<'_> {
             }
         }
         Ok(out)
+    }
+
+    fn origin(&self) -> crate::RequestOrigin<'_> {
+        self.base.origin()
+    }
+
+    fn work(&self) -> Option<&CommandWork> {
+        self.base.work()
     }
 
     fn scope(&self) -> Option<&Scope> {

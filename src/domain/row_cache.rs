@@ -6,7 +6,10 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use super::{Fault, ReadStore, Scope, Table, store::Row};
+use super::{
+    Fault, ReadStore, Scope, Table,
+    store::{CommandWork, Row},
+};
 
 type Rows = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
@@ -14,11 +17,12 @@ type Rows = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 pub(crate) struct Seen<'a> {
     base: &'a dyn ReadStore,
     rows: RefCell<BTreeMap<Table, Rows>>,
+    work: CommandWork,
 }
 
 impl<'a> Seen<'a> {
     pub(crate) fn new(base: &'a dyn ReadStore) -> Self {
-        Self { base, rows: RefCell::default() }
+        Self { base, rows: RefCell::default(), work: CommandWork::default() }
     }
 }
 
@@ -36,6 +40,14 @@ impl ReadStore for Seen<'_> {
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
         self.base.scan(table, from, to, limit)
+    }
+
+    fn origin(&self) -> crate::RequestOrigin<'_> {
+        self.base.origin()
+    }
+
+    fn work(&self) -> Option<&CommandWork> {
+        Some(&self.work)
     }
 
     fn scope(&self) -> Option<&Scope> {

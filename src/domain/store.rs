@@ -3,10 +3,13 @@
 //! Two implementations: RocksDB (in `consensus`) and a `BTreeMap` (in `domain`, for tests, models and
 //! simulation). Every range read is bounded by its caller, so that no query can hold a million rows in memory.
 
+use std::any::Any;
+use std::cell::{Cell, OnceCell};
+
 pub use ringmaster_types::Fault;
 
-use super::Scope;
 use super::record::{Payload, Schema, Value, Wire, Writer, bad};
+use super::{RequestOrigin, Scope};
 
 /// Declares the tables: each with its name on disk, which never changes.
 macro_rules! tables {
@@ -239,6 +242,16 @@ impl Value for Table {
 /// A key and its value.
 pub type Row = (Vec<u8>, Vec<u8>);
 
+/// State that the steps of one command share.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct CommandWork {
+    /// See `allowance`.
+    pub(crate) spent: Cell<usize>,
+    /// See `rules::prepared_policy`. It is untyped because this module must not depend on the rules.
+    pub(crate) policies: OnceCell<Box<dyn Any>>,
+}
+
 /// Reads of one consistent state.
 pub trait ReadStore {
     /// # Errors
@@ -255,6 +268,18 @@ pub trait ReadStore {
     /// Within what bounds whoever asks may act: those of an access key. Nothing where a user acts in person, or nobody
     /// does. A store over another one says what that says: there is no default, so that none forgets it.
     fn scope(&self) -> Option<&Scope>;
+
+    /// The work of the command that is being applied; `None` in a query. A wrapper used in a command must forward it.
+    #[doc(hidden)]
+    fn work(&self) -> Option<&CommandWork> {
+        None
+    }
+
+    /// Where the request comes from. A store over another one forwards this; with the default, every conditional `Deny` applies.
+    #[doc(hidden)]
+    fn origin(&self) -> RequestOrigin<'_> {
+        RequestOrigin::Unknown
+    }
 }
 
 /// Reads and changes; a read sees the changes made before it through the same store.

@@ -2,7 +2,7 @@
 
 use super::Change;
 use crate::rows::{Entry, EntryKind, Lock};
-use crate::rules::{self, InTheWay, Reached, Tokens};
+use crate::rules::{self, BulkAccess, InTheWay, Reached, Tokens};
 use crate::stop::{Stop, reject, require, settle};
 use crate::terms::{LockProof, NewLock};
 use crate::{Depth, Fault, Fence, FileId, RejectionKind, UserId, tables};
@@ -20,14 +20,12 @@ impl Change<'_> {
 
     /// The tokens that this request shows, with those that came when its upload was begun. A client that has locked again since
     /// then replaces the tokens of its ended locks.
-    pub(crate) fn shown_with(&self, user: UserId, before: &[LockProof]) -> Result<Vec<LockProof>, Fault> {
-        let mut shown = self.shown.clone();
-        for proof in before.iter().filter(|proof| !self.shown.contains(proof)) {
-            if self.shown.is_empty() || rules::is_held(self.store, user, proof)? {
-                shown.push(*proof);
-            }
+    pub(crate) fn shown_with(&self, user: UserId, before: &[LockProof]) -> Result<Vec<LockProof>, Stop> {
+        let mut earlier: Vec<_> = before.iter().filter(|proof| !self.shown.contains(proof)).copied().collect();
+        if !self.shown.is_empty() {
+            earlier = rules::held_tokens(self.store, user, &earlier)?;
         }
-        Ok(shown)
+        Ok([&self.shown[..], &earlier].concat())
     }
 
     /// See [`rules::check_held`].
@@ -187,15 +185,18 @@ impl Change<'_> {
     }
 
     /// The same for the locks of one user, in any tree.
-    pub(crate) fn revoke_locks_of(&mut self, user: UserId) -> Result<(), Fault> {
+    pub(crate) fn revoke_locks_of(&mut self, user: UserId) -> Result<(), Stop> {
         let held = tables::locks_of(self.store, user, Fence(0), MAX_REVOKED_LOCKS)?;
         if held.is_empty() || !rules::has_strict_locks(self.store)? {
             return Ok(());
         }
+        let holders = &mut BulkAccess::default();
         for (fence, id) in held {
+            let detail = "the user holds too many locks to check: try again when some are released or have expired";
+            require(!holders.allowance.is_spent(self.store)?, RejectionKind::TooManyRequests, detail)?;
             if let Some(entry) = tables::entry(self.store, id)?
                 && let Some(lock) = tables::lock(self.store, id, fence)?
-                && !rules::may_still_write(self.store, &lock, &entry)?
+                && !rules::may_still_write(self.store, holders, &lock, &entry)?
             {
                 tables::delete_lock(self.store, id, &lock)?;
             }

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::{Act, Schema};
+use crate::allowance::{Allowance, ROW};
 use crate::change::{Change, Deletion, audit_log};
 use crate::record::declare::record;
 use crate::rows::{Entry, Expired, LifecycleCursor, LifecycleDay, LifecycleRule};
@@ -11,6 +12,8 @@ use crate::{FileId, Outcome, Overlay, RejectionKind, Version, WallTime, safe_mod
 const MAX_ITEMS: usize = 100;
 /// The command stops after the item that brings it to this many rows.
 const MAX_ROWS: usize = 600;
+/// How often removing an item walks to the root: for its key, its age, its locks, its retention and the feed.
+const WALKS: usize = 10;
 
 record! {
     /// One step of the lifecycle scan. It removes those items that the rules still make due at this entry's time, and skips
@@ -51,7 +54,7 @@ impl Act for ApplyLifecycle {
 
         let (mut touched, mut newest) = (BTreeSet::new(), None);
         for (examined, item) in (0..).zip(&self.due) {
-            if touched.len() >= MAX_ROWS {
+            if touched.len() >= MAX_ROWS || Allowance::default().is_spent(change.store)? {
                 return Ok(Outcome::Progress { rows: examined, more: true });
             }
             // An item that is refused halfway must leave nothing behind, and must not hold up the others.
@@ -151,6 +154,7 @@ fn remove(
 /// An entry below the bucket, its key and its move times.
 fn find(change: &Change<'_>, rules: &Enforcement, id: FileId) -> Result<(Entry, String, Vec<WallTime>), Stop> {
     let entry = tables::entry(change.store, id)?.ok_or_else(rules::not_found)?;
+    Allowance::default().charge(change.store, WALKS * ROW * rules::depth_of(change.store, &entry)?);
     let key = rules.key_of(change.store, &entry)?.ok_or_else(rules::not_found)?;
     Ok((entry, key, rules::move_times(change.store, id)?))
 }

@@ -22,7 +22,7 @@ impl Act for EndLease {
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         rules::own_lease(change.store, self.user, self.lease)?;
-        tables::delete_lease(change.store, self.user, self.lease)?;
+        tables::delete_lease(change.store, self.user, self.lease, change.now)?;
         Ok(Outcome::Done)
     }
 }

@@ -120,7 +120,7 @@ fn end(change: &mut Change<'_>, at: ClusterTime, ending: &Ending) -> Result<(), 
                 tables::delete_program_key(change.store, *key, &row)?;
             }
         }
-        Ending::Lease(user, id) => tables::delete_lease(change.store, *user, *id)?,
+        Ending::Lease(user, id) => tables::delete_lease(change.store, *user, *id, change.now)?,
         Ending::Draft(user, id) => change.end_draft(*user, *id)?,
         Ending::Feed(owner) => change.expire_feed(*owner)?,
         Ending::Unused(user) => change.end_unused(*user)?,

@@ -5,10 +5,11 @@ use crate::record::declare::record;
 use crate::rows::Lease;
 use crate::stop::{Stop, require};
 use crate::tables::{self, Counter, Ending, MAX_LEASES};
-use crate::{Outcome, RejectionKind, UserId, rules};
+use crate::{FileId, Outcome, ReadStore, RejectionKind, UserId, rules};
 
 record! {
     /// Renews a lease, or opens one if none is named. A lease with a lock that its user could not take now is left to expire.
+    /// If checking all its files takes too much work, successive renewals check them in turn.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RenewLease as "renewal of a lease" {
         pub user: UserId = 1,
@@ -24,15 +25,11 @@ impl Act for RenewLease {
     const BY_KEY: bool = true;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let (id, files) = if let Some(id) = self.lease {
+        let (id, files, unchecked) = if let Some(id) = self.lease {
             let lease = rules::own_lease(change.store, self.user, id)?;
-            for file in &lease.files {
-                let detail = "you have lost access to a locked file, so the lease ends: lock the other files again";
-                let is_allowed = rules::may_keep_locks(change.store, self.user, id, *file)?;
-                require(is_allowed, RejectionKind::VersionConflict, detail)?;
-            }
+            let unchecked = self.check_files(change.store, id, &lease)?;
             tables::delete_expiry(change.store, lease.expires_at, &Ending::Lease(self.user, id))?;
-            (id, lease.files)
+            (id, lease.files, unchecked)
         } else {
             rules::caller(change.store, self.user)?;
             let detail = "you already have the maximum of 256 mounts that use locks: unmount one";
@@ -41,10 +38,37 @@ impl Act for RenewLease {
                 RejectionKind::TooManyRequests,
                 detail,
             )?;
-            (Counter::File.take(change.store)?, Vec::new())
+            (Counter::File.take(change.store)?, Vec::new(), Vec::new())
         };
-        let lease = Lease { key: rules::acting_key(change.store), expires_at: change.now.plus_ms(LEASE_MS), files };
+        let lease = Lease {
+            key: rules::acting_key(change.store),
+            expires_at: change.now.plus_ms(LEASE_MS),
+            files,
+            unchecked,
+            has_ended: false,
+        };
         tables::put_lease(change.store, self.user, id, &lease)?;
         Ok(Outcome::Handle { id, size: 0 })
+    }
+}
+
+impl RenewLease {
+    /// Returns the files that are left for the next renewal. New locks do not join a round, so every round ends.
+    fn check_files(&self, store: &dyn ReadStore, id: u64, lease: &Lease) -> Result<Vec<FileId>, Stop> {
+        let round = if lease.unchecked.is_empty() { &lease.files } else { &lease.unchecked };
+        let mut files = round.iter().copied().filter(|file| lease.files.binary_search(file).is_ok());
+        let access = &mut rules::BulkAccess::default();
+        for file in files.by_ref() {
+            let detail = "you have lost access to a locked file, so the lease ends: lock the other files again";
+            require(
+                rules::may_keep_locks(store, access, self.user, id, file)?,
+                RejectionKind::VersionConflict,
+                detail,
+            )?;
+            if access.allowance.is_spent(store)? {
+                break;
+            }
+        }
+        Ok(files.collect())
     }
 }

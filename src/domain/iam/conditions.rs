@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 
 use super::context::{Request, Target, values};
-use super::pattern::{Variables, matches};
+use super::pattern::Matcher;
 use crate::rows::{Comparison, ConditionTest, IpNetwork, PolicyCondition};
 
 /// Whether a condition holds. `None` if the request's values cannot be examined or are not of the key's type.
@@ -11,7 +11,7 @@ pub(super) fn holds(
     condition: &PolicyCondition,
     request: &Request<'_>,
     target: &Target<'_>,
-    variables: Option<&Variables<'_>>,
+    matcher: &Matcher<'_>,
 ) -> Option<bool> {
     let values = values(&condition.key, request, target)?;
     if values.is_empty() {
@@ -19,18 +19,18 @@ pub(super) fn holds(
     }
     let mut passed = 0;
     for value in &values {
-        passed += usize::from(passes(&condition.test, value, variables)? != condition.negated);
+        passed += usize::from(passes(&condition.test, value, matcher)? != condition.negated);
     }
     Some(if condition.for_all { passed == values.len() } else { passed > 0 })
 }
 
-fn passes(test: &ConditionTest, value: &str, variables: Option<&Variables<'_>>) -> Option<bool> {
+fn passes(test: &ConditionTest, value: &str, matcher: &Matcher<'_>) -> Option<bool> {
     Some(match test {
-        ConditionTest::Text { patterns } => patterns.iter().any(|pattern| matches(pattern, value, variables)),
+        ConditionTest::Text { patterns } => patterns.iter().any(|pattern| matcher.matches(pattern, value)),
         ConditionTest::TextIgnoringCase { patterns } => {
             // Unicode's case tables change between compiler releases, and replicas must agree.
             let value = value.to_ascii_lowercase();
-            patterns.iter().any(|pattern| matches(pattern, &value, variables))
+            patterns.iter().any(|pattern| matcher.matches(pattern, &value))
         }
         ConditionTest::Number { comparison, bounds } => {
             let number: u64 = value.parse().ok()?;

@@ -4,7 +4,7 @@ use super::acls::{governing, permits};
 use super::action::Action;
 use super::conditions::holds;
 use super::context::{Request, Target};
-use super::pattern::{Variables, matches};
+use super::pattern::{Matcher, SearchCache, Variables};
 use crate::rows::{AclPermission, BucketPolicy, Effect, Pattern, Statement};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,13 +20,18 @@ pub enum Decision {
 /// Decides one action. It differs from Amazon in one respect: the bucket's owner and its policy also govern the data of
 /// objects that other users own, because that data is in the owner's tree and counts against the owner's quota.
 pub fn evaluate(request: &Request<'_>, target: &Target<'_>) -> Decision {
+    evaluate_cached(request, target, &SearchCache::default())
+}
+
+/// As [`evaluate()`]. Use `searches` with only one policy and one requester.
+pub(crate) fn evaluate_cached(request: &Request<'_>, target: &Target<'_>, searches: &SearchCache) -> Decision {
     let is_owner = request.requester.is_some_and(|requester| requester.user == target.owner);
     // No policy locks the owner out of the policy, or hands it to somebody else.
     if matches!(request.action, Action::GetBucketPolicy | Action::PutBucketPolicy | Action::DeleteBucketPolicy) {
         return if is_owner { Decision::Allowed } else { Decision::Denied };
     }
     if let Some(policy) = target.policy {
-        match effect(policy, request, target) {
+        match effect(policy, request, target, searches) {
             Some(Effect::Deny) => return Decision::Denied,
             Some(Effect::Allow) if !(target.block.restrict_public_buckets && policy.is_public()) => {
                 return Decision::Allowed;
@@ -43,20 +48,20 @@ pub fn evaluate(request: &Request<'_>, target: &Target<'_>) -> Decision {
     }
 }
 
-fn effect(policy: &BucketPolicy, request: &Request<'_>, target: &Target<'_>) -> Option<Effect> {
+fn effect(policy: &BucketPolicy, request: &Request<'_>, target: &Target<'_>, searches: &SearchCache) -> Option<Effect> {
     let action = request.action.name().to_ascii_lowercase();
     let resource = request.key.map_or_else(|| policy.bucket.clone(), |key| format!("{}/{key}", policy.bucket));
     let variables =
         request.requester.map(|requester| Variables { name: requester.name, id: requester.user.to_string() });
-    let variables = variables.as_ref();
-    let any = |patterns: &[Pattern], text: &str| patterns.iter().any(|pattern| matches(pattern, text, variables));
+    let matcher = Matcher { variables: variables.as_ref(), searches };
+    let any = |patterns: &[Pattern], text: &str| patterns.iter().any(|pattern| matcher.matches(pattern, text));
     let applies = |statement: &Statement| {
         // A condition that cannot be decided counts against the request.
         let if_undecided = statement.effect == Effect::Deny;
         names_requester(statement, request) != statement.not_principals
             && any(&statement.actions, &action) != statement.not_actions
             && any(&statement.resources, &resource) != statement.not_resources
-            && statement.conditions.iter().all(|each| holds(each, request, target, variables).unwrap_or(if_undecided))
+            && statement.conditions.iter().all(|each| holds(each, request, target, &matcher).unwrap_or(if_undecided))
     };
     [Effect::Deny, Effect::Allow]
         .into_iter()

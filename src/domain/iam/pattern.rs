@@ -1,6 +1,9 @@
 //! Wildcard patterns. Matching never backtracks: the text before the first `*` and after the last is compared in place,
 //! and each segment between two is searched once, from where the previous one ended.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use crate::rows::{Pattern, PatternPart};
 
 /// Which characters of a policy's string are special.
@@ -59,15 +62,57 @@ pub fn may_match_bucket(pattern: &Pattern, bucket: &str) -> bool {
 }
 
 pub(super) fn matches(pattern: &Pattern, text: &str, variables: Option<&Variables<'_>>) -> bool {
-    let mut segments = segments(pattern);
-    let Some(rest) = segments.next().and_then(|first| strip_start(first, text, variables)) else { return false };
-    let Some(last) = segments.next_back() else { return rest.is_empty() };
-    strip_end(last, rest, variables)
-        .and_then(|rest| segments.try_fold(rest, |rest, segment| skip_past(segment, rest, variables)))
-        .is_some()
+    Matcher { variables, searches: &SearchCache::default() }.matches(pattern, text)
 }
 
-/// The most comparisons that [`matches()`] makes per character of the text. It is 0 for a pattern with at most one `*`.
+/// The last searches of each pattern, for one policy and one requester. It never changes a result.
+///
+/// A search finds the earliest end of the pattern's inner segments, which also decides every prefix of its text. So the
+/// actions on one key cost one search together, and so do the folders of one path if the deepest is evaluated first.
+#[derive(Default)]
+pub(crate) struct SearchCache(RefCell<BTreeMap<*const PatternPart, Vec<Search>>>);
+
+struct Search {
+    text: String,
+    end: Option<usize>,
+}
+
+/// Enough for the source and the target of a move, and their folders.
+const SEARCHES_PER_PATTERN: usize = 4;
+
+/// Shorter texts, such as the names of actions, are searched again.
+pub(super) const MIN_CACHED_BYTES: usize = 48;
+
+pub(super) struct Matcher<'a> {
+    pub(super) variables: Option<&'a Variables<'a>>,
+    pub(super) searches: &'a SearchCache,
+}
+
+impl Matcher<'_> {
+    pub(super) fn matches(&self, pattern: &Pattern, text: &str) -> bool {
+        let (mut segments, variables) = (segments(pattern), self.variables);
+        let Some(rest) = segments.next().and_then(|first| strip_start(first, text, variables)) else { return false };
+        let Some(last) = segments.next_back() else { return rest.is_empty() };
+        let Some(text) = strip_end(last, rest, variables) else { return false };
+        let mut inner = segments.peekable();
+        let is_cheap = inner.peek().is_none() || text.len() < MIN_CACHED_BYTES;
+        let mut search = || inner.try_fold(text, |rest, segment| skip_past(segment, rest, variables));
+        if is_cheap {
+            return search().is_some();
+        }
+        let mut searches = self.searches.0.borrow_mut();
+        let searches = searches.entry(pattern.parts.as_ptr()).or_default();
+        if let Some(known) = searches.iter().find(|known| known.text.starts_with(text)) {
+            return known.end.is_some_and(|end| end <= text.len());
+        }
+        let end = search().map(|rest| text.len() - rest.len());
+        searches.truncate(SEARCHES_PER_PATTERN - 1);
+        searches.insert(0, Search { text: text.to_owned(), end });
+        end.is_some()
+    }
+}
+
+/// The most comparisons that [`Matcher::matches`] makes per character of the text. It is 0 for a pattern with at most one `*`.
 pub(super) fn search_cost(pattern: &Pattern) -> usize {
     let part_cost = |part: &PatternPart| match part {
         PatternPart::Text(text) => text.len(),

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::pattern::{Variables, matches, search_cost};
+use super::pattern::{MIN_CACHED_BYTES, Matcher, Variables, matches, search_cost};
 use super::*;
 use crate::rows::{Acl, AclGrant, AclGrantee, AclPermission, Ownership, Pattern, PublicAccessBlock};
 use crate::{GroupId, UserId, WallTime};
@@ -134,4 +134,17 @@ fn an_acl_has_at_most_a_hundred_grants() {
     let acl = |grants| Acl { owner: OWNER, grants: vec![AclGrant::full_control(GUEST); grants] };
     assert!(check_acl(&acl(MAX_ACL_GRANTS)).is_ok());
     assert!(check_acl(&acl(MAX_ACL_GRANTS + 1)).is_err());
+}
+
+proptest! {
+    #[test]
+    fn cached_searches_agree_with_new_ones(wanted in "[*][aé?*]{0,7}", texts in ["[aéb]{0,9}", "[aéb]{0,9}"]) {
+        let (wanted, searches) = (pattern(&wanted), SearchCache::default());
+        let cached = Matcher { variables: None, searches: &searches };
+        for text in texts.map(|text| "x".repeat(MIN_CACHED_BYTES) + &text) {
+            for (end, _) in text.char_indices().rev().chain(text.char_indices()) {
+                prop_assert_eq!(cached.matches(&wanted, &text[..end]), matches(&wanted, &text[..end], None));
+            }
+        }
+    }
 }

@@ -104,7 +104,8 @@ impl<'a> Search<'a> {
             from = FileId(last.0.saturating_add(1));
             let full = received.len() == LOOK;
             for top in received {
-                if self.store.is_spent() {
+                // The share at which the page starts is always entered, so that every page advances.
+                if self.store.is_spent() && top.0 != cursor.from {
                     return Ok(Flow::Stop(Place { top: top.0, after: Vec::new() }));
                 }
                 let Ok(reached) = settle(rules::reach_id(self.store, self.user, top))? else { continue };
@@ -153,9 +154,6 @@ impl<'a> Search<'a> {
         let mut walk = Walk::new(self.store, self.user, &start, path, access, &name, after)?;
         let place = |walk: &Walk<'_>| Place { top, after: [&skipped[..], walk.place()].concat() };
         loop {
-            if self.store.is_spent() {
-                return Ok(Flow::Stop(place(&walk)));
-            }
             match walk.step()? {
                 Step::End => return Ok(Flow::On),
                 Step::Other => {}
@@ -165,6 +163,9 @@ impl<'a> Search<'a> {
                         return Ok(flow);
                     }
                 }
+            }
+            if self.store.is_spent() {
+                return Ok(Flow::Stop(place(&walk)));
             }
         }
     }

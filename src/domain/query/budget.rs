@@ -1,4 +1,4 @@
-//! What one query of a user may read.
+//! Bounds the work of one page: its reads and its policy evaluations.
 
 use std::cell::Cell;
 
@@ -8,6 +8,14 @@ use crate::{Fault, ReadStore, Scope, Table};
 /// Gets and rows after which a page ends, whatever it holds by then. A page of a thousand files costs some 4,000 in one's
 /// own tree. Eyeballed: below a tenth of a second where much of it has to come from the disk.
 pub(super) const MAX_READS: usize = 10_000;
+/// The nominal nanoseconds of policy evaluation that count as one read.
+const WORK_PER_READ: usize = 8_000;
+
+/// The most work of decoding a stored policy and deciding the access to one entry. Searches have a limit of their own, so their
+/// share stops growing. Charging the load covers every rule that evaluates a policy; a page that keeps one charges its further uses.
+fn work_of_policy(bytes: usize) -> usize {
+    2_000 * bytes.min(1_000) + 30 * bytes
+}
 
 /// Counts what is read through it. It refuses nothing: an answer that is half read is none. Whoever makes a page asks
 /// between two steps, each of which costs no more than a path is deep, whether to end it there.
@@ -25,6 +33,11 @@ impl<'a> Budget<'a> {
         self.left.get() == 0
     }
 
+    /// Charges an estimate of [`PolicyCost`](crate::iam::PolicyCost).
+    pub(super) fn charge(&self, work: usize) {
+        self.spend(work.div_ceil(WORK_PER_READ));
+    }
+
     fn spend(&self, reads: usize) {
         self.left.set(self.left.get().saturating_sub(reads));
     }
@@ -33,13 +46,21 @@ impl<'a> Budget<'a> {
 impl ReadStore for Budget<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.spend(1);
-        self.store.get(table, key)
+        let row = self.store.get(table, key)?;
+        if table == Table::BucketDocuments {
+            self.charge(work_of_policy(row.as_ref().map_or(0, Vec::len)));
+        }
+        Ok(row)
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
         let rows = self.store.scan(table, from, to, limit)?;
         self.spend(1 + rows.len());
         Ok(rows)
+    }
+
+    fn origin(&self) -> crate::RequestOrigin<'_> {
+        self.store.origin()
     }
 
     fn scope(&self) -> Option<&Scope> {

@@ -1,6 +1,7 @@
 //! Reads the change feed: for a user, who sees one entry and what is below it, and for the delivery of bucket notifications.
 
 use super::budget::Budget;
+use super::hidden_folders::HiddenFolders;
 use super::{Asked, MAX_PAGE};
 use crate::record::Record as _;
 use crate::rows::{Event, EventKind, EventPlace, FEED_MS, Feed, NotificationRule, Notifications};
@@ -81,7 +82,8 @@ fn page(
         return Ok(Changes::Expired);
     }
     let has_denials = watched.denials(store, user)?.is_some();
-    let (viewer, mut events) = (Viewer { store, user, tree, watched, has_denials }, Vec::new());
+    let hidden = HiddenFolders::new(store, user);
+    let (mut viewer, mut events) = (Viewer { store, hidden, user, tree, watched, has_denials }, Vec::new());
     for (number, event) in if next < feed.next { tables::events(store, tree, next, limit)? } else { Vec::new() } {
         if number != position.next || viewer.may_have_lost_access(&event)? {
             return Ok(Changes::Expired);
@@ -98,6 +100,7 @@ fn page(
 
 struct Viewer<'a> {
     store: &'a dyn ReadStore,
+    hidden: HiddenFolders<'a>,
     user: UserId,
     tree: UserId,
     watched: Reached,
@@ -109,8 +112,9 @@ impl Viewer<'_> {
     /// Whether the events that follow may stem from a time at which the viewer could not see the watched entry.
     fn may_have_lost_access(&self, event: &Event) -> Result<bool, Fault> {
         let id = self.watched.entry.file_id;
-        let follows_moves =
-            self.watched.is_own && self.store.scope().and_then(|it| it.bound_to).is_none_or(|top| top == id);
+        let follows_moves = self.watched.is_own
+            && !self.has_denials
+            && self.store.scope().and_then(|it| it.bound_to).is_none_or(|top| top == id);
         // The loss of access to a former ancestor is not recognised below, and the move away from it may be on a later page.
         let was_elsewhere = |place: &EventPlace| {
             let depth = place.above.iter().chain([&event.file_id]).position(|above| *above == id);
@@ -135,8 +139,8 @@ impl Viewer<'_> {
         })
     }
 
-    fn view(&self, event: Event) -> Result<Option<Event>, Fault> {
-        if event.kind == EventKind::Grants && !self.watched.is_owner() {
+    fn view(&mut self, event: Event) -> Result<Option<Event>, Fault> {
+        if event.kind == EventKind::History || (event.kind == EventKind::Grants && !self.watched.is_owner()) {
             return Ok(None);
         }
         let from = event.from.as_ref().map(|from| self.place(event.file_id, from)).transpose()?.flatten();
@@ -148,11 +152,11 @@ impl Viewer<'_> {
             (None, Some(to)) if event.from.is_some() => (EventKind::Created, to, None),
             (from, Some(to)) => (event.kind, to, from),
         };
-        Ok(Some(Event { kind, place, from, revoked: Vec::new(), ..event }))
+        Ok(Some(Event { kind, place, from, revoked: Vec::new(), removed: None, metadata: None, ..event }))
     }
 
     /// A place as the viewer knows it, with `above` starting at the watched entry; `None` if it is hidden.
-    fn place(&self, file: FileId, place: &EventPlace) -> Result<Option<EventPlace>, Fault> {
+    fn place(&mut self, file: FileId, place: &EventPlace) -> Result<Option<EventPlace>, Fault> {
         let Some(depth) = place.above.iter().chain([&file]).position(|id| *id == self.watched.entry.file_id) else {
             return Ok(None);
         };
@@ -160,8 +164,8 @@ impl Viewer<'_> {
         let names: Vec<String> = top.iter().chain(place.path.components().iter().skip(depth)).cloned().collect();
         // By id, because the bucket may have been renamed since.
         if let Some(bucket) = place.above.get(1)
-            && let Some(denials) = rules::Denials::of(self.store, self.user, self.tree, *bucket)?
-            && (top.len().max(1)..names.len()).any(|end| denials.denies_listing(&names[..end]))
+            && let Some((_, folder)) = names.split_last()
+            && self.hidden.hides(self.tree, *bucket, folder, top.len())?
         {
             return Ok(None);
         }

@@ -55,7 +55,7 @@ fn list_page(
     let mut describer = Describer::new(store);
     let (mut last, receiver) = (None, Receiver::new(user));
     for (name, child) in children {
-        if store.is_spent() {
+        if store.is_spent() && last.is_some() {
             more = true;
             break;
         }

@@ -5,7 +5,7 @@ use super::cursor::{Cursor, Paged};
 use super::{Asked, HeldLock, LockPage, MAX_PAGE};
 use crate::response::LockStat;
 use crate::rows::Entry;
-use crate::rules::{self, Describer, Found};
+use crate::rules::{self, BulkAccess, Describer, Found};
 use crate::stop::{Stop, settle};
 use crate::terms::{Etag, LockProof, PathRef};
 use crate::{Depth, Fault, Fence, FileId, FilePath, ReadStore, UserId, tables};
@@ -48,16 +48,7 @@ fn locks_page(store: &Budget<'_>, user: UserId, cursor: Option<&str>, limit: usi
 /// # Errors
 /// When the storage fails.
 pub fn held_tokens(store: &dyn ReadStore, user: UserId, tokens: &[LockProof]) -> Asked<Vec<LockProof>> {
-    if let Err(rejection) = settle(rules::check_shown(tokens))? {
-        return Ok(Err(rejection));
-    }
-    let mut held = Vec::new();
-    for token in tokens {
-        if rules::is_held(store, user, token)? {
-            held.push(*token);
-        }
-    }
-    Ok(Ok(held))
+    settle(rules::check_shown(tokens).and_then(|()| rules::held_tokens(store, user, tokens)))
 }
 
 /// What holds at a path, whether or not something is there.
@@ -96,7 +87,7 @@ fn standing_at(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Stan
         Some(Etag { file_id: entry.file_id, version: file.current.version })
     });
     let mut locks = match &entry {
-        Some(entry) => locks_on(store, entry, &at.path)?,
+        Some(entry) => locks_on(store, &mut BulkAccess::default(), entry, &at.path)?,
         None => Vec::new(),
     };
     locks.extend(deep_locks(store, &above, &at.path)?);
@@ -105,24 +96,29 @@ fn standing_at(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Stan
 
 /// The locks of directories that cover everything below them. `above` begins with the nearest one and ends with the root.
 fn deep_locks(store: &dyn ReadStore, above: &[FileId], path: &FilePath) -> Result<Vec<StandingLock>, Fault> {
-    let mut found = Vec::new();
+    let (mut found, holders) = (Vec::new(), &mut BulkAccess::default());
     for (at, id) in above.iter().enumerate() {
         if tables::locked_depth(store, *id)? != Some(Depth::Infinity) {
             continue;
         }
         let names = path.components().iter().take(above.len() - 1 - at).cloned().collect();
         if let (Some(entry), Some(path)) = (tables::entry(store, *id)?, FilePath::from_components(names)) {
-            let locks = locks_on(store, &entry, &path)?;
+            let locks = locks_on(store, holders, &entry, &path)?;
             found.extend(locks.into_iter().filter(|standing| standing.lock.depth == Some(Depth::Infinity)));
         }
     }
     Ok(found)
 }
 
-fn locks_on(store: &dyn ReadStore, entry: &Entry, path: &FilePath) -> Result<Vec<StandingLock>, Fault> {
+fn locks_on(
+    store: &dyn ReadStore,
+    holders: &mut BulkAccess,
+    entry: &Entry,
+    path: &FilePath,
+) -> Result<Vec<StandingLock>, Fault> {
     let mut describer = Describer::new(store);
     let mut found = Vec::new();
-    for lock in rules::standing_locks(store, entry)? {
+    for lock in rules::standing_locks_with(store, holders, entry)? {
         let proof = LockProof { fence: lock.fence, mac_hash: lock.mac_hash };
         found.push(StandingLock { lock: describer.lock(lock)?, proof, path: path.clone() });
     }

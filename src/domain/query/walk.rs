@@ -3,6 +3,9 @@
 
 use std::collections::VecDeque;
 
+use super::budget::Budget;
+use super::hidden_folders::HiddenFolders;
+use crate::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
 use crate::response::Access;
 use crate::rows::Entry;
 use crate::rules::{self, Receiver};
@@ -57,7 +60,9 @@ impl Level {
 /// in order when they are compared component by component.
 pub(super) struct Walk<'a> {
     store: &'a dyn ReadStore,
-    user: UserId,
+    hidden: HiddenFolders<'a>,
+    /// The top-level directory of the current place.
+    bucket: Option<FileId>,
     receiver: Receiver,
     /// The path of the directory that the walk started in.
     base: Vec<String>,
@@ -72,7 +77,7 @@ impl<'a> Walk<'a> {
     /// Walks what is below `directory`, at the path `base`, comes after the relative path `after` and starts with
     /// `prefix` in its first component. `after` need not be there any more.
     pub(super) fn new(
-        store: &'a dyn ReadStore,
+        store: &'a Budget<'a>,
         user: UserId,
         directory: &Entry,
         base: Vec<String>,
@@ -83,8 +88,33 @@ impl<'a> Walk<'a> {
         // A place outside of what the prefix admits comes from another search.
         let after = if after.first().is_some_and(|name| name.starts_with(prefix)) { after } else { &[] };
         let receiver = Receiver::new(user);
-        let mut walk =
-            Self { store, user, receiver, base, levels: Vec::new(), place: Vec::new(), with_directories: false };
+        let mut bucket = None;
+        if let Some(name) = base.first().or(after.first())
+            && let Some(owner) = tables::user(store, directory.owner)?
+        {
+            bucket = tables::child(store, owner.root, name)?;
+        }
+        let mut hidden = HiddenFolders::new(store, user);
+        // Deciding all folders of the cursor at once is much cheaper than one by one on the way down.
+        if let Some(bucket) = bucket {
+            let mut bytes = 0;
+            let fits = |name: &&String| {
+                bytes += name.len() + 1;
+                bytes <= MAX_PATH_BYTES
+            };
+            let path: Vec<_> = base.iter().chain(after).take(MAX_COMPONENTS).take_while(fits).cloned().collect();
+            hidden.hides(directory.owner, bucket, &path, base.len())?;
+        }
+        let mut walk = Self {
+            store,
+            hidden,
+            bucket,
+            receiver,
+            base,
+            levels: Vec::new(),
+            place: Vec::new(),
+            with_directories: false,
+        };
         if walk.is_hidden(directory)? {
             return Ok(walk);
         }
@@ -95,13 +125,13 @@ impl<'a> Walk<'a> {
         walk.levels.push(level);
         for (position, name) in after.iter().enumerate() {
             walk.place.push(name.clone());
-            let Some(above) = walk.levels.last() else { break };
-            let Some(id) = tables::child(store, above.directory, name)? else { break };
+            let Some(&Level { directory: parent, access, .. }) = walk.levels.last() else { break };
+            let Some(id) = tables::child(store, parent, name)? else { break };
             let Some(entry) = tables::entry(store, id)? else { break };
             if !entry.is_directory() || walk.is_hidden(&entry)? {
                 break;
             }
-            let access = walk.access(above.access, &entry)?;
+            let access = walk.access(access, &entry)?;
             walk.levels.push(Level::new(id, access, after.get(position + 1)));
         }
         Ok(walk)
@@ -148,11 +178,12 @@ impl<'a> Walk<'a> {
     }
 
     /// Whether a bucket policy forbids listing the directory at the current place.
-    fn is_hidden(&self, directory: &Entry) -> Result<bool, Fault> {
-        if directory.owner == self.user {
-            return Ok(false);
+    fn is_hidden(&mut self, directory: &Entry) -> Result<bool, Fault> {
+        let path = [&self.base[..], &self.place].concat();
+        if path.len() == 1 {
+            self.bucket = Some(directory.file_id);
         }
-        rules::hides_names(self.store, self.user, directory.owner, &[&self.base[..], &self.place].concat())
+        self.bucket.map_or(Ok(false), |bucket| self.hidden.hides(directory.owner, bucket, &path, self.base.len()))
     }
 
     fn access(&self, above: Access, entry: &Entry) -> Result<Access, Fault> {

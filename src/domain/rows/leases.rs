@@ -1,7 +1,7 @@
 //! The leases of mounts, and the advisory locks that they hold.
 
 use crate::record::declare::record;
-use crate::{AccessKey, ClusterTime, FileId};
+use crate::{AccessKey, ClusterTime, FileId, Schema};
 
 record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,6 +11,10 @@ record! {
         pub expires_at: ClusterTime = 2,
         /// The files on which it holds locks, sorted. They may have been deleted.
         pub files: Vec<FileId> = 3,
+        /// The files whose permissions the next renewal checks. If there are none, it starts again with all files.
+        pub unchecked: Vec<FileId> = 80 since Schema::THIRD,
+        /// The lease cannot be used any more, and `Expire` releases its remaining locks.
+        pub has_ended: bool = 81 since Schema::THIRD,
     }
 }
 

@@ -4,7 +4,12 @@
 //! the file) takes it away. If each command compared the lock's deadline with its own time stamp, a leader that had
 //! just begun to lead, and had not watched the time go by, could end a lock whose holder still relies on it.
 
-use super::reach::{Reached, reach_id, trace};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry::{Occupied, Vacant};
+
+use super::bulk_access::BulkAccess;
+use super::reach::{Reached, caller, reach_id};
+use crate::allowance::{Allowance, ROW};
 use crate::injected_bug::{InjectedBug, is_injected};
 use crate::path::MAX_COMPONENTS;
 use crate::rows::{Entry, File, Lock};
@@ -32,10 +37,20 @@ pub(crate) fn may_be_locked(store: &dyn ReadStore, entry: &Entry) -> Result<bool
 
 /// The locks on an entry that are in force. A lock whose holder has lost the right to write there keeps nobody out.
 pub(crate) fn standing_locks(store: &dyn ReadStore, entry: &Entry) -> Result<Vec<Lock>, Fault> {
+    standing_locks_with(store, &mut BulkAccess::default(), entry)
+}
+
+/// As [`standing_locks`], for one of many entries. Once the allowance is spent, every lock counts as in force: it may then block
+/// a change until it expires, but no valid lock is ever passed.
+pub(crate) fn standing_locks_with(
+    store: &dyn ReadStore,
+    holders: &mut BulkAccess,
+    entry: &Entry,
+) -> Result<Vec<Lock>, Fault> {
     let mut standing = Vec::new();
     if may_be_locked(store, entry)? {
         for lock in tables::locks(store, entry.file_id)? {
-            if may_still_write(store, &lock, entry)? {
+            if holders.allowance.is_spent(store)? || may_still_write(store, holders, &lock, entry)? {
                 standing.push(lock);
             }
         }
@@ -48,15 +63,18 @@ pub(crate) fn standing_lock(store: &dyn ReadStore, entry: &Entry) -> Result<Opti
     Ok(standing_locks(store, entry)?.into_iter().next())
 }
 
-pub(crate) fn may_still_write(store: &dyn ReadStore, lock: &Lock, entry: &Entry) -> Result<bool, Fault> {
+pub(crate) fn may_still_write(
+    store: &dyn ReadStore,
+    holders: &mut BulkAccess,
+    lock: &Lock,
+    entry: &Entry,
+) -> Result<bool, Fault> {
     if lock.owner == entry.owner {
         return Ok(true);
     }
-    match reach_id(&Scoped::whole(store), lock.owner, entry.file_id) {
-        Ok(reached) => Ok(reached.may_write()),
-        Err(Stop::Rejected(_)) => Ok(false),
-        Err(Stop::Fault(fault)) => Err(fault),
-    }
+    let store = &Scoped::for_absent_user(store);
+    Ok(settle(caller(store, lock.owner))?.is_ok()
+        && holders.reach(store, lock.owner, entry)?.is_some_and(|reached| reached.may_write()))
 }
 
 /// The tokens that come with a change.
@@ -100,6 +118,7 @@ impl InTheWay {
         directories: impl Iterator<Item = FileId>,
         names: bool,
     ) -> Result<Self, Fault> {
+        let holders = &mut BulkAccess::default();
         for (steps, id) in directories.enumerate() {
             let holds = |depth: Option<Depth>| match depth {
                 None => false,
@@ -109,7 +128,8 @@ impl InTheWay {
             if holds(tables::locked_depth(store, id)?)
                 && let Some(directory) = tables::entry(store, id)?
             {
-                let found = standing_locks(store, &directory)?.into_iter().filter(|lock| holds(lock.depth));
+                let found =
+                    standing_locks_with(store, holders, &directory)?.into_iter().filter(|lock| holds(lock.depth));
                 let group = if names { &mut self.names } else { &mut self.entry };
                 group.extend(found);
             }
@@ -181,14 +201,15 @@ pub(crate) fn tree_locks(store: &dyn ReadStore, tree: UserId) -> Result<Option<T
         return Ok(None);
     }
     let (mut found, mut examined) = (TreeLocks::default(), 0);
+    let holders = &mut BulkAccess::default();
     for id in ids {
         let Some(entry) = tables::entry(store, id)? else { continue };
         for lock in tables::locks(store, id)? {
             examined += 1;
-            if examined > MAX_EXAMINED_LOCKS {
+            if examined > MAX_EXAMINED_LOCKS || holders.allowance.is_spent(store)? {
                 return Ok(None);
             }
-            if !may_still_write(store, &lock, &entry)? {
+            if !may_still_write(store, holders, &lock, &entry)? {
                 found.void.push((id, lock));
             } else if found.locked.last() != Some(&id) {
                 found.locked.push(id);
@@ -210,20 +231,34 @@ pub(crate) fn locks_below(store: &dyn ReadStore, directory: &Entry) -> Result<Ve
     }
     let too_many = "this tree has too many locked files to check: try again later, or use the option to break locks";
     require(locked.len() <= MAX_LOCKS_IN_TREE, RejectionKind::Locked, too_many)?;
-    let mut found = Vec::new();
+    let (mut found, mut folders, holders) = (Vec::new(), BTreeMap::new(), &mut BulkAccess::default());
     for id in locked {
         let Some(entry) = tables::entry(store, id)? else { continue };
-        let Some(path) = path_below(store, &entry, directory.file_id)? else { continue };
-        found.extend(standing_locks(store, &entry)?.into_iter().map(|lock| (id, path.clone(), lock)));
+        let folder = match folders.entry(entry.parent) {
+            Occupied(known) => known.into_mut(),
+            Vacant(slot) => {
+                require(!holders.allowance.is_spent(store)?, RejectionKind::Locked, too_many)?;
+                slot.insert(prefix_below(store, &holders.allowance, entry.parent, directory.file_id)?)
+            }
+        };
+        let Some(prefix) = folder else { continue };
+        let path = format!("{prefix}{}", entry.name);
+        found.extend(standing_locks_with(store, holders, &entry)?.into_iter().map(|lock| (id, path.clone(), lock)));
         require(found.len() <= MAX_LOCKS_IN_TREE, RejectionKind::Locked, too_many)?;
     }
     Ok(found)
 }
 
-/// The way to an entry from a directory that it is below.
-fn path_below(store: &dyn ReadStore, entry: &Entry, directory: FileId) -> Result<Option<String>, Fault> {
-    let (mut names, mut parent) = (vec![entry.name.clone()], entry.parent);
+/// The prefix of the paths in `parent`, relative to `directory`. `None` if `parent` is outside that directory.
+fn prefix_below(
+    store: &dyn ReadStore,
+    allowance: &Allowance,
+    mut parent: FileId,
+    directory: FileId,
+) -> Result<Option<String>, Fault> {
+    let mut names = vec![String::new()];
     while parent != directory {
+        allowance.charge(store, ROW);
         let above = if names.len() <= MAX_COMPONENTS { tables::entry(store, parent)? } else { None };
         let Some(above) = above else { return Ok(None) };
         names.push(above.name);
@@ -240,6 +275,15 @@ fn proves(proof: &LockProof, lock: &Lock) -> bool {
 
 /// The lock that a user holds by a token, on a file that is still there.
 pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) -> Result<(FileId, Lock), Stop> {
+    held_lock_with(store, &mut BulkAccess::default(), user, proof)
+}
+
+fn held_lock_with(
+    store: &dyn ReadStore,
+    holders: &mut BulkAccess,
+    user: UserId,
+    proof: &LockProof,
+) -> Result<(FileId, Lock), Stop> {
     let ended = || {
         reject(
             RejectionKind::Locked,
@@ -248,8 +292,9 @@ pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) 
     };
     let file = tables::locked_file(store, user, proof.fence)?.ok_or_else(ended)?;
     let lock = tables::lock(store, file, proof.fence)?.ok_or_else(ended)?;
-    let entry = live_entry(store, file)?.filter(|_| proves(proof, &lock)).ok_or_else(ended)?;
-    if !may_still_write(store, &lock, &entry)? && has_strict_locks(store)? {
+    let entry = tables::entry(store, file)?.filter(|_| proves(proof, &lock)).ok_or_else(ended)?;
+    holders.locate(store, &entry)?.ok_or_else(ended)?;
+    if !may_still_write(store, holders, &lock, &entry)? && has_strict_locks(store)? {
         return Err(ended());
     }
     if store.scope().is_some() && !reach_id(store, user, file)?.may_write() {
@@ -258,24 +303,22 @@ pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) 
     Ok((file, lock))
 }
 
-/// An entry that is in its owner's tree, rather than below the trash.
-fn live_entry(store: &dyn ReadStore, file: FileId) -> Result<Option<Entry>, Fault> {
-    let Some(entry) = tables::entry(store, file)? else { return Ok(None) };
-    match trace(&Scoped::whole(store), entry.owner, file) {
-        Ok(_) => Ok(Some(entry)),
-        Err(Stop::Rejected(_)) => Ok(None),
-        Err(Stop::Fault(fault)) => Err(fault),
-    }
-}
-
 /// From schema 2, a lock ends with its holder's permission, and no file is created with the token of an ended lock.
 pub(crate) fn has_strict_locks(store: &dyn ReadStore) -> Result<bool, Fault> {
     Ok(tables::schema(store)? >= Some(Schema::SECOND))
 }
 
-/// Whether a token is that of a lock which the user still holds, on any entry.
-pub(crate) fn is_held(store: &dyn ReadStore, user: UserId, proof: &LockProof) -> Result<bool, Fault> {
-    Ok(settle(held_lock(&Scoped::whole(store), user, proof))?.is_ok())
+/// Those tokens whose locks the user still holds, on any entry. One token is always checked.
+pub(crate) fn held_tokens(store: &dyn ReadStore, user: UserId, tokens: &[LockProof]) -> Result<Vec<LockProof>, Stop> {
+    let (mut held, holders) = (Vec::new(), &mut BulkAccess::default());
+    for (checked, proof) in tokens.iter().enumerate() {
+        let detail = "the request has too many lock tokens to check: send only those that it needs";
+        require(checked == 0 || !holders.allowance.is_spent(store)?, RejectionKind::InvalidRequest, detail)?;
+        if settle(held_lock_with(&Scoped::whole(store), holders, user, proof))?.is_ok() {
+            held.push(*proof);
+        }
+    }
+    Ok(held)
 }
 
 /// Refuses a change that shows the token of an ended lock: the client may be about to recreate a file that somebody has deleted
@@ -283,10 +326,8 @@ pub(crate) fn is_held(store: &dyn ReadStore, user: UserId, proof: &LockProof) ->
 /// itself ends a lock.
 pub(crate) fn check_held(store: &dyn ReadStore, user: UserId, tokens: Tokens<'_>) -> Result<(), Stop> {
     // `InTheWay::pass` checks the token that the change relies on.
-    for proof in tokens.shown.iter().filter(|proof| Some(*proof) != tokens.relied) {
-        require(is_held(store, user, proof)? || !has_strict_locks(store)?, RejectionKind::Locked, ENDED)?;
-    }
-    Ok(())
+    let shown: Vec<_> = tokens.shown.iter().filter(|proof| Some(*proof) != tokens.relied).copied().collect();
+    require(held_tokens(store, user, &shown)? == shown || !has_strict_locks(store)?, RejectionKind::Locked, ENDED)
 }
 
 pub(crate) fn check_precondition(entry: &Entry, precondition: Option<&Precondition>) -> Result<(), Stop> {

@@ -2,12 +2,13 @@
 
 use sha2::Digest as _;
 
+use super::bulk_access::BulkAccess;
 use super::limits::check_size;
-use super::reach::{Reached, caller, locate, not_found, reach_id};
+use super::reach::{Reached, caller, not_found, reach_id};
 use crate::posix::{ChildRef, Edit, MAX_PATCH_BYTES, MAX_PATCH_RANGES};
 use crate::record::Record as _;
 use crate::rows::{Draft, Layout, Lease, MAX_LEVEL, MAX_SLICES, Slice, Slices};
-use crate::stop::{Stop, reject, require, settle};
+use crate::stop::{Stop, reject, require};
 use crate::terms::PathRef;
 use crate::{AccessKey, Fault, FileId, FilePath, ReadStore, RejectionKind, Sha256, UserId, path, tables};
 
@@ -83,17 +84,30 @@ pub(crate) fn own_draft(store: &dyn ReadStore, user: UserId, id: u64) -> Result<
 /// A lease holds until the command that ends it has released its locks, so its holder and the next one never overlap.
 pub(crate) fn own_lease(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Lease, Stop> {
     caller(store, user)?;
-    let lease = tables::lease(store, user, id)?.filter(|lease| lease.key == acting_key(store));
+    let lease = tables::lease(store, user, id)?.filter(|lease| !lease.has_ended && lease.key == acting_key(store));
     let detail = "the lease has ended and its locks were released: open the file and lock it again";
     lease.ok_or_else(|| reject(RejectionKind::VersionConflict, detail))
 }
 
 /// Whether a user still has the access that a lease's locks on a file require. Locks on a deleted file block nobody.
-pub(crate) fn may_keep_locks(store: &dyn ReadStore, user: UserId, lease: u64, file: FileId) -> Result<bool, Fault> {
-    match settle(reach_id(store, user, file))? {
-        Ok(reached) if reached.may_write() => Ok(true),
-        Ok(_) => Ok(!tables::range_locks(store, file)?.iter().any(|lock| lock.lease == lease && lock.exclusive)),
-        Err(_) => Ok(settle(locate(store, file))?.is_err()),
+pub(crate) fn may_keep_locks(
+    store: &dyn ReadStore,
+    access: &mut BulkAccess,
+    user: UserId,
+    lease: u64,
+    file: FileId,
+) -> Result<bool, Fault> {
+    /// The work of decoding one range.
+    const RANGE: usize = 150;
+    let Some(entry) = tables::entry(store, file)? else { return Ok(true) };
+    match access.reach(store, user, &entry)? {
+        Some(reached) if reached.may_write() => Ok(true),
+        Some(_) => {
+            let locks = tables::range_locks(store, file)?;
+            access.allowance.charge(store, locks.len() * RANGE);
+            Ok(!locks.iter().any(|lock| lock.lease == lease && lock.exclusive))
+        }
+        None => Ok(access.locate(store, &entry)?.is_none()),
     }
 }
 

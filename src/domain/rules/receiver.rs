@@ -30,6 +30,12 @@ impl Receiver {
         Ok(self.groups.get_or_init(|| groups))
     }
 
+    /// The most rows that [`Self::granted`] reads for an entry.
+    pub(super) fn rows_for(&self, store: &dyn ReadStore, id: FileId) -> Result<usize, Fault> {
+        let groups = self.groups(store)?.len();
+        Ok(1 + if groups > FEW { 2 + 3 * tables::grantees(store, id, groups)?.len() } else { groups })
+    }
+
     /// The best that was given on an entry itself.
     pub(super) fn granted(&self, store: &dyn ReadStore, id: FileId) -> Result<Option<Permission>, Fault> {
         let mut best = tables::grant(store, self.user, id)?;

@@ -1,13 +1,15 @@
 //! `Leases` and `RangeLocks`.
 
-use super::{Ending, delete_expiry, keys, put_expiry, read, stretch, write};
+use super::{Ending, delete_expiry, keys, put_expiry, read, schema, stretch, write};
 use crate::rows::{Lease, RangeLock, RangeLocks};
-use crate::{Fault, FileId, ReadStore, Store, Table, UserId};
+use crate::{ClusterTime, Fault, FileId, ReadStore, Schema, Store, Table, UserId};
 
 /// Per user.
 pub(crate) const MAX_LEASES: usize = 256;
 /// Files with locks per lease, so that one command can release them all.
 pub(crate) const MAX_LEASED_FILES: usize = 400;
+/// Ranges that ending a lease rewrites in one command, which takes a few milliseconds.
+const MAX_REWRITTEN_RANGES: usize = 20_000;
 
 pub(crate) fn lease(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Option<Lease>, Fault> {
     read(store, Table::Leases, &keys::pair(user.0, id))
@@ -22,16 +24,21 @@ pub(crate) fn put_lease(store: &mut dyn Store, user: UserId, id: u64, lease: &Le
     put_expiry(store, lease.expires_at, &Ending::Lease(user, id))
 }
 
-/// Deletes a lease, if it exists, and its locks.
-pub(crate) fn delete_lease(store: &mut dyn Store, user: UserId, id: u64) -> Result<(), Fault> {
-    let Some(lease) = lease(store, user, id)? else { return Ok(()) };
-    for file in lease.files {
+/// Ends a lease, if it exists, and deletes its locks. If their rows are large, `Expire` continues right after `now`.
+pub(crate) fn delete_lease(store: &mut dyn Store, user: UserId, id: u64, now: ClusterTime) -> Result<(), Fault> {
+    let Some(mut lease) = lease(store, user, id)? else { return Ok(()) };
+    delete_expiry(store, lease.expires_at, &Ending::Lease(user, id))?;
+    let mut rewritten = 0;
+    while let Some(file) = lease.files.pop() {
         let mut locks = range_locks(store, file)?;
+        rewritten += locks.len();
         locks.retain(|lock| lock.lease != id);
         put_range_locks(store, file, locks)?;
+        if rewritten >= MAX_REWRITTEN_RANGES && schema(store)? >= Some(Schema::THIRD) {
+            return put_lease(store, user, id, &Lease { expires_at: now.plus_ms(1), has_ended: true, ..lease });
+        }
     }
-    store.delete(Table::Leases, &keys::pair(user.0, id))?;
-    delete_expiry(store, lease.expires_at, &Ending::Lease(user, id))
+    store.delete(Table::Leases, &keys::pair(user.0, id))
 }
 
 pub(crate) fn range_locks(store: &dyn ReadStore, file: FileId) -> Result<Vec<RangeLock>, Fault> {
