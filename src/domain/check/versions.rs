@@ -80,7 +80,8 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
 fn version(report: &mut Report<'_>, store: &dyn ReadStore, id: FileId, file: &FileVersion) -> Result<(), Fault> {
     report.expect("versions_start_at_one", file.version.0 >= 1, || format!("file {id} is at {}", file.version));
     if file.marker {
-        let attributes = Attributes { versioned: file.is_versioned(), ..Attributes::default() }.kept();
+        let origin = file.imported().cloned();
+        let attributes = Attributes { versioned: file.is_versioned(), origin, ..Attributes::default() }.kept();
         let bare = FileVersion { attributes, ..FileVersion::delete_marker(file.version, file.made_by) };
         report.expect("delete_markers_have_no_content", *file == bare, || format!("file {id}: {file:?}"));
         return Ok(());
