@@ -1,0 +1,372 @@
+use std::fs::File;
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use url::Url;
+
+use super::link;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use crate::password::read_secret_file;
+use crate::session::{LEAVE_TIMEOUT, Session, parse_url};
+use crate::table::human_size;
+use ringmaster_client::Directory;
+use ringmaster_import::{
+    Credentials, Endpoint, Error, Finding, KEEPABLE, Options, Progress, Side, Summary, Target, import_bucket,
+    list_buckets,
+};
+use ringmaster_platform::hashing::sha256;
+use ringmaster_platform::local;
+use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::keys::{KeyRequest, MadeKey, MakeKey};
+use ringmaster_protocol::problem::Code;
+use ringmaster_protocol::sharing::SharePermission;
+use ringmaster_protocol::shown::shown;
+
+/// The lifetime of the command's own access key, and so the longest run.
+const KEY_TTL: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const TERMINAL_REFRESH: Duration = Duration::from_millis(200);
+const LOG_REFRESH: Duration = Duration::from_secs(5);
+
+/// Import buckets from MinIO or another S3 store
+///
+/// Copies versions, delete markers, dates, ETags, metadata, tags, object locks and bucket settings into your account, and then
+/// compares both sides. The source is only read, with the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+///
+/// Repeat the command to resume or to catch up. It never replaces, deletes or revives what was changed here. It lists
+/// everything that it leaves, and then fails.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The S3 endpoint of the source, such as http://minio:9000
+    #[arg(value_name = "SOURCE", value_parser = parse_url)]
+    source: Url,
+    /// The buckets to import; by default, all
+    #[arg(value_name = "BUCKET")]
+    buckets: Vec<String>,
+    /// Import nothing; list what cannot move or needs confirmation
+    #[arg(long)]
+    check: bool,
+    /// Also download every version from both sides, and compare content, metadata, tags and locks
+    #[arg(long, conflicts_with = "check")]
+    verify: bool,
+    /// Confirm locks in compliance mode, which nobody can lift or shorten
+    #[arg(long)]
+    compliance_locks: bool,
+    /// Confirm the lifecycle rules; they are set once the objects are equal
+    #[arg(long)]
+    lifecycle: bool,
+    /// Confirm the user or group that replaces a principal of a policy or ACL
+    #[arg(long, value_name = "PRINCIPAL=USER", value_parser = parse_mapping)]
+    map_principal: Vec<(String, String)>,
+    /// Confirm that objects which the source encrypts are stored unencrypted
+    #[arg(long)]
+    unencrypted: bool,
+    /// Import into a bucket that already has objects; they are never replaced
+    #[arg(long)]
+    merge: bool,
+    /// Delete imported versions that the source no longer has, unless they were changed here
+    #[arg(long)]
+    delete: bool,
+    /// Leave these settings as they are here, even if they grant more than the source does
+    #[arg(long, value_name = "SETTING", value_delimiter = ',', value_parser = KEEPABLE)]
+    keep: Vec<String>,
+    /// Ignore the keys that match this pattern on both sides; `*` also matches a slash
+    #[arg(long, value_name = "GLOB")]
+    exclude: Vec<glob::Pattern>,
+    /// How many keys are copied at once
+    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=256))]
+    jobs: u16,
+    /// The source's access key
+    #[arg(long, value_name = "ID", env = "AWS_ACCESS_KEY_ID", hide_env_values = true)]
+    access_key: Option<String>,
+    /// The file that contains the source's secret key, instead of AWS_SECRET_ACCESS_KEY
+    #[arg(long, value_name = "FILE")]
+    secret_key_file: Option<PathBuf>,
+    /// The source's region
+    #[arg(long, env = "AWS_DEFAULT_REGION", hide_env_values = true, default_value = "us-east-1")]
+    region: String,
+    /// CA certificate (PEM) to trust for the source, in addition to the system's
+    #[arg(long, value_name = "FILE")]
+    source_ca_file: Option<PathBuf>,
+    /// This cluster's S3 endpoint; by default, the one that it announces
+    #[arg(long, value_name = "URL", value_parser = parse_url)]
+    s3_url: Option<Url>,
+    /// The folder for the journals of imports; by default, ~/.local/state/ringmaster/import
+    #[arg(long, value_name = "DIR")]
+    state_dir: Option<PathBuf>,
+}
+
+fn parse_mapping(text: &str) -> Result<(String, String), String> {
+    let pair = text.rsplit_once('=').filter(|(from, to)| ![*from, *to].iter().any(|name| matches!(*name, "" | "*")));
+    pair.map(|(from, to)| (from.to_owned(), to.to_owned())).ok_or_else(|| "expected PRINCIPAL=USER".to_owned())
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn http(ca_file: Option<&Path>) -> anyhow::Result<reqwest::Client> {
+    Ok(ringmaster_trust::for_users(ca_file)?.build()?)
+}
+
+impl Args {
+    fn source(&self, timeout: Duration) -> Result<Endpoint, CliError> {
+        let from_file = self.secret_key_file.as_deref().map(read_secret_file).transpose()?;
+        let session_token = variable("AWS_SESSION_TOKEN").filter(|_| from_file.is_none());
+        let key = self.access_key.clone().zip(from_file.or_else(|| variable("AWS_SECRET_ACCESS_KEY")));
+        let (access_key, secret_key) = key.ok_or_else(|| {
+            CliError::usage("the source's credentials are missing")
+                .hint("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use --access-key and --secret-key-file")
+        })?;
+        let credentials = Credentials { access_key, secret_key, session_token, region: self.region.clone() };
+        let http = http(self.source_ca_file.as_deref())?;
+        Ok(Endpoint { side: Side::Source, url: self.source.clone(), credentials, http, timeout })
+    }
+
+    fn options(&self) -> Options {
+        let Self { check, verify, merge, delete, compliance_locks, lifecycle, unencrypted, .. } = *self;
+        let (keep, exclude) = (self.keep.clone(), self.exclude.clone());
+        let (principals, jobs) = (self.map_principal.iter().cloned().collect(), self.jobs.into());
+        Options {
+            check,
+            verify,
+            merge,
+            delete,
+            compliance_locks,
+            lifecycle,
+            unencrypted,
+            principals,
+            keep,
+            exclude,
+            jobs,
+        }
+    }
+}
+
+fn at(path: String) -> FileName {
+    FileName { path: Some(path), ..FileName::default() }
+}
+
+/// The folder with the journals of one source and one account. It is locked while the command runs.
+struct State {
+    folder: PathBuf,
+    _lock: File,
+}
+
+impl State {
+    async fn open(args: &Args, node: &Directory) -> Result<Self, CliError> {
+        let default = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")? + "/.local/state"));
+        let base = args.state_dir.clone().or(default.map(|state| Path::new(&state).join("ringmaster/import")));
+        let base = base.ok_or_else(|| CliError::usage("the home directory is unknown").hint("use --state-dir"))?;
+        // This identifies the account through any node, and after a restore.
+        let root = node.stat(&at("/".to_owned())).await?;
+        let digest = sha256(format!("{} {} {}", args.source, root.owner_id, root.created_at)).to_string();
+        let folder = base.join(&digest[..16]);
+        let failed = |error: io::Error| CliError::local(format_args!("cannot use {}", folder.display()), &error);
+        local::make_folders(&folder, 0o700).map_err(failed)?;
+        let lock = local::private().create(true).truncate(false).open(folder.join("lock")).map_err(failed)?;
+        match lock.try_lock() {
+            Ok(()) => Ok(Self { folder, _lock: lock }),
+            Err(std::fs::TryLockError::Error(error)) => Err(failed(error)),
+            Err(std::fs::TryLockError::WouldBlock) => {
+                Err(CliError::refused("another import from this source is running").hint("wait until it has ended"))
+            }
+        }
+    }
+
+    /// Creates this run's key, and revokes that of a killed run. The secret is never saved.
+    async fn create_key(&self, node: &Directory) -> Result<MadeKey, CliError> {
+        let file = self.folder.join("access-key");
+        if let Ok(previous) = std::fs::read_to_string(&file) {
+            drop(node.revoke_key(&previous).await);
+        }
+        let mut request = KeyRequest::from(MakeKey {
+            name: "ringmaster import".to_owned(),
+            file_id: None,
+            path: None,
+            owner: None,
+            permission: SharePermission::Write,
+            expires_at: Some(link::end_of(KEY_TTL)),
+            password: None,
+            downloads: None,
+        });
+        request.manage = true;
+        let key = node.create_key(&request).await?;
+        // Without this file, the key of a killed run merely stays until it expires.
+        drop(std::fs::write(&file, &key.access_key));
+        Ok(key)
+    }
+}
+
+pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+    let timeout = session.limits().retry_for;
+    let (source, node) = (args.source(timeout)?, session.directory()?);
+    let endpoints = node.endpoints().await?;
+    let url = args.s3_url.clone().or_else(|| endpoints.s3_url.as_deref()?.parse().ok());
+    let url = url.ok_or_else(|| CliError::refused("S3 is not enabled on this node").hint("set `s3.listen`"))?;
+    if url == source.url {
+        return Err(CliError::usage("the source is this cluster").hint("give the S3 endpoint of the other store"));
+    }
+    let buckets = match args.buckets.is_empty() {
+        true => list_buckets(&source).await.map_err(|error| explain(&error))?,
+        false => args.buckets.clone(),
+    };
+    if let Some(name) = buckets.iter().find(|name| !ringmaster_domain::is_bucket_name(name)) {
+        return Err(CliError::usage(format!("{name:?} is not a bucket name")).hint("name the buckets to import"));
+    }
+    let (state, http) = (State::open(&args, &node).await?, http(session.ca_file()?.as_deref())?);
+    let MadeKey { access_key, secret_key, .. } = state.create_key(&node).await?;
+    let (revoker, revoked) = (node.clone(), access_key.clone());
+    session.on_interrupt(async move { drop(tokio::time::timeout(LEAVE_TIMEOUT, revoker.revoke_key(&revoked)).await) });
+    let credentials = Credentials { access_key, secret_key, session_token: None, region: endpoints.s3_region };
+    let destination = Endpoint { side: Side::Destination, url, credentials, http, timeout };
+    let result = import_all((&source, &destination), &buckets, &args.options(), &state, &node, &session.out).await;
+    session.take_leave().await;
+    result
+}
+
+async fn import_all(
+    sides: (&Endpoint, &Endpoint),
+    buckets: &[String],
+    options: &Options,
+    state: &State,
+    node: &Directory,
+    out: &Output,
+) -> Result<(), CliError> {
+    let (shared, mut left, mut bytes, mut failure) = (shared_paths(node).await?, 0, 0, None);
+    for (index, bucket) in buckets.iter().enumerate() {
+        let is_shared = shared.iter().any(|path| path == "/" || path.split('/').nth(1) == Some(bucket.as_str()));
+        check_own_name(node, sides.1, bucket).await?;
+        let target =
+            Target { bucket: bucket.clone(), journal: state.folder.join(format!("{bucket}.journal")), is_shared };
+        let (summary, stopped) = import_with_progress(sides, &target, options, out).await;
+        out.done(&summary, |summary| describe(summary, options.check));
+        (left, bytes) = (left + summary.left, summary.bytes.saturating_add(bytes));
+        match stopped {
+            Some(error @ Error::Unavailable(..)) => {
+                return Err(
+                    explain(&error).hint(format!("repeat the command to finish: {}", buckets[index..].join(", ")))
+                );
+            }
+            Some(error @ (Error::Refused { .. } | Error::Journal(_))) => failure = Some(explain(&error).about(bucket)),
+            _ => {}
+        }
+    }
+    if options.check {
+        let usage = node.usage().await?;
+        let free = usage.max_bytes.saturating_sub(usage.bytes);
+        if usage.max_bytes > 0 && bytes > free {
+            let message =
+                format!("the import needs {}, but your quota has {} left", human_size(bytes), human_size(free));
+            return Err(CliError::refused(message).hint("an admin can raise it with `ringmaster quota`"));
+        }
+    }
+    let verdict = if options.check { "the import would be incomplete" } else { "the import is incomplete" };
+    let incomplete = || CliError::refused(verdict).hint("resolve or exclude the listed items, and repeat the command");
+    failure.or((left > 0).then(incomplete)).map_or(Ok(()), Err)
+}
+
+/// Refuses a name that S3 resolves to another user's bucket.
+async fn check_own_name(node: &Directory, destination: &Endpoint, bucket: &String) -> Result<(), CliError> {
+    match node.stat(&at(format!("/{bucket}"))).await {
+        Err(error) if error.code() == Some(Code::NotFound) => {}
+        found => return Ok(found.map(drop)?),
+    }
+    if list_buckets(destination).await.map_err(|error| explain(&error))?.contains(bucket) {
+        return Err(CliError::refused(format!("the bucket {bucket} here belongs to another user"))
+            .hint(format!("log in as that user, or create your own with: ringmaster mkdir /{bucket}")));
+    }
+    Ok(())
+}
+
+/// The paths that other users or visitors of links can read.
+async fn shared_paths(node: &Directory) -> Result<Vec<String>, CliError> {
+    let links = link::list(node, None).await?.into_iter().filter(|link| link.uploads.is_none());
+    let (mut paths, mut cursor): (Vec<String>, _) = (links.filter_map(|link| link.path).collect(), None);
+    loop {
+        let page = node.given_shares(cursor).await?;
+        paths.extend(page.shares.into_iter().map(|share| share.path));
+        cursor = page.next_cursor;
+        if cursor.is_none() {
+            return Ok(paths);
+        }
+    }
+}
+
+async fn import_with_progress(
+    sides: (&Endpoint, &Endpoint),
+    target: &Target,
+    options: &Options,
+    out: &Output,
+) -> (Summary, Option<Error>) {
+    let is_terminal = out.shows_progress() && io::stderr().is_terminal();
+    let (bar, refresh) =
+        if is_terminal { (ProgressBar::new_spinner(), TERMINAL_REFRESH) } else { (ProgressBar::hidden(), LOG_REFRESH) };
+    let progress = Progress::default();
+    let on_finding = |finding: &Finding<'_>| bar.suspend(|| out.answer(finding, describe_finding));
+    let mut work = Box::pin(import_bucket(sides, target, options, &progress, &on_finding));
+    loop {
+        if let Ok(outcome) = tokio::time::timeout(refresh, &mut work).await {
+            bar.finish_and_clear();
+            return outcome;
+        }
+        let counts = match (progress.done.get(), progress.total.get()) {
+            (0, 0) => String::new(),
+            (done, 0) => format!(", {done} versions"),
+            (done, total) => format!(", {done} of {total} keys, {} sent", human_size(progress.bytes.get())),
+        };
+        let line = format!("{}: {}{counts}", target.bucket, progress.stage.get());
+        if is_terminal {
+            bar.set_message(line);
+        } else if out.shows_progress() {
+            Output::note(line);
+        }
+    }
+}
+
+fn describe_finding(finding: &Finding<'_>) -> String {
+    let subject = match (finding.key, finding.setting) {
+        (Some(key), _) => format!("/{}", shown(key)),
+        (None, setting) => setting.map(|setting| format!(" ({setting})")).unwrap_or_default(),
+    };
+    let kind = format!("{:?}", finding.kind).to_lowercase();
+    format!("{kind}: {}{subject}: {}\n", finding.bucket, shown(&finding.reason))
+}
+
+fn describe(summary: &Summary, is_check: bool) -> String {
+    let Summary { bucket, versions, copied, bytes, updated, deleted, only_here, left } = summary;
+    let [copy, update, delete] =
+        if is_check { ["to copy", "to update", "to delete"] } else { ["copied", "updated", "deleted"] };
+    let mut text = format!("{bucket}: {copied} of {versions} versions {copy} ({})", human_size(*bytes));
+    for (count, what) in [(updated, update), (deleted, delete), (only_here, "only here"), (left, "left")] {
+        if *count > 0 {
+            text.push_str(&format!(", {count} {what}"));
+        }
+    }
+    text + match (*left, is_check) {
+        (0, true) => ". Everything can move.\n",
+        (0, false) => ". The comparison passed.\n",
+        _ => ".\n",
+    }
+}
+
+fn explain(error: &Error) -> CliError {
+    let exit = if matches!(error, Error::Unavailable(..)) { Exit::Unavailable } else { Exit::Refused };
+    let failure = CliError::new(exit, shown(&error.to_string()));
+    match error {
+        Error::Refused { side: Side::Source, status: 400..=403, .. } => failure
+            .hint("check the source's access key, secret key and --region; the key must also read bucket settings"),
+        Error::Refused { status: 507, .. } => {
+            failure.hint("free space or raise the quota, and repeat the command to resume")
+        }
+        Error::Unavailable(Side::Source, _) => {
+            failure.hint("for a source that throttles, lower --jobs or raise --timeout")
+        }
+        Error::Unavailable(Side::Destination, _) => {
+            failure.hint("check `ringmaster status`, or name the endpoint with --s3-url")
+        }
+        _ => failure,
+    }
+}

@@ -1,0 +1,164 @@
+//! Keeps every object at most as exposed as it is at the source.
+//!
+//! Replaying a history makes old versions current for a moment, and a failure can leave one so. The policy therefore allows
+//! nothing until the comparison has passed, and a later run withdraws its `Allow` statements before it takes that risk again.
+
+use std::cell::Cell;
+
+use reqwest::Method;
+use tokio::sync::OnceCell;
+
+use crate::error::{Error, Result, Side};
+use crate::job::Job;
+use crate::policy::Policy;
+use crate::settings::{ACL, OWNERSHIP, POLICY, PUBLIC_ACCESS, Setting, Status, changed_here};
+
+pub(crate) struct Access<'a> {
+    job: &'a Job<'a>,
+    /// Whether the policy here allowed anything when the run began.
+    was_open: bool,
+    /// Whether the import left the policy with only its `Deny` statements.
+    withdrawn: OnceCell<()>,
+    /// Why the policy must allow nothing.
+    veto: Cell<Option<&'static str>>,
+}
+
+fn allows(policy: Option<&str>) -> Result<bool> {
+    Ok(policy.map(Policy::parse).transpose()?.is_some_and(|policy| policy.allows()))
+}
+
+fn denials(policy: Option<&str>) -> Result<Option<String>> {
+    Ok(policy.map(Policy::parse).transpose()?.and_then(|policy| policy.denials().text()))
+}
+
+impl<'a> Access<'a> {
+    pub(crate) async fn new(job: &'a Job<'a>) -> Result<Self> {
+        let was_open = allows(job.setting(Side::Destination, POLICY).await?.as_deref())?;
+        Ok(Self { job, was_open, withdrawn: OnceCell::new(), veto: Cell::new(None) })
+    }
+
+    /// Compares a setting with the source's. One that cannot be imported counts as granting nothing.
+    async fn status(&self, setting: Setting) -> Result<(Status, Option<String>)> {
+        let wanted = match self.job.setting(Side::Source, setting).await {
+            Err(error @ Error::Unavailable(..)) => return Err(error),
+            wanted => wanted.unwrap_or_default(),
+        };
+        let here = self.job.setting(Side::Destination, setting).await?;
+        Ok((self.job.status(setting, wanted.as_deref(), here.as_deref()), here))
+    }
+
+    /// Refuses a policy or ACL that was set here and admits others.
+    pub(crate) async fn check_local_grants(&self, setting: Setting) -> Result<()> {
+        if self.job.keeps(setting.name) || (setting == POLICY && !self.was_open) {
+            return Ok(());
+        }
+        match self.status(setting).await? {
+            (Status::ChangedHere, Some(_)) => Err(changed_here(setting)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Applies the source's restrictions before any object is copied.
+    pub(crate) async fn restrict(&self) -> Result<()> {
+        let job = self.job;
+        for setting in [POLICY, ACL].into_iter().filter(|setting| !job.keeps(setting.name)) {
+            match self.status(setting).await? {
+                (Status::Outdated, _) if setting == POLICY => self.withdraw().await?,
+                (Status::Outdated, _) => job.apply(ACL, None).await?,
+                // This records an equal value that was set here, so that it can be withdrawn.
+                (Status::Equal, here) if setting == POLICY => job.apply(POLICY, here.as_deref()).await?,
+                _ => {}
+            }
+        }
+        // MinIO has neither setting, and its users cannot be given the right to read them.
+        if !job.traits.is_minio && !(job.copy_setting(PUBLIC_ACCESS).await? & job.copy_setting(OWNERSHIP).await?) {
+            self.forbid("the public access block or the ownership setting was not imported").await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the `Allow` statements until the end of the run.
+    pub(crate) async fn withdraw(&self) -> Result<()> {
+        if !self.was_open || self.job.keeps(POLICY.name) || self.job.options.check {
+            return Ok(());
+        }
+        self.withdrawn.get_or_try_init(|| self.close()).await.map(drop)
+    }
+
+    async fn close(&self) -> Result<()> {
+        let here = self.job.setting(Side::Destination, POLICY).await?;
+        self.job.apply(POLICY, denials(here.as_deref())?.as_deref()).await
+    }
+
+    /// Removes the `Allow` statements until a later run.
+    pub(crate) async fn forbid(&self, reason: &'static str) -> Result<()> {
+        self.veto.set(Some(reason));
+        self.withdraw().await
+    }
+
+    /// Prevents a first grant, and leaves an earlier one in place.
+    pub(crate) fn postpone(&self, reason: &'static str) {
+        if !self.was_open {
+            self.veto.update(|veto| veto.or(Some(reason)));
+        }
+    }
+
+    /// Reports what an import that ends early has withdrawn.
+    pub(crate) fn report_withdrawal(&self) {
+        if self.withdrawn.initialized() {
+            let reason = "its Allow statements are withdrawn until an import completes";
+            self.job.report(None, Some(POLICY.name), &Error::Differs(reason.to_owned()));
+        }
+    }
+
+    /// Sets the policy and the ACL. `samples` are keys of current objects.
+    pub(crate) async fn grant(&self, samples: &[String]) -> Result<()> {
+        let job = self.job;
+        let has_policy =
+            job.keeps(POLICY.name) || job.tolerate(POLICY.name, self.grant_policy(samples).await)?.is_some();
+        let copy_acl = async {
+            let wanted = job.setting(Side::Source, ACL).await?;
+            if wanted.is_some() && (!has_policy || self.veto.get().is_some()) {
+                job.apply(ACL, None).await?;
+                return Err(Error::Differs("it is set only when the objects and the policy are imported".to_owned()));
+            }
+            job.apply(ACL, wanted.as_deref()).await
+        };
+        if !job.keeps(ACL.name) {
+            job.tolerate(ACL.name, copy_acl.await)?;
+        }
+        Ok(())
+    }
+
+    async fn grant_policy(&self, samples: &[String]) -> Result<()> {
+        let withheld = |reason: &str| Error::Differs(format!("its Allow statements are withheld, because {reason}"));
+        let wanted = self.job.setting(Side::Source, POLICY).await?;
+        let is_open = allows(wanted.as_deref())?;
+        if let Some(reason) = self.veto.get().filter(|_| is_open) {
+            self.job.apply(POLICY, denials(wanted.as_deref())?.as_deref()).await?;
+            return Err(withheld(reason));
+        }
+        // The source may restrict access in ways that its bucket settings do not show, such as an account-wide block.
+        let mut private = Vec::new();
+        for key in samples.iter().filter(|_| is_open) {
+            if matches!(self.anonymous_status(Side::Source, key).await?, 400..=403) {
+                private.push(key);
+            }
+        }
+        self.job.apply(POLICY, wanted.as_deref()).await?;
+        for key in private {
+            if self.anonymous_status(Side::Destination, key).await? == 200 {
+                self.close().await?;
+                return Err(withheld(&format!("they make {key} public, which is private at the source")));
+            }
+        }
+        Ok(())
+    }
+
+    async fn anonymous_status(&self, side: Side, key: &str) -> Result<u16> {
+        match self.job.endpoint(side).call(&self.job.request(Method::HEAD, key).anonymous()).await {
+            Err(Error::Refused { status, .. }) => Ok(status),
+            result => result.map(|_| 200),
+        }
+    }
+}

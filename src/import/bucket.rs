@@ -1,0 +1,245 @@
+//! The steps of importing one bucket: confirm, restrict access, copy, compare, and lastly grant access and set lifecycle rules.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+
+use futures_util::{StreamExt as _, stream};
+use reqwest::Method;
+use tokio::sync::Semaphore;
+
+use crate::access::Access;
+use crate::compare::compare_key;
+use crate::endpoint::Endpoint;
+use crate::error::{Error, Result, Side};
+use crate::job::{Finding, Job, Options, Progress, SourceTraits, Summary, Target};
+use crate::journal::Journal;
+use crate::keys;
+use crate::listing::{Listing, versions_of};
+use crate::replay::{OUTDATED, Replay};
+use crate::settings::{ACL, CORS, LIFECYCLE, OBJECT_LOCK, POLICY, TAGS};
+
+/// Large bodies in flight. Each needs about 2 MiB of buffers.
+const MAX_STREAMS: usize = 16;
+/// The import stops after this many keys in a row have exhausted their retries. Fewer may be damaged objects.
+const MAX_FAILURES_IN_A_ROW: usize = 64;
+/// Objects that are requested anonymously from both sides when a policy is set.
+const SAMPLES: usize = 32;
+
+/// Imports one bucket, and reports each key and setting that it leaves. Also returns the error that stopped it, if any.
+pub async fn import_bucket(
+    (source, destination): (&Endpoint, &Endpoint),
+    target: &Target,
+    options: &Options,
+    progress: &Progress,
+    on_finding: &dyn Fn(&Finding<'_>),
+) -> (Summary, Option<Error>) {
+    let mut job = Job {
+        source,
+        destination,
+        bucket: &target.bucket,
+        options,
+        progress,
+        on_finding,
+        traits: SourceTraits::default(),
+        exists: Cell::new(false),
+        journal: RefCell::default(),
+        summary: RefCell::new(Summary { bucket: target.bucket.clone(), ..Summary::default() }),
+        streams: Semaphore::new(MAX_STREAMS),
+    };
+    let result = run(&mut job, target).await;
+    let failure = result.and(job.journal.get_mut().sync()).err();
+    if let Some(error) = &failure {
+        job.report(None, None, error);
+    }
+    (job.summary.into_inner(), failure)
+}
+
+async fn run(job: &mut Job<'_>, target: &Target) -> Result<()> {
+    job.progress.begin("reading the settings", 0);
+    *job.journal.get_mut() = Journal::load(&target.journal)?;
+    job.traits = job.read_traits().await?;
+    match job.destination.call(&job.request(Method::HEAD, "")).await {
+        Ok(_) => job.exists.set(true),
+        Err(error) if error.status() == 404 => {}
+        Err(error) => return Err(error),
+    }
+    let import = Import {
+        job,
+        access: Access::new(job).await?,
+        left: RefCell::default(),
+        failure: RefCell::default(),
+        has_backlog: Cell::new(false),
+    };
+    let compared = async {
+        import.copy(target).await?;
+        if job.options.check { Ok(Vec::new()) } else { import.compare().await }
+    };
+    let samples = compared.await.inspect_err(|_| import.access.report_withdrawal())?;
+    job.progress.begin("copying the settings", 0);
+    if job.traits.has_object_lock {
+        job.tolerate(OBJECT_LOCK.name, job.copy_default_lock(import.has_backlog.get()).await)?;
+    }
+    job.copy_setting(TAGS).await?;
+    job.copy_setting(CORS).await?;
+    let is_equal = import.left.borrow().is_empty();
+    job.tolerate(LIFECYCLE.name, job.copy_lifecycle(is_equal).await)?;
+    // The policy comes last, because it may deny the changes above.
+    import.access.grant(&samples).await?;
+    job.report_other_settings().await
+}
+
+struct Import<'a> {
+    job: &'a Job<'a>,
+    access: Access<'a>,
+    /// The keys that have been reported.
+    left: RefCell<BTreeSet<String>>,
+    /// Whether a key has failed that a repeat is expected to copy.
+    has_backlog: Cell<bool>,
+    /// The error after which no further key is begun.
+    failure: RefCell<Option<Error>>,
+}
+
+fn all_keys<'a>(source: &'a Listing, here: &'a Listing) -> impl Iterator<Item = &'a str> {
+    source.keys().chain(here.keys().filter(|key| !source.contains_key(*key))).map(String::as_str)
+}
+
+impl Import<'_> {
+    /// Reports everything that forbids importing into this bucket.
+    async fn confirm(&self, target: &Target, source: &Listing, here: &Listing) -> Result<()> {
+        let (job, journal) = (self.job, target.journal.display());
+        let is_new = job.journal.borrow().is_new();
+        if !is_new && !job.exists.get() {
+            return Err(Error::Conflict(format!("the bucket was deleted here: to import it again, delete {journal}")));
+        }
+        if is_new && !here.is_empty() && !job.options.merge {
+            let reason = "the bucket has objects here, and there is no journal of an earlier import: name its folder with \
+                 --state-dir, or add the keys that are missing here with --merge";
+            job.report(None, None, &Error::Unconfirmed(reason.to_owned()));
+        }
+        if target.is_shared && !job.keeps("shares") {
+            let reason = "shares or public links would expose the imported objects: confirm with --keep shares";
+            job.report(None, Some("shares"), &Error::Unconfirmed(reason.to_owned()));
+        }
+        job.tolerate(OBJECT_LOCK.name, job.confirm_default_lock().await)?;
+        job.tolerate(OBJECT_LOCK.name, self.check_locks_are_readable(source).await)?;
+        job.tolerate(LIFECYCLE.name, job.confirm_local_lifecycle().await)?;
+        for setting in [POLICY, ACL] {
+            job.tolerate(setting.name, self.access.check_local_grants(setting).await)?;
+        }
+        if job.summary.borrow().left > 0 && !job.options.check {
+            return Err(Error::Unconfirmed("nothing was imported into this bucket".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// A store silently omits the lock headers for a key that may not read them.
+    async fn check_locks_are_readable(&self, source: &Listing) -> Result<()> {
+        let job = self.job;
+        let mut storable = source.iter().filter(|(key, _)| keys::check(job.bucket, key, source).is_ok());
+        let sample = storable.find_map(|(key, versions)| Some((key, versions.iter().find(|it| !it.is_marker)?)));
+        if let Some((key, version)) = sample.filter(|_| job.traits.has_object_lock) {
+            job.subresource(Side::Source, key, version, "retention").await?;
+            job.subresource(Side::Source, key, version, "legal-hold").await?;
+        }
+        Ok(())
+    }
+
+    async fn copy(&self, target: &Target) -> Result<()> {
+        let job = self.job;
+        let (source, here) = &job.list_both().await?;
+        job.summary.borrow_mut().versions = source.values().map(Vec::len).sum();
+        self.confirm(target, source, here).await?;
+        if !job.options.check {
+            if !job.exists.replace(true) {
+                job.destination.call(&job.request(Method::PUT, "").body("")).await?;
+            }
+            job.journal.borrow_mut().start()?;
+        }
+        self.access.restrict().await?;
+        job.enable_history().await?;
+
+        let mut staged: Vec<(usize, &str)> =
+            all_keys(source, here).map(|key| (keys::stage(key, source), key)).collect();
+        staged.sort_by_key(|(stage, _)| *stage);
+        job.progress.begin(if job.options.check { "checking" } else { "copying" }, staged.len());
+        for stage in staged.chunk_by(|one, other| one.0 == other.0) {
+            let work = stage.iter().map(|&(_, key)| (key, self.copy_key(key, source, here)));
+            self.run_keys(work).await;
+        }
+        self.failure.take().map_or(Ok(()), Err)
+    }
+
+    async fn copy_key(&self, key: &str, listing: &Listing, here: &Listing) -> Result<()> {
+        let (job, source, here) = (self.job, versions_of(listing, key), versions_of(here, key));
+        if self.failure.borrow().is_some() {
+            let is_equal =
+                source.is_empty() || source.iter().map(|it| it.content()).eq(here.iter().map(|it| it.content()));
+            return if is_equal {
+                Ok(())
+            } else {
+                Err(Error::Differs("the import stopped before this key".to_owned()))
+            };
+        }
+        if here.is_empty() {
+            keys::check(job.bucket, key, listing)?;
+        }
+        // MinIO serves `a/b` but does not list it while `a` has a version, so its absence proves nothing.
+        let is_hidden = || key.match_indices('/').any(|(end, _)| listing.contains_key(&key[..end]));
+        if job.traits.is_minio && source.is_empty() && is_hidden() {
+            let reason = "the source cannot list it, because an object has the name of its folder: rename that object";
+            return Err(Error::Differs(reason.to_owned()));
+        }
+        let replay = Replay { job, access: &self.access, key, source, here };
+        Box::pin(replay.run()).await
+    }
+
+    /// Returns the keys of some current objects that are equal on both sides.
+    async fn compare(&self) -> Result<Vec<String>> {
+        let job = self.job;
+        let (source, here) = &job.list_both().await?;
+        let mut compared: Vec<&str> = all_keys(source, here).filter(|key| !self.left.borrow().contains(*key)).collect();
+        job.progress.begin("comparing", compared.len());
+        let work = compared.iter().take_while(|_| self.failure.borrow().is_none()).map(|&key| {
+            let (source, here) = (versions_of(source, key), versions_of(here, key));
+            (key, async move {
+                let result = compare_key(job, key, source, here).await;
+                if matches!(result, Err(Error::Differs(_))) && keys::is_live(here) {
+                    self.access.postpone(OUTDATED);
+                }
+                result
+            })
+        });
+        self.run_keys(work).await;
+        self.failure.take().map_or(Ok(()), Err)?;
+        compared.retain(|key| keys::is_live(versions_of(source, key)) && !self.left.borrow().contains(*key));
+        Ok(compared.iter().step_by(compared.len() / SAMPLES + 1).map(|key| (*key).to_owned()).collect())
+    }
+
+    /// Runs the work of many keys at once, and reports those that fail.
+    async fn run_keys<'k>(&self, work: impl Iterator<Item = (&'k str, impl Future<Output = Result<()>>)>) {
+        let (job, failures) = (self.job, &Cell::new(0));
+        let each = stream::iter(work).for_each_concurrent(job.options.jobs, |(key, work)| async move {
+            let result = work.await;
+            job.progress.advance();
+            let Err(error) = result else {
+                failures.set(0);
+                return;
+            };
+            job.report(Some(key), None, &error);
+            self.left.borrow_mut().insert(key.to_owned());
+            if matches!(error, Error::Unconfirmed(_) | Error::Refused { .. } | Error::Unavailable(..)) {
+                self.has_backlog.set(true);
+            }
+            let mut stops = error.is_fatal();
+            if let Error::Unavailable(side, _) = error {
+                failures.update(|count| count + 1);
+                stops = failures.get() >= MAX_FAILURES_IN_A_ROW
+                    || job.endpoint(side).send(&job.request(Method::HEAD, "")).await.is_err();
+            }
+            if stops {
+                self.failure.borrow_mut().get_or_insert(error);
+            }
+        });
+        each.await;
+    }
+}

@@ -1,0 +1,213 @@
+//! The options, the shared state and the results of importing one bucket. All of its requests run on one task.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use reqwest::Method;
+use serde::Serialize;
+use tokio::sync::Semaphore;
+
+use crate::endpoint::{Endpoint, Request};
+use crate::error::{Error, Result, Side};
+use crate::journal::Journal;
+use crate::listing::{Lister, Listing, Version};
+
+/// The values of [`Options::keep`].
+pub const KEEPABLE: [&str; 16] = [
+    "acl",
+    "cors",
+    "encryption",
+    "lifecycle",
+    "logging",
+    "notification",
+    "object-acls",
+    "object-lock",
+    "ownership",
+    "policy",
+    "public-access",
+    "replication",
+    "shares",
+    "tags",
+    "versioning",
+    "website",
+];
+
+/// The options of `ringmaster import`, whose help describes them.
+pub struct Options {
+    pub check: bool,
+    pub verify: bool,
+    pub merge: bool,
+    pub delete: bool,
+    pub compliance_locks: bool,
+    pub lifecycle: bool,
+    pub unencrypted: bool,
+    /// The user or group for each principal of the source.
+    pub principals: BTreeMap<String, String>,
+    pub keep: Vec<String>,
+    pub exclude: Vec<glob::Pattern>,
+    pub jobs: usize,
+}
+
+/// A bucket, with the facts about it that S3 does not show.
+pub struct Target {
+    pub bucket: String,
+    pub journal: PathBuf,
+    /// Whether a share or a public link reaches into it.
+    pub is_shared: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FindingKind {
+    Unsupported,
+    Unconfirmed,
+    Conflict,
+    Differs,
+    Failed,
+}
+
+/// A key, a setting or a whole bucket that was left.
+#[derive(Debug, Serialize)]
+pub struct Finding<'a> {
+    pub kind: FindingKind,
+    pub bucket: &'a str,
+    pub key: Option<&'a str>,
+    pub setting: Option<&'a str>,
+    pub reason: String,
+}
+
+/// The counts of one bucket. With [`Options::check`] they say what an import would do.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Summary {
+    pub bucket: String,
+    /// Versions, delete markers and folder objects at the source.
+    pub versions: usize,
+    pub copied: u64,
+    pub bytes: u64,
+    pub updated: u64,
+    pub deleted: u64,
+    /// Keys that were created here and that the source lacks.
+    pub only_here: u64,
+    /// The number of findings.
+    pub left: u64,
+}
+
+#[derive(Default)]
+pub struct Progress {
+    pub stage: Cell<&'static str>,
+    pub done: Cell<usize>,
+    /// 0 if it is not known.
+    pub total: Cell<usize>,
+    pub bytes: Cell<u64>,
+}
+
+impl Progress {
+    pub(crate) fn begin(&self, stage: &'static str, total: usize) {
+        self.stage.set(stage);
+        self.done.set(0);
+        self.total.set(total);
+    }
+
+    pub(crate) fn advance(&self) {
+        self.done.update(|done| done + 1);
+    }
+}
+
+/// The properties of the source bucket that decide which requests an object needs.
+#[derive(Default)]
+pub(crate) struct SourceTraits {
+    /// MinIO lists metadata, always sends the number of tags, and has no ACLs.
+    pub(crate) is_minio: bool,
+    pub(crate) is_versioned: bool,
+    pub(crate) has_object_lock: bool,
+    /// The bucket's owner, if its objects' ACLs are to be read.
+    pub(crate) acl_owner: Option<String>,
+}
+
+pub(crate) struct Job<'a> {
+    pub(crate) source: &'a Endpoint,
+    pub(crate) destination: &'a Endpoint,
+    pub(crate) bucket: &'a str,
+    pub(crate) options: &'a Options,
+    pub(crate) progress: &'a Progress,
+    pub(crate) on_finding: &'a dyn Fn(&Finding<'_>),
+    pub(crate) traits: SourceTraits,
+    /// Whether the bucket exists here.
+    pub(crate) exists: Cell<bool>,
+    pub(crate) journal: RefCell<Journal>,
+    pub(crate) summary: RefCell<Summary>,
+    /// Bounds the memory of large transfers.
+    pub(crate) streams: Semaphore,
+}
+
+impl Job<'_> {
+    pub(crate) fn keeps(&self, setting: &str) -> bool {
+        self.options.keep.iter().any(|kept| kept == setting)
+    }
+
+    pub(crate) fn includes(&self, key: &str) -> bool {
+        !self.options.exclude.iter().any(|pattern| pattern.matches(key))
+    }
+
+    pub(crate) fn endpoint(&self, side: Side) -> &Endpoint {
+        if side == Side::Source { self.source } else { self.destination }
+    }
+
+    pub(crate) fn request(&self, method: Method, key: &str) -> Request {
+        Request::new(method, self.bucket, key)
+    }
+
+    pub(crate) fn version_request(&self, side: Side, method: Method, key: &str, version: &Version) -> Request {
+        let request = self.request(method, key);
+        if side == Side::Destination || self.traits.is_versioned {
+            request.query("versionId", &version.id)
+        } else {
+            request
+        }
+    }
+
+    pub(crate) fn lister(&self, side: Side) -> Lister<'_> {
+        Lister {
+            endpoint: self.endpoint(side),
+            bucket: self.bucket,
+            with_versions: side == Side::Destination || self.traits.is_versioned,
+            with_metadata: side == Side::Source && self.traits.is_minio,
+        }
+    }
+
+    /// The listings of the source and of the destination.
+    pub(crate) async fn list_both(&self) -> Result<(Listing, Listing)> {
+        self.progress.begin("listing both sides", 0);
+        let wanted = |key: &str| {
+            self.progress.advance();
+            self.includes(key)
+        };
+        let (source, destination) = (self.lister(Side::Source), self.lister(Side::Destination));
+        let here = async { if self.exists.get() { destination.list("", wanted).await } else { Ok(Listing::new()) } };
+        tokio::try_join!(source.list("", wanted), here)
+    }
+
+    pub(crate) fn report(&self, key: Option<&str>, setting: Option<&str>, error: &Error) {
+        let kind = match error {
+            Error::Unsupported(_) => FindingKind::Unsupported,
+            Error::Unconfirmed(_) => FindingKind::Unconfirmed,
+            Error::Conflict(_) => FindingKind::Conflict,
+            Error::Differs(_) => FindingKind::Differs,
+            Error::Refused { .. } | Error::Unavailable(..) | Error::Journal(_) => FindingKind::Failed,
+        };
+        self.summary.borrow_mut().left += 1;
+        (self.on_finding)(&Finding { kind, bucket: self.bucket, key, setting, reason: error.to_string() });
+    }
+
+    /// Reports the failure of one setting and returns `None`, unless the import cannot continue.
+    pub(crate) fn tolerate<T>(&self, setting: &str, result: Result<T>) -> Result<Option<T>> {
+        match result {
+            Err(error) if !error.is_fatal() && !matches!(error, Error::Unavailable(..)) => {
+                self.report(None, Some(setting), &error);
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Which keys a tree can hold, and in which order their histories fit into it.
+
+use std::ops::Bound;
+
+use crate::error::{Error, Result};
+use crate::listing::{Listing, Version, versions_of};
+use ringmaster_domain::FilePath;
+use ringmaster_domain::query::{EMPTY_SEGMENT, stored_key};
+
+const MAX_KEY_BYTES: usize = 1024;
+
+pub(crate) fn is_live(versions: &[Version]) -> bool {
+    versions.last().is_some_and(|latest| !latest.is_marker)
+}
+
+fn below<'a>(source: &'a Listing, key: &str) -> impl Iterator<Item = &'a Vec<Version>> + use<'a> {
+    let (prefix, is_file) = (format!("{key}/"), !key.ends_with('/'));
+    let following = source.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+    following.take_while(move |(other, _)| is_file && other.starts_with(&prefix)).map(|(_, versions)| versions)
+}
+
+pub(crate) fn check(bucket: &str, key: &str, source: &Listing) -> Result<()> {
+    let (versions, stored) = (versions_of(source, key), stored_key(key));
+    let reason = if key.is_empty() || key.len() > MAX_KEY_BYTES {
+        "a key has 1 to 1,024 bytes"
+    } else if key.chars().any(char::is_control) {
+        "it has a control character"
+    } else if key.split_inclusive('/').any(|segment| segment.strip_suffix('/') == Some(EMPTY_SEGMENT)) {
+        "it has a reserved segment"
+    } else if let Err(error) = FilePath::parse(&format!("{bucket}/{}", stored.strip_suffix('/').unwrap_or(&stored))) {
+        error.0
+    } else if key.ends_with('/') && versions.iter().any(|version| version.size > 0) {
+        "it ends in a slash, but has content"
+    } else if is_live(versions) && below(source, key).any(|versions| is_live(versions)) {
+        "other keys use it as a folder"
+    } else {
+        return Ok(());
+    };
+    Err(Error::Unsupported(format!("the key cannot be stored ({reason}): rename it at the source, or use --exclude")))
+}
+
+/// Keys are imported in ascending stages, because `a` and `a/b` cannot be live at once. Deleted keys come first, and among them
+/// those that are also folders, one depth at a time.
+pub(crate) fn stage(key: &str, source: &Listing) -> usize {
+    match versions_of(source, key) {
+        [] => 0,
+        versions if is_live(versions) => usize::MAX,
+        _ if below(source, key).next().is_some() => key.split('/').count(),
+        _ => usize::MAX - 1,
+    }
+}

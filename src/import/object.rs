@@ -1,0 +1,269 @@
+//! The properties of one version: metadata, tags and object lock.
+
+use std::time::UNIX_EPOCH;
+
+use reqwest::{Method, Response};
+
+use crate::endpoint::{Request, header};
+use crate::error::{Error, Result, Side};
+use crate::job::Job;
+use crate::journal::{Baseline, Retention, fingerprint};
+use crate::listing::{Version, parse_time};
+use crate::policy::Acl;
+use crate::signature::{Headers, encode};
+use crate::xml;
+use ringmaster_platform::clock::SharedClock;
+
+const CONTENT_HEADERS: [&str; 7] = [
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-type",
+    "expires",
+    "x-amz-website-redirect-location",
+];
+const MODE: &str = "x-amz-object-lock-mode";
+const RETAIN_UNTIL: &str = "x-amz-object-lock-retain-until-date";
+const LEGAL_HOLD: &str = "x-amz-object-lock-legal-hold";
+/// The destination's limits, so that `--check` can list what exceeds them.
+const MAX_HEADERS: usize = 100;
+const MAX_METADATA_BYTES: usize = 8 * 1024;
+const MAX_CONTENT_TYPE_BYTES: usize = 255;
+
+#[derive(Debug, Default)]
+pub(crate) struct Properties {
+    pub(crate) metadata: Headers,
+    pub(crate) tags: Headers,
+    /// `None` once it has ended.
+    pub(crate) retention: Option<Retention>,
+    pub(crate) legal_hold: bool,
+    /// The ETag of an encrypted object need not be an MD5.
+    pub(crate) is_encrypted: bool,
+}
+
+impl Retention {
+    fn parse(mode: &str, date: &str) -> Result<Option<Self>> {
+        if mode.is_empty() {
+            return Ok(None);
+        }
+        Ok(Self { is_compliance: mode.eq_ignore_ascii_case("COMPLIANCE"), until_ms: parse_time(date)? }.in_force())
+    }
+
+    pub(crate) fn in_force(self) -> Option<Self> {
+        (self.until_ms > SharedClock::system().wall_ms()).then_some(self)
+    }
+
+    fn texts(self) -> (&'static str, String) {
+        let date = i64::try_from(self.until_ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+        (
+            if self.is_compliance { "COMPLIANCE" } else { "GOVERNANCE" },
+            format!("{:.3}", date.unwrap_or(jiff::Timestamp::MAX)),
+        )
+    }
+}
+
+/// Whether `one` protects at least as strictly and as long as `other`.
+pub(crate) fn covers(one: Option<Retention>, other: Option<Retention>) -> bool {
+    other.is_none_or(|other| {
+        one.is_some_and(|one| one.until_ms >= other.until_ms && (one.is_compliance || !other.is_compliance))
+    })
+}
+
+fn as_query(pairs: &Headers) -> String {
+    pairs.iter().map(|(name, value)| format!("{}={}", encode(name), encode(value))).collect::<Vec<_>>().join("&")
+}
+
+pub(crate) fn metadata_of(response: &Response) -> Result<Headers> {
+    let mut metadata = Headers::new();
+    for (name, value) in response.headers() {
+        if name.as_str().starts_with("x-amz-meta-") || (CONTENT_HEADERS.contains(&name.as_str()) && !value.is_empty()) {
+            let text = std::str::from_utf8(value.as_bytes());
+            let text =
+                text.map_err(|_| Error::Unsupported(format!("its header {name} is not UTF-8")))?.replace('\t', " ");
+            metadata.entry(name.to_string()).and_modify(|first| *first = format!("{first},{text}")).or_insert(text);
+        }
+    }
+    Ok(metadata)
+}
+
+impl Properties {
+    pub(crate) fn baseline(&self) -> Baseline {
+        let [metadata, tags] = [&self.metadata, &self.tags].map(|pairs| fingerprint(&as_query(pairs)));
+        Baseline { metadata, tags, retention: self.retention, legal_hold: self.legal_hold }
+    }
+
+    /// The headers of a write, which stores the content and its protection in one step.
+    pub(crate) fn headers(&self) -> Headers {
+        let mut headers = self.metadata.clone();
+        headers.extend((!self.tags.is_empty()).then(|| ("x-amz-tagging".to_owned(), as_query(&self.tags))));
+        headers.extend(self.legal_hold.then(|| (LEGAL_HOLD.to_owned(), "ON".to_owned())));
+        if let Some((mode, date)) = self.retention.map(Retention::texts) {
+            headers.extend([(MODE.to_owned(), mode.to_owned()), (RETAIN_UNTIL.to_owned(), date)]);
+        }
+        headers
+    }
+}
+
+/// Explains the failure to read a version that the source has listed.
+pub(crate) fn unreadable(error: Error) -> Error {
+    if matches!(error.status(), 404 | 405 | 412) && !error.is_fatal() { Error::source_changed() } else { error }
+}
+
+/// Checks that a response is of the listed version. A null version can be replaced at any time.
+pub(crate) fn check_unchanged(version: &Version, response: &Response) -> Result<()> {
+    let date = httpdate::parse_http_date(header(response, "last-modified")).ok();
+    let seconds = date.and_then(|date| date.duration_since(UNIX_EPOCH).ok()).map(|since| since.as_secs());
+    // Stores differ in how they round to seconds.
+    let same_date = seconds.is_none_or(|seconds| seconds.abs_diff(version.date_ms / 1000) <= 1);
+    let same_etag = header(response, "etag").trim_matches('"') == &*version.etag;
+    if same_etag && same_date { Ok(()) } else { Err(Error::source_changed()) }
+}
+
+impl Job<'_> {
+    pub(crate) async fn subresource(
+        &self,
+        side: Side,
+        key: &str,
+        version: &Version,
+        name: &'static str,
+    ) -> Result<Option<String>> {
+        self.endpoint(side).optional(&self.version_request(side, Method::GET, key, version).query(name, "")).await
+    }
+
+    async fn tags(&self, side: Side, key: &str, version: &Version) -> Result<Headers> {
+        let Some(text) = self.subresource(side, key, version, "tagging").await? else { return Ok(Headers::new()) };
+        let document = xml::parse(&text, "Tagging")?;
+        let tags = xml::all(document.root(), "Tag");
+        Ok(tags.map(|tag| (xml::text(tag, "Key").to_owned(), xml::text(tag, "Value").to_owned())).collect())
+    }
+
+    pub(crate) async fn object_acl(&self, side: Side, key: &str, version: &Version) -> Result<Option<Acl>> {
+        self.subresource(side, key, version, "acl").await?.as_deref().map(Acl::parse).transpose()
+    }
+
+    /// The properties of the source's version, from the response to reading it.
+    pub(crate) async fn properties(&self, key: &str, version: &Version, response: &Response) -> Result<Properties> {
+        check_unchanged(version, response)?;
+        // Amazon omits the count if the key may not read tags, and a policy may depend on them.
+        let is_untagged = self.traits.is_minio && matches!(header(response, "x-amz-tagging-count"), "" | "0");
+        Ok(Properties {
+            metadata: metadata_of(response)?,
+            tags: if is_untagged {
+                Headers::new()
+            } else {
+                self.tags(Side::Source, key, version).await.map_err(unreadable)?
+            },
+            retention: Retention::parse(header(response, MODE), header(response, RETAIN_UNTIL))?,
+            legal_hold: header(response, LEGAL_HOLD).eq_ignore_ascii_case("ON"),
+            is_encrypted: !header(response, "x-amz-server-side-encryption").is_empty(),
+        })
+    }
+
+    pub(crate) async fn source_properties(&self, key: &str, version: &Version) -> Result<Properties> {
+        let request = self.version_request(Side::Source, Method::HEAD, key, version);
+        self.properties(key, version, &self.source.call(&request).await.map_err(unreadable)?.0).await
+    }
+
+    /// The tags and the lock of a version here. It avoids `HEAD`, which an imported policy may deny.
+    pub(crate) async fn protection_here(&self, key: &str, version: &Version) -> Result<Properties> {
+        let mut found = Properties { tags: self.tags(Side::Destination, key, version).await?, ..Properties::default() };
+        if self.traits.has_object_lock {
+            if let Some(text) = self.subresource(Side::Destination, key, version, "retention").await? {
+                let document = xml::parse(&text, "Retention")?;
+                let [mode, date] = ["Mode", "RetainUntilDate"].map(|name| xml::text(document.root_element(), name));
+                found.retention = Retention::parse(mode, date)?;
+            }
+            let hold = self.subresource(Side::Destination, key, version, "legal-hold").await?;
+            found.legal_hold = hold.is_some_and(|text| text.contains("<Status>ON<"));
+        }
+        Ok(found)
+    }
+
+    /// Checks that a new version can be stored, and that the user has confirmed what storing it implies.
+    pub(crate) fn admit(&self, properties: &Properties) -> Result<()> {
+        let Properties { metadata, tags, .. } = properties;
+        let stored = || metadata.iter().filter(|(name, _)| *name != "content-type");
+        let bytes: usize = stored().chain(tags).map(|(name, value)| name.len() + value.len()).sum();
+        let is_long_type = metadata.get("content-type").is_some_and(|text| text.len() > MAX_CONTENT_TYPE_BYTES);
+        if bytes > MAX_METADATA_BYTES || stored().count() > MAX_HEADERS || is_long_type {
+            let limits = "its metadata exceeds 100 entries, 8 KiB with its tags, or 255 bytes of content type";
+            return Err(Error::Unsupported(limits.to_owned()));
+        }
+        if properties.is_encrypted && !self.options.unencrypted {
+            let reason = "it is encrypted at the source, and would not be here: confirm with --unencrypted";
+            return Err(Error::Unconfirmed(reason.to_owned()));
+        }
+        self.confirm_lock(properties.retention)
+    }
+
+    fn confirm_lock(&self, retention: Option<Retention>) -> Result<()> {
+        match retention.filter(|retention| retention.is_compliance && !self.options.compliance_locks) {
+            None => Ok(()),
+            Some(retention) => Err(Error::Unconfirmed(format!(
+                "nobody could delete it here before {}: confirm with --compliance-locks",
+                retention.texts().1
+            ))),
+        }
+    }
+
+    /// Applies the source's changes of tags and lock since `base`. A property that was also changed here is a conflict, and
+    /// does not hold up the others.
+    pub(crate) async fn update(
+        &self,
+        key: &str,
+        here: &Version,
+        base: Option<Baseline>,
+        wanted: &Properties,
+    ) -> Result<()> {
+        let (new, present) = (wanted.baseline(), self.protection_here(key, here).await?.baseline());
+        let put = |name| self.version_request(Side::Destination, Method::PUT, key, here).query(name, "");
+        let conflict = |what: &str| Err(Error::Conflict(format!("its {what} changed both here and at the source")));
+        let mut changes: Vec<Result<Request>> = Vec::new();
+        if present.tags != new.tags && base.is_none_or(|base| base.tags != new.tags) {
+            let mut body = String::from("<Tagging><TagSet>");
+            for (name, value) in &wanted.tags {
+                body.push_str(&format!(
+                    "<Tag><Key>{}</Key><Value>{}</Value></Tag>",
+                    xml::escape(name),
+                    xml::escape(value)
+                ));
+            }
+            let is_unchanged = base.is_some_and(|base| base.tags == present.tags);
+            changes.push(if is_unchanged {
+                Ok(put("tagging").body(body + "</TagSet></Tagging>"))
+            } else {
+                conflict("tags")
+            });
+        }
+        if present.legal_hold != new.legal_hold && base.is_none_or(|base| base.legal_hold != new.legal_hold) {
+            let body = format!("<LegalHold><Status>{}</Status></LegalHold>", if new.legal_hold { "ON" } else { "OFF" });
+            changes.push(if base.is_some() { Ok(put("legal-hold").body(body)) } else { conflict("legal hold") });
+        }
+        // A lock is only ever strengthened.
+        let before = base.map(|base| base.retention.and_then(Retention::in_force));
+        if let Some(retention) = new.retention
+            && !covers(present.retention, new.retention)
+            && before != Some(new.retention)
+        {
+            let (mode, date) = retention.texts();
+            let body = format!("<Retention><Mode>{mode}</Mode><RetainUntilDate>{date}</RetainUntilDate></Retention>");
+            let request = put("retention").header("x-amz-bypass-governance-retention", true).body(body);
+            let extends =
+                covers(new.retention, present.retention) && before.is_some_and(|it| covers(present.retention, it));
+            changes.push(if extends {
+                self.confirm_lock(new.retention).map(|()| request)
+            } else {
+                conflict("retention")
+            });
+        }
+        if base.is_some_and(|base| base.metadata != new.metadata) {
+            changes.push(Err(Error::Differs("its metadata changed at the source without a new version".to_owned())));
+        }
+        for request in changes.iter().flatten().filter(|_| !self.options.check) {
+            self.destination.call(request).await?;
+        }
+        self.summary.borrow_mut().updated += u64::from(changes.iter().any(Result::is_ok));
+        changes.into_iter().try_for_each(|change| change.map(drop))
+    }
+}

@@ -1,0 +1,128 @@
+//! Decides what one key needs, from its versions at the source, its versions here and the journal. It does no I/O.
+
+use std::collections::{HashMap, HashSet};
+
+use crate::error::{Error, Result};
+use crate::journal::Record;
+use crate::listing::Version;
+
+/// A version that an import has stored here.
+pub(crate) struct Imported<'a> {
+    pub(crate) here: &'a Version,
+    /// `None` if the source no longer has it.
+    pub(crate) source: Option<&'a Version>,
+    pub(crate) record: Record,
+}
+
+/// Both lists are oldest first.
+pub(crate) struct Plan<'a> {
+    pub(crate) imported: Vec<Imported<'a>>,
+    pub(crate) pending: Vec<&'a Version>,
+    /// A difference in older versions, which does not prevent catching up.
+    pub(crate) gap: Option<Error>,
+}
+
+pub(crate) fn new_record(source: &Version) -> Record {
+    let (content, is_null) = (source.content(), source.is_null);
+    Record { source: source.identity(), here: None, receipt: 0, content, is_null, listed: None, baseline: None }
+}
+
+/// The records to add for versions that were stored but not recorded. Only an import can have given them the source's dates.
+pub(crate) fn recognise(source: &[Version], here: &[Version], records: &[Record]) -> Vec<Record> {
+    let stored: HashSet<u64> = records.iter().filter_map(|record| record.here).collect();
+    let unknown: Vec<&Version> = here.iter().filter(|version| !stored.contains(&version.identity())).collect();
+    if unknown.is_empty() {
+        return Vec::new();
+    }
+    let recorded: HashSet<u64> = records.iter().map(|record| record.source).collect();
+    let unrecorded = source.iter().map(new_record).filter(|record| !recorded.contains(&record.source));
+    let mut candidates: HashMap<u64, Vec<Record>> = HashMap::new();
+    for record in records.iter().copied().filter(|record| record.here.is_none()).chain(unrecorded).rev() {
+        candidates.entry(record.content).or_default().push(record);
+    }
+    let recognised = |version: &Version| {
+        Some(Record { here: Some(version.identity()), ..candidates.get_mut(&version.content())?.pop()? })
+    };
+    unknown.into_iter().filter_map(recognised).collect()
+}
+
+/// Fails with a conflict if the key's current state was changed here. Such a key is left alone.
+pub(crate) fn plan<'a>(source: &'a [Version], here: &'a [Version], records: &[Record]) -> Result<Plan<'a>> {
+    let conflict = |text: &str| Error::Conflict(text.to_owned());
+    let positions: HashMap<u64, usize> = source.iter().map(Version::identity).zip(0..).collect();
+    let mut stored: HashMap<u64, &Record> = records.iter().filter_map(|it| Some((it.here?, it))).collect();
+    let done: HashSet<usize> = stored.values().filter_map(|record| positions.get(&record.source).copied()).collect();
+    let next = done.iter().max().map_or(0, |last| last + 1);
+    let mut imported = Vec::new();
+    for version in here {
+        let Some(&record) = stored.remove(&version.identity()) else {
+            return Err(conflict(if version.is_marker { "it was deleted here" } else { "it was written here" }));
+        };
+        imported.push(Imported { here: version, source: positions.get(&record.source).map(|at| &source[*at]), record });
+    }
+    // The records that remain in `stored` are of versions that were deleted here.
+    let latest = records.iter().rev().find_map(|record| record.here).and_then(|identity| stored.get(&identity));
+    if latest.is_some_and(|latest| next < source.len() || positions.contains_key(&latest.source)) {
+        return Err(conflict(if here.is_empty() {
+            "it was deleted here"
+        } else {
+            "its latest version was deleted here"
+        }));
+    }
+    let order = imported.iter().filter_map(|version| positions.get(&version.record.source));
+    let gap = if stored.values().any(|record| positions.contains_key(&record.source)) {
+        Some(conflict("an older version was deleted here"))
+    } else if done.len() < next || !order.is_sorted() {
+        Some(Error::Differs("the source has an older version that cannot be inserted into the history here".to_owned()))
+    } else {
+        None
+    };
+    Ok(Plan { imported, pending: source[next..].iter().collect(), gap })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each letter is a version with its own date. A dash is a marker, and all markers have the same date.
+    fn versions(side: &str, letters: &str) -> Vec<Version> {
+        let version = |(at, letter): (usize, char)| Version {
+            id: format!("{side}{letter}{}", if letter == '-' { at } else { 0 }).into(),
+            etag: "".into(),
+            date_ms: letter.into(),
+            size: 0,
+            is_marker: letter == '-',
+            is_latest: false,
+            is_null: false,
+            listed: None,
+        };
+        letters.char_indices().map(version).collect()
+    }
+
+    /// The numbers of versions to add and to remove, and whether there is a gap. `None` for a conflict.
+    fn decide(recorded: &str, source: &str, here: &str) -> Option<(usize, usize, bool)> {
+        let mut records = recognise(&versions("s", recorded), &versions("h", recorded), &[]);
+        let (source, here) = (versions("s", source), versions("h", here));
+        records.extend(recognise(&source, &here, &records));
+        let plan = plan(&source, &here, &records).ok()?;
+        Some((plan.pending.len(), plan.imported.iter().filter(|it| it.source.is_none()).count(), plan.gap.is_some()))
+    }
+
+    #[test]
+    fn catches_up_without_adding_a_version_twice() {
+        assert_eq!(decide("", "ab-", ""), Some((3, 0, false)));
+        assert_eq!(decide("a", "abc", "ab"), Some((1, 0, false)));
+        assert_eq!(decide("a-", "a---", "a--"), Some((1, 0, false)));
+        assert_eq!(decide("ab", "bc", "ab"), Some((1, 1, false)));
+        assert_eq!(decide("ab", "a", "a"), Some((0, 0, false)));
+        assert_eq!(decide("b", "ab", "b"), Some((0, 0, true)));
+    }
+
+    #[test]
+    fn leaves_local_changes_alone() {
+        for (source, here) in [("abc", "abx"), ("abc", "ab-"), ("ab", ""), ("c", ""), ("abc", "a"), ("", "abx")] {
+            assert_eq!(decide("ab", source, here), None, "{source} {here}");
+        }
+        assert_eq!(decide("ab", "abc", "b"), Some((1, 0, true)));
+    }
+}

@@ -1,0 +1,206 @@
+//! Brings one key up to date. With `--check` it makes the same reads and decisions, and no writes.
+
+use reqwest::Method;
+
+use crate::access::Access;
+use crate::error::{Error, Result, Side};
+use crate::job::Job;
+use crate::journal::Record;
+use crate::keys::is_live;
+use crate::listing::Version;
+use crate::plan::{self, Imported, Plan};
+use crate::transfer::{Transfer, abort_upload};
+
+pub(crate) const OUTDATED: &str = "a key that was left still shows what the source has replaced, retagged or deleted";
+
+/// Returns `None` for a key that was created here and that the source lacks.
+pub(crate) fn plan_key<'a>(
+    job: &Job<'_>,
+    key: &str,
+    source: &'a [Version],
+    here: &'a [Version],
+) -> Result<Option<Plan<'a>>> {
+    let mut journal = job.journal.borrow_mut();
+    for record in plan::recognise(source, here, journal.records(key)) {
+        journal.put(key, record)?;
+    }
+    let records = journal.records(key);
+    if source.is_empty() && records.iter().all(|record| record.here.is_none()) {
+        return Ok(None);
+    }
+    plan::plan(source, here, records).map(Some)
+}
+
+pub(crate) struct Replay<'a> {
+    pub(crate) job: &'a Job<'a>,
+    pub(crate) access: &'a Access<'a>,
+    pub(crate) key: &'a str,
+    pub(crate) source: &'a [Version],
+    pub(crate) here: &'a [Version],
+}
+
+impl Replay<'_> {
+    pub(crate) async fn run(&self) -> Result<()> {
+        let Self { job, key, .. } = *self;
+        if !job.options.check {
+            abort_upload(job, key).await?;
+        }
+        let plan = plan_key(job, key, self.source, self.here);
+        if !matches!(plan, Ok(Some(_))) && is_live(self.here) && job.options.merge {
+            self.access
+                .postpone("they would also cover objects that were written here: repeat without --merge to confirm");
+        }
+        let Some(plan) = plan? else {
+            job.summary.borrow_mut().only_here += 1;
+            return Ok(());
+        };
+        // Whether the current version here is one that the source does not show in this state.
+        let mut is_outdated = is_live(self.here)
+            && (!plan.pending.is_empty() || plan.imported.last().is_some_and(|latest| latest.source.is_none()));
+        let result = self.apply(&plan, &mut is_outdated).await;
+        if is_outdated {
+            self.access.forbid(OUTDATED).await?;
+        }
+        result.and(plan.gap.map_or(Ok(()), Err))
+    }
+
+    async fn apply(&self, plan: &Plan<'_>, is_outdated: &mut bool) -> Result<()> {
+        // These failures concern one version, and do not stop the others.
+        let mut outcome = Ok(());
+        for version in &plan.imported {
+            match self.refresh(version).await {
+                Err(error) if error.is_fatal() || matches!(error, Error::Unavailable(..)) => return Err(error),
+                Err(error) => {
+                    *is_outdated |= version.here.is_latest;
+                    outcome = outcome.and(Err(error));
+                }
+                Ok(()) => {}
+            }
+        }
+        let is_refreshed = outcome.is_ok();
+        outcome = outcome.and(self.check_acls().await?);
+        let replaces_null = plan.pending.iter().any(|version| version.is_null);
+        let is_replaced = |version: &Imported<'_>| replaces_null && version.here.is_null;
+        for version in plan.imported.iter().filter(|_| !plan.pending.is_empty()) {
+            if version.here.is_latest || is_replaced(version) {
+                self.check_untouched(version).await?;
+            }
+        }
+        self.append(&plan.pending, is_outdated).await?;
+        // Oldest first, so that no removed version becomes current on the way.
+        for version in plan.imported.iter().filter(|version| version.source.is_none() && !is_replaced(version)) {
+            self.remove(version).await?;
+            if version.here.is_latest && plan.pending.is_empty() {
+                *is_outdated = !is_refreshed || plan.gap.is_some();
+            }
+        }
+        outcome
+    }
+
+    async fn append(&self, pending: &[&Version], is_outdated: &mut bool) -> Result<()> {
+        let Self { job, key, .. } = *self;
+        let mut latest = self.here.last().cloned();
+        for (index, &version) in pending.iter().enumerate() {
+            let is_superseded = index + 1 < pending.len() && !version.is_marker;
+            if is_superseded {
+                self.access.withdraw().await?;
+            }
+            if !job.options.check {
+                let receipt = job.journal.borrow().next_receipt(key);
+                let stored = Transfer { job, key, version, follows: latest.as_ref(), receipt }.run().await;
+                // A write without a response may have been stored.
+                *is_outdated |= is_superseded && matches!(stored, Err(Error::Unavailable(..)));
+                latest = Some(stored?);
+            } else if !version.is_marker {
+                job.admit(&job.source_properties(key, version).await?)?;
+            }
+            *is_outdated = is_superseded;
+            let mut summary = job.summary.borrow_mut();
+            summary.copied += 1;
+            summary.bytes = summary.bytes.saturating_add(version.size);
+        }
+        Ok(())
+    }
+
+    /// Imports changed tags and locks.
+    async fn refresh(&self, version: &Imported<'_>) -> Result<()> {
+        let is_unchanged = |source: &Version| source.listed.is_some() && source.listed == version.record.listed;
+        let Some(source) = version.source.filter(|source| !source.is_marker && !is_unchanged(source)) else {
+            return Ok(());
+        };
+        let wanted = self.job.source_properties(self.key, source).await?;
+        let record = Record { listed: source.listed, baseline: Some(wanted.baseline()), ..version.record };
+        if record.baseline != version.record.baseline {
+            self.job.update(self.key, version.here, version.record.baseline, &wanted).await?;
+        }
+        if record == version.record { Ok(()) } else { self.job.journal.borrow_mut().put(self.key, record) }
+    }
+
+    /// The inner error is a finding that does not prevent the copy.
+    async fn check_acls(&self) -> Result<Result<()>> {
+        let Some(owner) = &self.job.traits.acl_owner else { return Ok(Ok(())) };
+        let mut outcome = Ok(());
+        for version in self.source.iter().filter(|version| !version.is_marker) {
+            let Some(acl) = self.job.object_acl(Side::Source, self.key, version).await? else { continue };
+            if acl.owner != *owner {
+                // Amazon's policies do not cover the objects of other accounts.
+                self.access.forbid("they would also cover objects that other accounts own at the source").await?;
+            }
+            if acl.owner != *owner || !acl.grants.is_empty() {
+                let reason = "it is imported without its ACL: grant access with a policy, and use --keep object-acls";
+                outcome = Err(Error::Unsupported(reason.to_owned()));
+            }
+        }
+        Ok(outcome)
+    }
+
+    /// Checks for the local changes that create no version, before a version is superseded or deleted.
+    async fn check_untouched(&self, version: &Imported<'_>) -> Result<()> {
+        let Self { job, key, .. } = *self;
+        if version.here.is_marker {
+            return Ok(());
+        }
+        let present = job.protection_here(key, version.here).await?.baseline();
+        let refreshed =
+            job.journal.borrow().records(key).iter().rfind(|it| it.source == version.record.source).copied();
+        let mut known = [refreshed, Some(version.record)].into_iter().filter_map(|record| record?.baseline);
+        if known.any(|base| base.tags == present.tags)
+            && job.object_acl(Side::Destination, key, version.here).await?.is_none_or(|acl| acl.grants.is_empty())
+        {
+            return Ok(());
+        }
+        Err(Error::Conflict("its tags or its ACL were changed here".to_owned()))
+    }
+
+    /// Deletes a version that the source no longer has. It never bypasses a lock.
+    async fn remove(&self, version: &Imported<'_>) -> Result<()> {
+        let Self { job, key, .. } = *self;
+        self.check_untouched(version).await?;
+        if !job.options.delete {
+            let what = if self.source.is_empty() { "it" } else { "one of its versions" };
+            return Err(Error::Unconfirmed(format!("{what} was deleted at the source: confirm with --delete")));
+        }
+        // A listing can skip what moves between its pages.
+        let again = job.lister(Side::Source).list(key, |found| found == key).await?;
+        if again.values().flatten().any(|found| found.identity() == version.record.source) {
+            return Err(Error::source_changed());
+        }
+        if self.source.is_empty() {
+            match job.source.call(&job.request(Method::HEAD, key)).await {
+                Err(error) if error.status() == 404 => {}
+                found => return found.and(Err(Error::source_changed())),
+            }
+        }
+        if !job.options.check {
+            let mut request = job.version_request(Side::Destination, Method::DELETE, key, version.here);
+            if version.here.is_null {
+                let date = std::time::UNIX_EPOCH + std::time::Duration::from_millis(version.here.date_ms);
+                request = request.header("x-amz-if-match-last-modified-time", httpdate::fmt_http_date(date));
+            }
+            job.destination.call(&request).await?;
+            job.journal.borrow_mut().remove(key, &version.record)?;
+        }
+        job.summary.borrow_mut().deleted += 1;
+        Ok(())
+    }
+}
