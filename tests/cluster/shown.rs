@@ -147,7 +147,7 @@ fn the_examples_of_the_command_line_and_http_pages_run_against_serve() {
 /// A second `serve` that stands in for MinIO, with an object, a policy and lifecycle rules. Both servers end with the script.
 const MINIO: &str = r#"
 trap 'kill $(jobs -p); wait' EXIT
-unset RINGMASTER_TOKEN RINGMASTER_PROFILE AWS_CA_BUNDLE
+unset RINGMASTER_TOKEN RINGMASTER_PROFILE AWS_CA_BUNDLE XDG_STATE_HOME
 export no_proxy='*' AWS_EC2_METADATA_DISABLED=true
 export AWS_ACCESS_KEY_ID=photo-app AWS_SECRET_ACCESS_KEY=the-minio-secret AWS_DEFAULT_REGION=us-east-1
 RINGMASTER_S3_ACCESS_KEY=photo-app RINGMASTER_S3_SECRET_KEY=the-minio-secret RINGMASTER_S3_BUCKETS=photos \
@@ -155,6 +155,7 @@ RINGMASTER_S3_ACCESS_KEY=photo-app RINGMASTER_S3_SECRET_KEY=the-minio-secret RIN
 curl -fs --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:9000/minio/health/ready
 old() { aws --endpoint-url http://127.0.0.1:9000 s3api "$@" --bucket photos; }
 echo beach >beach.jpg
+old put-bucket-versioning --versioning-configuration Status=Enabled
 old put-object --key 2026/beach.jpg --body beach.jpg --metadata camera=old
 old put-bucket-policy --policy '{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": ["*"]},
     "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::photos/*"]}]}'
@@ -175,7 +176,10 @@ AWS_ACCESS_KEY_ID=gallery AWS_SECRET_ACCESS_KEY=another-minio-secret aws --endpo
 fn the_commands_for_moving_from_minio_and_for_buckets_run() {
     let [old, new] = [(); 2].map(|()| Port::take_all(&[0, 1, 2, 3, 100, 103]));
     let [moving, buckets] = ["minio", "buckets"].map(|name| commands(&page(&format!("docs/use/{name}.md")), &[]));
-    assert!(moving.contains("rclone sync") && buckets.contains("ringmaster bucket"), "the commands were not found");
+    assert!(
+        moving.contains("ringmaster import") && buckets.contains("ringmaster bucket"),
+        "the commands were not found"
+    );
     let url = format!("export RINGMASTER_URL=http://{}\n", new[0].address());
     let script = [MINIO, &url, &moving, MOVED, &buckets]
         .concat()
