@@ -55,6 +55,6 @@ pub(crate) fn secret() -> String {
 }
 
 pub(crate) async fn propose(handle: &Handle, command: Command) -> Outcome {
-    let proposal = Proposal { operation: None, key: None, session: None, permit: None, command };
+    let proposal = Proposal::new(command);
     handle.propose(proposal).await.expect("it is applied").expect("it is accepted")
 }

@@ -106,7 +106,7 @@ impl Filled {
 }
 
 fn timed(overlay: &mut Overlay<'_>, at: ClusterTime, command: Command) -> Result<Duration, Fault> {
-    let proposal = Proposal { operation: None, key: None, session: None, permit: None, command };
+    let proposal = Proposal::new(command);
     let stamped = Stamped { at, wall: WallTime(0), proposal };
     let begun = Instant::now();
     let answer = apply(overlay, 0, &stamped)?;

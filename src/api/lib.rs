@@ -12,16 +12,18 @@ mod media_type;
 pub mod members;
 mod s3;
 mod web;
+mod xml;
 
 use std::sync::{Arc, OnceLock};
 
-use ::http::Extensions;
+use ::http::{Extensions, HeaderMap};
 use axum::Router;
 
 use ringmaster_directory::Routers;
 use ringmaster_directory::node::App;
-use ringmaster_directory::service::caller::Connection;
+use ringmaster_directory::service::caller::{Caller, Connection, Proof};
 use ringmaster_directory::service::shedding::Claim;
+use ringmaster_domain::{ClientInfo, PolicyHeader};
 use ringmaster_listener::{Lease, Origin};
 
 /// The routers that a directory node serves.
@@ -38,5 +40,17 @@ pub(crate) fn connection(extensions: &Extensions) -> Connection {
         lease: extensions.get::<Lease>().cloned(),
         address: extensions.get::<Origin>().map(|origin| origin.address),
         in_hand: Arc::new(extensions.get::<Claim>().cloned().map_or_else(OnceLock::new, OnceLock::from)),
+        client: None,
     }
+}
+
+/// The sender of a request to the users' port, with the facts that bucket policies can test.
+pub(crate) fn caller_of(node: &App, proof: Proof, headers: &HeaderMap, extensions: &Extensions) -> Caller {
+    let connection = connection(extensions);
+    let is_secure = extensions.get::<Origin>().and_then(|origin| origin.https).unwrap_or(node.serves_tls);
+    let mut client = ClientInfo::new(connection.address, is_secure);
+    for header in PolicyHeader::ALL {
+        headers.get_all(header.name()).iter().for_each(|value| client.add_header(header, value.as_bytes()));
+    }
+    Caller::new(node.clone(), proof, Connection { client: Some(Arc::new(client)), ..connection })
 }

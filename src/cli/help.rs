@@ -15,7 +15,7 @@ pub(super) const GROUPS: &[(&str, &str)] = &[
         "ls put get cat sync mount edit mkdir mv cp rm trash history changes find tree stat du prop retention uploads",
     ),
     ("Sharing and locks", "share unshare shares leave link lock renew unlock locks"),
-    ("S3", "bucket"),
+    ("S3", "bucket import"),
     ("Your account", "signup logout whoami passwd key sessions profiles"),
     ("Users and settings", "users groups invite quota policy audit"),
     ("Cluster operation", "health watch cluster ring replication safe-mode bench"),

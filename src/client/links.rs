@@ -5,7 +5,7 @@ use super::error::ClientError;
 use super::request::Request;
 use ringmaster_protocol::api::FileName;
 use ringmaster_protocol::keys::MadeKey;
-use ringmaster_protocol::links::{Links, MakeUploadLink};
+use ringmaster_protocol::links::{GivenShares, Links, MakeUploadLink};
 
 impl Directory {
     /// The caller's links with their URLs. With `of`, the links to that item and the download links above it.
@@ -19,6 +19,14 @@ impl Directory {
             None => request,
         })
         .await
+    }
+
+    /// One page of the files and directories that the caller has shared.
+    ///
+    /// # Errors
+    /// As every call.
+    pub async fn given_shares(&self, cursor: Option<String>) -> Result<GivenShares, ClientError> {
+        self.call_json(&Request::get("/shares/given").query_opt("cursor", cursor)).await
     }
 
     /// Creates a link through which visitors add files to a directory.

@@ -83,7 +83,7 @@ impl Takes {
             Self::Networks => "list of addresses and networks".into(),
             Self::Origins => "list of origins".into(),
             Self::Texts => "list of strings".into(),
-            Self::Webhooks => "list of `{name, url, token_file, ca_file, users}`".into(),
+            Self::Webhooks => "list of `{name, url, token_file, ca_file, users, format}`".into(),
         }
     }
 }
@@ -264,7 +264,12 @@ const DIRECTORY: &[Key] = &[
         "failed logins per account before exponential backoff; an address with a login in the last 30 days counts \
          separately",
     ),
-    key("logins.address_failures", Integer, Value("50"), "the same per address (IPv6: /64)"),
+    key(
+        "logins.address_failures",
+        Integer,
+        Value("50"),
+        "the same per address (IPv6: /64); also wrong secrets per imported key and address",
+    ),
     key("logins.longest_wait", Duration, Value("15m"), "longest backoff; failures expire after it"),
     key("logins.address_signups", Integer, Value("20"), "open signups per address (IPv6: /64), node and hour"),
     shedding::READS,
@@ -286,6 +291,7 @@ const DIRECTORY: &[Key] = &[
     s3::DOMAIN,
     s3::CORS_ORIGINS,
     s3::RETENTION,
+    s3::MAX_RETENTION_DAYS,
     s3::SIGNATURE_V2,
     s3::WEBHOOKS,
     oidc::ISSUER,

@@ -34,7 +34,7 @@ pub use s3::{BucketRetention, Origins, S3};
 pub use sources::{environment, environment_of};
 pub use units::{has_capital_m, parse_duration, parse_size};
 pub use values::BaseUrl;
-pub use webhooks::Webhook;
+pub use webhooks::{Webhook, WebhookFormat};
 
 use ringmaster_domain::NodeId;
 use ringmaster_domain::placement::LevelBy;

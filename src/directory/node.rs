@@ -25,6 +25,7 @@ use super::service::logins::Touches;
 use super::service::logins::guesses::Guesses;
 use super::service::logins::oidc::OidcLogins;
 use super::service::logins::passwords::Passwords;
+use super::service::logins::secret_guesses::SecretGuesses;
 use super::service::logins::signups::Signups;
 use super::service::request_budget::Budget;
 use super::service::shedding::Shedding;
@@ -64,6 +65,8 @@ pub struct Node {
     pub public_url: Option<BaseUrl>,
     /// Where clients reach this node's S3 API, if it has one.
     pub s3_url: Option<BaseUrl>,
+    /// Whether the users' port has TLS.
+    pub serves_tls: bool,
     pub(super) servers: Arc<ServerWatch>,
     pub(super) blobs: Arc<dyn Blobs>,
     /// The same servers, by calls that no user waits in or behind.
@@ -96,6 +99,7 @@ pub struct Node {
     pub(super) handle: OnceLock<Handle>,
     pub(super) passwords: Passwords,
     pub(super) guesses: Guesses,
+    pub(super) secret_guesses: SecretGuesses,
     pub(super) signups: Signups,
     /// Who lets users in beside their passwords, if anybody does.
     pub(super) by_issuer: Option<OidcLogins>,
@@ -127,6 +131,7 @@ pub struct Settings {
     pub(crate) high_water: u64,
     pub(crate) replication: ReplicationSettings,
     pub(crate) lifecycle_day: LifecycleDay,
+    pub(crate) max_retention_days: Option<u32>,
 }
 
 impl Settings {
@@ -140,6 +145,7 @@ impl Settings {
             patience: config.detection.patience(),
             level_by: config.placement.by,
             high_water: config.placement.high_water,
+            max_retention_days: config.s3.max_retention_days.map(u32::from),
             lifecycle_day: LifecycleDay {
                 ms: u64::try_from(config.test.lifecycle_day.as_millis()).unwrap_or(u64::MAX).max(1),
             },
@@ -221,6 +227,11 @@ impl Node {
         self.handle.get().expect("consensus is started before requests are accepted")
     }
 
+    /// The cluster's schema, as far as this node has applied the log.
+    pub fn schema(&self) -> ringmaster_domain::Schema {
+        self.handle().schema()
+    }
+
     /// The key from which follows what users have. See `Secrets::is_open`.
     pub fn data_key(&self) -> ClusterSecret {
         self.secrets.data_key()
@@ -233,7 +244,7 @@ impl Node {
 
     /// The same for a change that takes effect once by itself, or whose repetition does no harm.
     pub(super) async fn command(&self, command: Command) -> ApiResult<()> {
-        self.propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await.map(drop)
+        self.propose(Proposal::new(command)).await.map(drop)
     }
 
     /// Where users reach this node, as the cluster knows it.

@@ -4,8 +4,10 @@
 //! none, and then no byte of it.
 
 mod acl;
+mod origin;
 
 pub use acl::*;
+pub use origin::*;
 
 use super::record::declare::{numbered, record, single};
 use super::{ClusterTime, FileId, Md5, Schema, WallTime};
@@ -33,6 +35,10 @@ record! {
         pub versioned: bool = 10 since Schema::SECOND,
         /// The bucket in which `acl` was set, and outside of which it has no effect. The state machine sets this too.
         pub acl_bucket: Option<FileId> = 11 since Schema::SECOND,
+        /// The write is an S3 copy that had to read and store the bytes. It only names the event of that write.
+        pub is_copy: bool = 85 since Schema::THIRD,
+        /// Set on an imported version.
+        pub origin: Option<Origin> = 90 since Schema::THIRD,
     }
 }
 
@@ -136,7 +142,15 @@ impl Attributes {
     /// The attributes that a copy inherits.
     #[must_use]
     pub(crate) fn inherited(self) -> Self {
-        Self { acl: None, acl_bucket: None, retain_until: None, legal_hold: None, versioned: false, ..self }
+        Self {
+            acl: None,
+            acl_bucket: None,
+            retain_until: None,
+            legal_hold: None,
+            versioned: false,
+            origin: None,
+            ..self
+        }
     }
 
     /// Whether a retain-until date or a legal hold is recorded, in force or not.
@@ -147,6 +161,7 @@ impl Attributes {
     /// These with what was only known later, which counts where both say something.
     #[must_use]
     fn with(mut self, later: &Self) -> Self {
+        self.is_copy |= later.is_copy;
         self.mtime = later.mtime.or(self.mtime);
         if later.md5.is_some() {
             (self.md5, self.parts) = (later.md5, later.parts);

@@ -159,7 +159,7 @@ fn stripped(mut command: Command, strip: impl FnOnce(&mut NewContent)) -> Propos
         Command::PatchDraft(PatchDraft { edit, .. }) => edit.max_size = 0,
         _ => {}
     }
-    Proposal { operation: None, key: None, session: None, permit: None, command }
+    Proposal::new(command)
 }
 
 #[cfg(test)]

@@ -8,12 +8,14 @@
 //!
 //! Later releases may add fields and variants to rows, commands and query results. Match them with `..` and `_`.
 
+mod allowance;
 pub mod apply;
 pub mod attributes;
 pub mod audit;
 pub mod backup_retention;
 mod change;
 pub mod check;
+mod client;
 pub mod command;
 mod feed;
 mod fingerprint;
@@ -52,6 +54,7 @@ pub mod terms;
 
 pub use apply::apply;
 pub use check::check;
+pub use client::{ClientInfo, ClientRequest, PolicyHeader, RequestOrigin};
 pub use command::Command;
 pub use fingerprint::{Asked, PolicyAsked};
 pub use memory::MemoryStore;

@@ -56,10 +56,7 @@ impl Golden {
     }
 
     fn command(&mut self, name: &str, command: Command) {
-        self.add(
-            &format!("command.{name}"),
-            &Proposal { operation: None, key: None, session: None, permit: None, command },
-        );
+        self.add(&format!("command.{name}"), &Proposal::new(command));
     }
 
     fn answer(&mut self, name: &str, answer: CommandResult) {
@@ -253,6 +250,7 @@ fn commands(golden: &mut Golden) {
                 key: None,
                 session: None,
                 permit: None,
+                client: None,
                 command: Command::Expire(command::Expire { limit: 10 }),
             }],
         },

@@ -346,10 +346,10 @@ pub fn without_damaged(
     (is_current_damaged || lost_null.is_some()).then(changed)
 }
 
-/// A delete marker with the same version id.
+/// A delete marker with the same version id and origin.
 fn marker_for(file: &FileVersion) -> FileVersion {
     let mut marker = FileVersion::delete_marker(file.version, file.made_by);
-    marker.edit(|attributes| attributes.versioned = file.is_versioned());
+    marker.edit(|it| (it.versioned, it.origin) = (file.is_versioned(), file.imported().cloned()));
     marker
 }
 
@@ -390,7 +390,7 @@ pub(crate) fn check_entry(entry: &Entry) -> Result<(), Stop> {
     fit(entry.has_valid_posix(), "an entry has invalid POSIX attributes")?;
     if let Some(metadata) = &entry.folder {
         fit(entry.is_folder_object(), "a file or an implicit directory has the metadata of a folder object")?;
-        rules::check_folder(metadata)?;
+        rules::check_folder(metadata, Some(crate::Schema::NEWEST))?;
     }
     match &entry.kind {
         EntryKind::Directory(span) => check_span(*span),

@@ -164,6 +164,10 @@ impl Entry {
     pub(crate) fn is_folder_object(&self) -> bool {
         self.is_directory() && !self.implicit
     }
+
+    pub(crate) fn folder_attributes(&self) -> Option<&crate::attributes::Attributes> {
+        self.folder.as_ref()?.attributes.as_deref()
+    }
 }
 
 record! {

@@ -31,6 +31,7 @@ mod groups;
 mod guests;
 mod holds;
 mod idempotency;
+mod import;
 mod injected_bugs;
 mod integrity;
 mod joining;

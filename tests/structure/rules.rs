@@ -12,7 +12,7 @@ const LAYERS: &[&[&str]] = &[
     &["legacy"],
     &["protocol", "config", "backup"],
     &["trust"],
-    &["client", "listener"],
+    &["client", "listener", "import"],
     &["consensus", "mount"],
     &["directory", "fileserver"],
     &["api"],

@@ -43,7 +43,12 @@ async fn is_folder(caller: &Caller, place: &Place, failure: Code) -> ApiResult<b
 /// check is created again by the commit.
 pub(super) async fn check_parent(caller: &Caller, place: &Place) -> Result<(), Refusal> {
     let Some(parent) = place.parent()? else { return Ok(()) };
-    if look(caller, &parent).await?.is_some_and(|stat| stat.content.is_none()) {
+    let is_directory = match look(caller, &parent).await {
+        // A bucket policy may deny listing a directory and still allow writing to it.
+        Err(error) if error.code == Code::Forbidden => true,
+        found => found?.is_some_and(|stat| stat.content.is_none()),
+    };
+    if is_directory {
         return Ok(());
     }
     // The receiver of a share sees the shared entry, but not its parent.

@@ -6,7 +6,7 @@ use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap, header};
 
 use super::App;
-use crate::connection;
+use crate::caller_of;
 use crate::error::HttpError;
 use crate::headers::basic;
 use crate::http::state::ApiState;
@@ -30,7 +30,7 @@ impl FromRequestParts<ApiState> for Caller {
 /// When it has neither a login token nor an access key.
 pub(crate) fn sent(node: &App, headers: &HeaderMap, extensions: &Extensions) -> ApiResult<Caller> {
     let proof = proof(headers).ok_or_else(no_token)??;
-    Ok(Caller::new(node.clone(), proof, connection(extensions)))
+    Ok(caller_of(node, proof, headers, extensions))
 }
 
 /// Whose a request is, as far as this node knows by itself.

@@ -71,7 +71,7 @@ fn describe(event: &Event) -> Change {
             EventKind::Updated => ChangeType::Updated,
             EventKind::Moved => ChangeType::Moved,
             EventKind::Deleted => ChangeType::Deleted,
-            EventKind::Attributes => ChangeType::Attributes,
+            EventKind::Attributes | EventKind::History => ChangeType::Attributes,
             EventKind::Grants => ChangeType::Grants,
         },
         file_id: event.file_id.0,

@@ -24,7 +24,7 @@ use super::read::content;
 use super::request::{Query, STRANGERS_BYTES, cookie, read_bounded};
 use super::tickets::{PLAIN, attachment, disposition};
 use super::zip::{archive, name_of};
-use crate::connection;
+use crate::caller_of;
 use crate::error::HttpError;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::accounts::{Link, no_link};
@@ -88,10 +88,10 @@ fn told(mut response: Response) -> Response {
 }
 
 /// Whoever follows a link.
-fn visitor(node: &App, link: &str, extensions: &Extensions) -> ApiResult<Caller> {
+fn visitor(node: &App, link: &str, headers: &HeaderMap, extensions: &Extensions) -> ApiResult<Caller> {
     let (access_key, secret_key) = key_of(link).ok_or_else(no_link)?;
     let proof = Proof::Link(access_key, SecretKey(Arc::from(secret_key)));
-    Ok(Caller::new(node.clone(), proof, connection(extensions)))
+    Ok(caller_of(node, proof, headers, extensions))
 }
 
 async fn follow(
@@ -101,7 +101,7 @@ async fn follow(
     extensions: &Extensions,
     (asked, raw): (LinkQuery, bool),
 ) -> ApiResult<Response> {
-    let caller = visitor(node, link, extensions)?;
+    let caller = visitor(node, link, &headers, extensions)?;
     let Link { top, sender, terms, uploads, has_password, .. } = caller.link(cookie(&headers, COOKIE)).await?;
     let mut stat = caller.stat(FileRef::Id(top)).await.map_err(as_no_link)?;
     if let Some(terms) = terms {
@@ -169,7 +169,7 @@ async fn sorted_page(caller: &Caller, folder: &Stat, cursor: Option<String>) -> 
 }
 
 async fn let_in(node: &App, link: &str, request: Request) -> ApiResult<Response> {
-    let caller = visitor(node, link, request.extensions())?;
+    let caller = visitor(node, link, request.headers(), request.extensions())?;
     let shown = cookie(request.headers(), COOKIE).map(str::to_owned);
     let (mut visit, mut wants_page) = (Visit::default(), false);
     let body = read_bounded(node, request, STRANGERS_BYTES).await?;

@@ -18,7 +18,7 @@ use super::auth::sent;
 use super::digests::Digests;
 use super::linger::{expects_continue, linger};
 use super::request::idempotency_key;
-use crate::connection;
+use crate::caller_of;
 use ringmaster_config::WriteRouting;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::{Caller, Proof};
@@ -74,7 +74,7 @@ async fn decide(node: &App, parts: &Parts) -> ApiResult<Decision> {
         let holder = Ticket::verify(&node.data_key(), ticket, &scope(parts), node.clock.agreed_ms())
             .map_err(|error| ApiError::new(Code::Unauthenticated, error.to_string()))?;
         let proof = Proof::Ticket { user: holder.user_id, session: holder.session };
-        return Ok(Decision::Here(Caller::new(node.clone(), proof, connection(&parts.extensions))));
+        return Ok(Decision::Here(caller_of(node, proof, &parts.headers, &parts.extensions)));
     }
     let caller = sent(node, &parts.headers, &parts.extensions)?;
     let asked = asked_routing(&parts.headers)?;

@@ -12,7 +12,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use super::request::{Json, file_ref};
 use super::routing::holder;
 use super::view;
-use crate::connection;
+use crate::caller_of;
 use crate::error::{HttpError, HttpResult};
 use crate::http::state::ApiState;
 use ringmaster_directory::error::{ApiError, ApiResult};
@@ -84,7 +84,7 @@ impl FromRequestParts<ApiState> for Reader {
             .map_err(|error| ApiError::new(Code::Unauthenticated, error.to_string()))?;
         // Whether the session still holds is asked with the read itself.
         let proof = Proof::Ticket { user: holder.user_id, session: holder.session };
-        Ok(Self(Caller::new(node.0.clone(), proof, connection(&parts.extensions))))
+        Ok(Self(caller_of(&node.0, proof, &parts.headers, &parts.extensions)))
     }
 }
 

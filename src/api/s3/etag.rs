@@ -18,6 +18,9 @@ pub(super) fn of(content: &ContentStat) -> ETag {
 }
 
 fn text(attributes: Option<&Attributes>, sha256: Option<Sha256>, id: ContentId) -> String {
+    if let Some(origin) = attributes.and_then(|it| it.origin.as_ref()).filter(|origin| !origin.etag.is_empty()) {
+        return origin.etag.clone();
+    }
     match (attributes.and_then(|said| Some((said.md5?, said.parts))), sha256) {
         (Some((md5, 0)), _) => of_md5(md5),
         (Some((md5, parts)), _) => format!("{}-{parts}", of_md5(md5)),

@@ -19,6 +19,7 @@ mod get;
 mod groups;
 mod health;
 mod history;
+mod import;
 mod invite;
 mod join_token;
 mod key;
@@ -126,6 +127,7 @@ pub(super) enum Command {
     /// Show or change the S3 settings of top-level directories
     #[command(subcommand, visible_alias = "buckets")]
     Bucket(bucket::Command),
+    Import(Box<import::Args>),
     Du(du::Args),
     Share(share::Args),
     Unshare(unshare::Args),
@@ -245,6 +247,7 @@ impl Command {
             Self::Retention(args) => retention::run(args, session).await,
             Self::Prop(command) => prop::run(command, session).await,
             Self::Bucket(command) => bucket::run(command, session).await,
+            Self::Import(args) => Box::pin(import::run(*args, session)).await,
             Self::Du(args) => du::run(args, session).await,
             Self::Share(args) => share::run(args, session).await,
             Self::Shares(args) => shares::run(args, session).await,

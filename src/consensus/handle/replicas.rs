@@ -223,7 +223,7 @@ impl Node {
 
     /// Proposes a repeatable command, and returns whether it was committed.
     async fn commit(&self, command: Command) -> bool {
-        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command };
+        let proposal = Proposal::new(command);
         self.propose(proposal.encode().into(), true).await.is_ok()
     }
 

@@ -66,7 +66,7 @@ impl Machine for Replicated {
 
     fn rise(&self, to: Schema) -> Vec<u8> {
         let command = command::RaiseSchema { to: command::Raised(to) }.into();
-        Proposal { operation: None, key: None, session: None, permit: None, command }.encode()
+        Proposal::new(command).encode()
     }
 
     fn apply(&self, store: &mut dyn Store, index: u64, entry: &[u8]) -> Result<Vec<Vec<u8>>, Fault> {
@@ -149,7 +149,7 @@ impl Machine for Replicated {
             name: name.to_owned(),
             policy: self.policy.clone(),
         });
-        Ok(Some(Proposal { operation: None, key: None, session: None, permit: None, command }.encode()))
+        Ok(Some(Proposal::new(command).encode()))
     }
 }
 

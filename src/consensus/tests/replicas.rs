@@ -23,7 +23,14 @@ async fn a_fetched_state_is_no_witness_until_a_full_check_has_matched_a_third_no
     }
     until(|| cluster.running().all(|node| node.schema() >= Schema::SECOND && node.is_witness()).then_some(())).await;
     while cluster.node(2).metrics().purged_index == 0 {
-        let check = Proposal { operation: None, key: None, session: None, permit: None, command: CheckState {}.into() };
+        let check = Proposal {
+            operation: None,
+            key: None,
+            session: None,
+            permit: None,
+            client: None,
+            command: CheckState {}.into(),
+        };
         drop(cluster.node(1).propose(check).await);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -63,12 +70,7 @@ async fn the_log_is_not_purged_after_a_disagreement() {
     let node = cluster.node(1);
     until(|| (node.metrics().is_leader && node.schema() >= Schema::SECOND).then_some(())).await;
     let commit = async |command: Command| {
-        assert!(
-            node.propose(Proposal { operation: None, key: None, session: None, permit: None, command })
-                .await
-                .unwrap()
-                .is_ok()
-        );
+        assert!(node.propose(Proposal::new(command)).await.unwrap().is_ok());
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
     while node.metrics().purged_index == 0 {

@@ -81,7 +81,7 @@ async fn leader<'a>(nodes: impl Iterator<Item = &'a Handle> + Clone) -> NodeId {
 
 fn signup(name: &str) -> Proposal {
     let command = Command::Signup(command::Signup { username: name.into(), password_hash: "$argon2id$".into() });
-    Proposal { operation: None, key: None, session: None, permit: None, command }
+    Proposal::new(command)
 }
 
 fn mkdir(user: UserId, path: &str) -> Proposal {
@@ -100,6 +100,7 @@ fn mkdir(user: UserId, path: &str) -> Proposal {
         key: None,
         session: None,
         permit: None,
+        client: None,
         command: Command::Mkdir(command::Mkdir {
             user,
             at: PathRef { owner: None, path: FilePath::parse(path).unwrap() },

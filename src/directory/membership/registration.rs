@@ -52,8 +52,7 @@ impl FileServer {
             doubts: asked.doubts,
         });
         let command = node.with_machine(command, &self.machine);
-        let outcome =
-            node.propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await?;
+        let outcome = node.propose(Proposal::new(command)).await?;
         let Outcome::Server { server_id, epoch } = outcome else { return Err(ApiError::unexpected(&outcome)) };
         tracing::info!(%server_id, %epoch, url = asked.url, zone = asked.zone, "file server registered");
         let cluster_id =

@@ -66,6 +66,7 @@ pub(crate) async fn settle(node: &App, stray: CopyAt, at: ExtentAt) -> anyhow::R
         key: None,
         session: None,
         permit: None,
+        client: None,
         command: command::Rehome { changes }.into(),
     };
     if matches!(node.propose(proposal).await.map_err(failed)?, Outcome::Rehomed { refused } if refused.is_empty()) {

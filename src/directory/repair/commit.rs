@@ -65,6 +65,7 @@ async fn run(node: App, limits: Limits, mut receiver: mpsc::Receiver<Item>) {
             key: None,
             session: None,
             permit: None,
+            client: None,
             command: Command::Rehome(command::Rehome { changes }),
         };
         let refused = match node.handle().propose(proposal).await {

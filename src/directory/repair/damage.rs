@@ -147,7 +147,7 @@ impl Node {
     }
 
     async fn propose_rows(&self, command: Command) -> ApiResult<u32> {
-        match self.propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await? {
+        match self.propose(Proposal::new(command)).await? {
             Outcome::Progress { rows, .. } => Ok(rows),
             _ => Ok(0),
         }

@@ -55,9 +55,7 @@ pub(super) async fn erase(node: App, server_id: ServerId, copies: Vec<CopyAt>) -
     }
     let erased = gone.len() as u64;
     let command = Command::Deleted(command::Deleted { copies: gone });
-    if let Err(rejection) =
-        node.handle().propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await?
-    {
+    if let Err(rejection) = node.handle().propose(Proposal::new(command)).await? {
         anyhow::bail!("cannot record the deletions: {}", rejection.detail);
     }
     RarePath::GarbageErased.reached();

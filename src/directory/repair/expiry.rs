@@ -49,8 +49,7 @@ async fn work_off(node: &App) -> anyhow::Result<Duration> {
             let left = next_lock.map(|at| Duration::from_millis(at.0.saturating_sub(now.0)));
             return Ok(left.map_or(TICK, |left| left.min(TICK)));
         };
-        let proposal =
-            Proposal { operation: None, key: None, session: None, permit: None, command: Command::Expire(expire) };
+        let proposal = Proposal::new(Command::Expire(expire));
         match node.handle().propose(proposal).await? {
             Ok(Outcome::Progress { rows, .. }) if rows > 0 => {}
             Ok(_) => break,

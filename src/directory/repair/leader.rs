@@ -87,11 +87,7 @@ async fn note_full_servers(node: &App) -> anyhow::Result<()> {
                 refusal,
                 "a file server became full, or is no longer full"
             );
-            if let Err(rejection) = node
-                .handle()
-                .propose(Proposal { operation: None, key: None, session: None, permit: None, command })
-                .await?
-            {
+            if let Err(rejection) = node.handle().propose(Proposal::new(command)).await? {
                 tracing::debug!(
                     server_id = %server.server_id,
                     reason = rejection.detail,

@@ -139,6 +139,6 @@ async fn commit(node: &App, mut step: ApplyLifecycle) -> anyhow::Result<bool> {
 }
 
 async fn propose(node: &App, command: Command) -> anyhow::Result<CommandResult> {
-    let proposal = Proposal { operation: None, key: None, session: None, permit: None, command };
+    let proposal = Proposal::new(command);
     Ok(node.handle().propose(proposal).await?)
 }

@@ -422,7 +422,7 @@ async fn reap(node: &App, command: Command) -> anyhow::Result<()> {
 /// Returns whether work is left after `most` batches.
 async fn propose_batches(node: &App, command: Command, most: usize) -> anyhow::Result<bool> {
     for _ in 0..most {
-        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command: command.clone() };
+        let proposal = Proposal::new(command.clone());
         match node.handle().propose(proposal).await? {
             Ok(Outcome::Progress { more: true, rows }) if rows > 0 => {}
             Ok(_) => return Ok(false),

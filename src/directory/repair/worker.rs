@@ -389,12 +389,7 @@ impl Worker {
     }
 
     async fn propose(&self, command: Command) -> anyhow::Result<()> {
-        match self
-            .node
-            .handle()
-            .propose(Proposal { operation: None, key: None, session: None, permit: None, command })
-            .await?
-        {
+        match self.node.handle().propose(Proposal::new(command)).await? {
             Ok(_) => Ok(()),
             Err(rejection) => anyhow::bail!("refused: {}", rejection.detail),
         }

@@ -168,16 +168,7 @@ impl KeepPinned {
                 tokio::time::sleep(wait).await;
                 let command = command::PinContent { user, content_id, ttl_ms };
                 wait = ttl / 3;
-                if let Err(error) = node
-                    .propose(Proposal {
-                        operation: None,
-                        key: None,
-                        session: None,
-                        permit: None,
-                        command: command.into(),
-                    })
-                    .await
-                {
+                if let Err(error) = node.propose(Proposal::new(command.into())).await {
                     tracing::debug!(%content_id, cause = ?error, "cannot pin a file for a long-running read");
                     wait = PIN_AGAIN;
                 }

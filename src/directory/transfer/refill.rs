@@ -113,7 +113,7 @@ async fn record(
     let slots = made.chain(current.replicas.iter().map(|it| Slot::Kept(it.server_id))).take(MAX_REPLICAS).collect();
     let changes = vec![NewHome { at, blob_id: extent.blob_id, placement_rev: current.placement_rev, slots }];
     let command = command::Rehome { changes }.into();
-    let outcome = node.propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await?;
+    let outcome = node.propose(Proposal::new(command)).await?;
     Ok(matches!(outcome, Outcome::Rehomed { refused } if refused.is_empty()))
 }
 

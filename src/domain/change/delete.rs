@@ -28,6 +28,7 @@ impl Change<'_> {
     pub(crate) fn delete(&mut self, user: UserId, reached: Reached, how: &Deletion<'_>) -> Result<bool, Stop> {
         let entry = &reached.entry;
         require(entry.parent != NO_PARENT, RejectionKind::InvalidRequest, "the root directory cannot be deleted")?;
+        rules::denied_operations::check_removal(self.store, user, &reached, false)?;
         require(
             reached.may_take_out(),
             RejectionKind::Forbidden,
@@ -55,6 +56,9 @@ impl Change<'_> {
             RejectionKind::Forbidden,
             "only the owner can delete a directory recursively: ask the owner, or delete the entries one by one",
         )?;
+        if filled {
+            rules::denied_operations::check_removal(self.store, user, &reached, true)?;
+        }
         rules::check_handed_over(self.store, &reached)?;
         let locks = if history.is_some() { rules::standing_locks(self.store, entry)? } else { Vec::new() };
         self.pass_locks(user, &reached, how.lock, how.break_locks)?;

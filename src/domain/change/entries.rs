@@ -114,7 +114,10 @@ impl Change<'_> {
             name: name.to_owned(),
             owner,
             created_at: self.wall,
-            modified_at: self.wall,
+            modified_at: match &kind {
+                EntryKind::File(file) => file.current.date(self.wall),
+                EntryKind::Directory(_) => self.wall,
+            },
             kind,
             properties: None,
             implicit: false,

@@ -21,12 +21,18 @@ impl Change<'_> {
         if version.attributes.as_deref().is_some_and(Attributes::has_object_lock) {
             rules::check_lock_enabled(history)?;
         }
+        let has_id = match version.imported() {
+            Some(origin) => !origin.is_null,
+            None => history.is_some_and(|history| history.versioning == Versioning::Enabled),
+        };
+        let detail = "an imported version with an id needs versioning: enable it first";
+        require(history.is_some() || !has_id, RejectionKind::InvalidRequest, detail)?;
         if history.is_none() && !version.is_versioned() {
             return Ok(version);
         }
         let lockable = history.filter(|_| !version.marker);
         version.edit(|attributes| {
-            attributes.versioned = history.is_some_and(|history| history.versioning == Versioning::Enabled);
+            attributes.versioned = has_id;
             attributes.retain_until = lockable
                 .and_then(|history| rules::initial_retain_until(attributes.retain_until, history, self.clocks()));
         });
@@ -66,7 +72,7 @@ impl Change<'_> {
         next: impl FnOnce(Version) -> FileVersion,
     ) -> Result<(), Stop> {
         let (id, owner) = (entry.file_id, entry.owner);
-        let made_at = std::mem::replace(&mut entry.modified_at, self.wall);
+        let made_at = entry.modified_at;
         let file = file_of(entry)?;
         let detail = "this file already has the maximum of 1,000,000 versions: delete some, or add a lifecycle rule";
         require(file.kept < MAX_VERSIONS, RejectionKind::QuotaExceeded, detail)?;
@@ -82,6 +88,7 @@ impl Change<'_> {
         if let Some(null) = file.null_version.filter(|_| !file.current.is_versioned()) {
             self.destroy_old_version(id, owner, file, null, false)?;
         }
+        entry.modified_at = file.current.date(self.wall);
         Ok(())
     }
 

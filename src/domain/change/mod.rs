@@ -10,6 +10,7 @@ mod entries;
 mod feeds;
 mod groups;
 mod history;
+mod imports;
 mod inodes;
 mod locks;
 mod machines;

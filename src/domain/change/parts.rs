@@ -2,6 +2,7 @@
 
 use super::Change;
 use super::contents::rows_of;
+use crate::iam::Action;
 use crate::rows::{Content, ContentState, Dead, Extent, Layout, Part, Parts, Pieces, Upload};
 use crate::simulation::tuned_count;
 use crate::stop::{Stop, astray};
@@ -25,6 +26,7 @@ impl Change<'_> {
     pub(crate) fn open_parts(&self, user: UserId, id: ContentId, number: u32) -> Result<(Upload, Parts), Stop> {
         let (upload, parts, _) = self.known_parts(user, id)?;
         rules::check_open_for(&parts, number)?;
+        rules::denied_operations::check_upload(self.store, user, &upload, Action::PutObject)?;
         Ok((upload, parts))
     }
 

@@ -1,6 +1,7 @@
 //! Uploads: contents that are still being added to.
 
 use super::Change;
+use crate::iam::Action;
 use crate::rows::{Content, ContentState, Layout, Parts, Run, Upload};
 use crate::stop::{Stop, astray};
 use crate::tables::{self, Ending};
@@ -13,6 +14,7 @@ impl Change<'_> {
     /// An upload in order that its user may go on with, with what its content comes to so far.
     pub(crate) fn known_upload(&self, user: UserId, id: ContentId) -> Result<(Upload, Content, Run), Stop> {
         let upload = rules::known_stream(self.store, user, id)?;
+        rules::denied_operations::check_upload(self.store, user, &upload, Action::PutObject)?;
         let content = tables::known_content(self.store, id)?;
         match content.layout {
             Layout::Many(run) if content.state == ContentState::Open => Ok((upload, content, run)),

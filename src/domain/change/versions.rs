@@ -53,6 +53,7 @@ impl Change<'_> {
                     return Err(astray(format!("entry {} is not a file", entry.file_id)));
                 };
                 let mut next = file(id_floor::next_version(self.store, entry.file_id, &known)?);
+                self.admit_imported(entry.owner, &next, Some(&entry))?;
                 self.admit_acl(&mut next.attributes, above.iter().rev().copied())?;
                 if let Some(history) = rules::history(self.store, above.iter().copied())? {
                     let size = next.size;
@@ -85,6 +86,7 @@ impl Change<'_> {
             && let Some(mut entry) = rules::deleted_file(self.store, spot)?
         {
             self.check_not_in_handover(&spot.above)?;
+            self.admit_imported(spot.owner, &first, Some(&entry))?;
             self.make_parents(spot, Span::default())?;
             self.drop_properties(&entry)?;
             (entry.properties, entry.posix, entry.created_at) = (None, None, self.wall);
@@ -93,6 +95,7 @@ impl Change<'_> {
             self.revive(&mut entry)?;
             return Ok(entry);
         }
+        self.admit_imported(spot.owner, &first, None)?;
         self.use_room(spot.owner, size, 1)?;
         let first = self.stamp(first, history.as_ref())?;
         self.create(spot, EntryKind::File(Box::new(File::new(first))))
@@ -206,7 +209,7 @@ impl Change<'_> {
         }
         charge(self, owner, size, 0)?;
         self.drop_versions(id, owner, file, keep, MAX_DROPPED)?;
-        entry.modified_at = self.wall;
+        entry.modified_at = file.current.date(self.wall);
         entry.kind = EntryKind::File(Box::new(file.clone()));
         Ok(tables::put_entry(self.store, entry)?)
     }

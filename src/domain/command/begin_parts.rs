@@ -55,6 +55,9 @@ impl Act for BeginParts {
         let taken = tables::content(change.store, id)?.is_some();
         require(!taken, RejectionKind::AlreadyExists, "this upload has already ended: start a new upload")?;
         allow(change, user, &self.purpose, 0)?;
+        if self.attributes.as_ref().is_some_and(|attributes| attributes.origin.is_some()) {
+            rules::check_manage(change.store)?;
+        }
         check_object_lock(change, user, &self.purpose, self.attributes.as_deref())?;
         count_begun(change, user)?;
         let started = self.started(change.now, change.wall_in(self.idle_ms));

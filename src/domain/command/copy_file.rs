@@ -45,6 +45,7 @@ impl Act for CopyFile {
         let copy = self.described(&version);
         rules::check_described(&copy)?;
         rules::check_requested_lock(copy.attributes.as_deref(), change.clocks())?;
+        rules::denied_operations::check_copy(change.store, self.user, &source, &copy, &self.to)?;
         let found = self.place(change, &source)?;
         change.name_content(copy.content_id)?;
         let copy = |version| FileVersion { version, made_by: self.user, ..copy };

@@ -1,4 +1,5 @@
 use super::{Act, Schema};
+use crate::attributes::Origin;
 use crate::change::{Change, Deletion};
 use crate::record::declare::record;
 use crate::response::Access;
@@ -22,6 +23,8 @@ record! {
         /// Refuse instead of adding a delete marker. Markers grow the index, so a cluster whose disks are nearly full takes this
         /// command only with this flag or with a version.
         pub without_marker: bool = 6,
+        /// Makes the delete marker an imported one.
+        pub origin: Option<Origin> = 90 since Schema::THIRD,
     }
 }
 
@@ -34,6 +37,9 @@ impl Act for DeleteObject {
     const BY_KEY: bool = true;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+        if let Some(origin) = &self.origin {
+            return self.import(change, origin);
+        }
         let reached = match rules::locate(change.store, self.user, &self.at)? {
             Found::Entry(reached) => reached,
             Found::Nothing(spot) => return self.absent(change, &spot),
@@ -76,6 +82,19 @@ impl DeleteObject {
         let precondition = self.precondition.as_ref();
         let how = Deletion { recursive: false, permanently: false, precondition, lock: None, break_locks: false };
         change.delete(self.user, reached, &how)
+    }
+
+    fn import(&self, change: &mut Change<'_>, origin: &Origin) -> Result<Outcome, Stop> {
+        let detail = "an imported delete marker takes neither a version id nor another condition";
+        require(self.version.is_none() && self.precondition.is_none(), RejectionKind::InvalidRequest, detail)?;
+        self.check_marker_allowed()?;
+        let found = rules::locate(change.store, self.user, &self.at)?;
+        check_write(match &found {
+            Found::Entry(reached) => reached.may_take_out(),
+            Found::Nothing(spot) => spot.access >= Access::Write,
+        })?;
+        change.import_marker(self.user, found, origin)?;
+        self.new_marker(change)
     }
 
     fn absent(&self, change: &mut Change<'_>, spot: &Spot) -> Result<Outcome, Stop> {

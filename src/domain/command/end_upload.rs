@@ -1,5 +1,6 @@
 use super::{Act, Schema};
 use crate::change::Change;
+use crate::iam::Action;
 use crate::record::declare::record;
 use crate::stop::{Stop, require};
 use crate::{ContentId, Outcome, RejectionKind, UserId, rules, tables};
@@ -25,6 +26,7 @@ impl Act for EndUpload {
         let Some(upload) = upload.filter(|upload| rules::is_in_reach(change.store, self.user, upload)) else {
             return Ok(Outcome::Progress { rows: 0, more: false });
         };
+        rules::denied_operations::check_upload(change.store, self.user, &upload, Action::AbortMultipartUpload)?;
         let completing = upload.parts.is_some_and(|parts| parts.completing.is_some());
         let detail = "this upload is being completed and cannot be cancelled: complete it with the same list of parts (under \
              another name if necessary) and delete the file, or let it expire";

@@ -48,6 +48,7 @@ impl Act for MakeInode {
         change.check_held(self.user)?;
         let access = spot.access;
         let mut entry = if self.kind == InodeKind::Directory {
+            rules::denied_operations::check_new_directory(change.store, self.user, &at)?;
             change.create(&spot, EntryKind::Directory(Span::default()))?
         } else {
             rules::check_content_type(&self.content_type)?;

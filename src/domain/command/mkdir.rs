@@ -40,6 +40,7 @@ impl Act for Mkdir {
         }
         let spot = rules::spot(change.store, self.user, &self.at, &change.shown)?;
         change.check_held(self.user)?;
+        rules::denied_operations::check_new_directory(change.store, self.user, &self.at)?;
         let entry = change.create(&spot, EntryKind::Directory(Span::default()))?;
         #[cfg(feature = "next-schema")]
         if let Some(text) = &self.label {

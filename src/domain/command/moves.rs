@@ -71,13 +71,14 @@ impl Act for Move {
         let reached = rules::reach(change.store, self.user, &self.from)?;
         let mut entry = reached.entry.clone();
         require(entry.parent != NO_PARENT, RejectionKind::InvalidRequest, "the root directory cannot be moved")?;
+        rules::denied_operations::check_removal(change.store, self.user, &reached, false)?;
         require(
             reached.may_take_out(),
             RejectionKind::Forbidden,
             "moving this requires write access to its parent directory: ask the owner",
         )?;
         rules::check_handed_over(change.store, &reached)?;
-        rules::check_move(change.store, self.user, &reached, &self.to)?;
+        rules::denied_operations::check_move(change.store, self.user, &reached, &self.to)?;
         rules::check_precondition(&entry, self.precondition.as_ref())?;
         rules::check_held(change.store, self.user, change.tokens(self.lock.as_ref()))?;
         if let Some(replace) = &self.replace {

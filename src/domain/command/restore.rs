@@ -124,6 +124,7 @@ fn put_entry(
         change.list_patched(entry.file_id, &file.current)?;
         change.count_room(entry.owner, file.current.size, 1)?;
     }
+    change.restore_deadline(entry.folder.as_mut().and_then(|folder| folder.attributes.as_deref_mut()), taken_at);
     change.link_restored(&entry)?;
     restore.entries = restore.entries.saturating_add(1);
     Ok(())

@@ -46,6 +46,7 @@ impl Act for RestoreVersion {
         })?;
         let detail = "this version is a delete marker: choose another one";
         require(!old.file.marker, RejectionKind::InvalidRequest, detail)?;
+        rules::denied_operations::check_restore(change.store, self.user, &reached, &old.file)?;
         change.name_content(old.file.content_id)?;
         let again = |version| old.file.copied(version, self.user);
         let (entry, path, access) = change.place_file(Found::Entry(reached), None, self.user, again)?;

@@ -45,8 +45,7 @@ impl Stage {
     }
 
     fn run(&mut self, command: impl Into<Command>) -> Outcome {
-        self.apply(Proposal { operation: None, key: None, session: None, permit: None, command: command.into() })
-            .expect("the command is allowed")
+        self.apply(Proposal::new(command.into())).expect("the command is allowed")
     }
 
     /// Under a name of its own, and again at once. Says how many bytes are kept of it.
@@ -63,7 +62,7 @@ impl Stage {
             shown: Vec::new(),
             keeps_parents: false,
         };
-        let proposal = Proposal { operation: Some(operation), key: None, session: None, permit: None, command };
+        let proposal = Proposal { operation: Some(operation), ..Proposal::new(command) };
         let answer = self.apply(proposal.clone());
         self.told.push((proposal, answer.clone()));
         let done = tables::operation(&self.store, ADA, &id).expect("no fault in memory").expect("it is remembered");

@@ -83,11 +83,7 @@ mod tests {
 
     /// Applies a command, and says how many rows it touched.
     fn run(store: &mut MemoryStore, now: ClusterTime, command: Command) -> (Outcome, usize) {
-        let stamped = Stamped {
-            at: now,
-            wall: WallTime(0),
-            proposal: Proposal { operation: None, key: None, session: None, permit: None, command },
-        };
+        let stamped = Stamped { at: now, wall: WallTime(0), proposal: Proposal::new(command) };
         let mut overlay = Overlay::new(store);
         let outcome = apply(&mut overlay, 1, &stamped).expect("no fault in memory").expect("it is never refused");
         let touched = overlay.len();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::budget::Budget;
 use super::{Asked, MAX_PAGE};
 use crate::attributes::Tags;
+use crate::iam::Action;
 use crate::record::Record;
 use crate::response::Stat;
 use crate::rows::{
@@ -183,7 +184,19 @@ pub fn bucket_settings(store: &dyn ReadStore, user: UserId, bucket: &FileRef) ->
 }
 
 fn settings(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<BucketSettings, Stop> {
-    let entry = rules::own_bucket(store, user, bucket)?.entry;
+    let reached = rules::own_bucket(store, user, bucket)?;
+    let shown = [
+        Action::GetBucketAcl,
+        Action::GetBucketCors,
+        Action::GetBucketObjectLockConfiguration,
+        Action::GetBucketOwnershipControls,
+        Action::GetBucketPublicAccessBlock,
+        Action::GetBucketTagging,
+        Action::GetBucketVersioning,
+        Action::GetLifecycleConfiguration,
+    ];
+    rules::denied_operations::check_actions(store, user, &reached, &shown)?;
+    let entry = reached.entry;
     let id = entry.file_id;
     Ok(BucketSettings {
         bucket: describe(store, entry)?,

@@ -149,7 +149,9 @@ pub fn lifecycle_preview(
     time: LifecycleTime,
 ) -> Asked<LifecyclePreview> {
     let preview = || -> Result<LifecyclePreview, Stop> {
-        let entry = rules::own_bucket(store, user, bucket)?.entry;
+        let reached = rules::own_bucket(store, user, bucket)?;
+        rules::denied_operations::check_lifecycle_preview(store, user, &reached)?;
+        let entry = reached.entry;
         unsaved.as_ref().map_or(Ok(()), rules::check_lifecycle)?;
         let cursor = cursor.map(read_cursor).transpose()?;
         let rules = Enforcement::new(store, entry, unsaved, time.day, Clocks { now: time.now, wall: time.wall })?;

@@ -15,6 +15,7 @@ mod erasure;
 mod files;
 mod folders;
 mod groups;
+mod hidden_folders;
 mod inodes;
 mod inventory;
 mod keys;

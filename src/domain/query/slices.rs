@@ -37,6 +37,7 @@ pub fn slices(store: &dyn ReadStore, id: ContentId, range: &Range<u64>, limit: u
 /// When the storage fails.
 pub fn draft(store: &dyn ReadStore, user: UserId, id: u64) -> Asked<ContentStat> {
     settle(rules::own_draft(store, user, id).and_then(|draft| {
+        rules::denied_operations::check_draft_read(store, user, draft.file_id)?;
         let blank = FileVersion::delete_marker(Version(0), user);
         let version = FileVersion { content_id: draft.content_id, size: draft.size, marker: false, ..blank };
         Ok(Describer::new(store).content(&version)?)

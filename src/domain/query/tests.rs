@@ -42,11 +42,7 @@ impl Stage {
 
     fn run(&mut self, command: Command) -> Outcome {
         let (at, wall) = (ClusterTime(self.now), WallTime(self.now));
-        let stamped = Stamped {
-            at,
-            wall,
-            proposal: Proposal { operation: None, key: None, session: None, permit: None, command },
-        };
+        let stamped = Stamped { at, wall, proposal: Proposal::new(command) };
         apply(&mut self.store, 1, &stamped).expect("no fault in memory").expect("the command is allowed")
     }
 

@@ -199,6 +199,7 @@ pub(super) fn commands(golden: &mut Golden) {
         key: Some(access_key),
         session: None,
         permit: None,
+        client: None,
         command: command::Mkdir { user, at: at(), keeps_nothing: false }.into(),
     };
     golden.add("command.by_key", &by_key);

@@ -15,5 +15,7 @@ pub(super) fn records(golden: &mut Golden) {
     let bare = command::PutFolder { user, at: at(), metadata: FolderMetadata::default(), exists: None };
     golden.command("put_folder.bare", bare.into());
 
-    golden.command("delete_folder", command::DeleteFolder { user, directory, modified_at: Some(WallTime(3)) }.into());
+    let delete = command::DeleteFolder { user, directory, modified_at: Some(WallTime(3)), bypass_governance: false };
+    golden.command("delete_folder", delete.clone().into());
+    golden.command("delete_folder.bypass", command::DeleteFolder { bypass_governance: true, ..delete }.into());
 }

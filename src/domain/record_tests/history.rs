@@ -2,7 +2,7 @@
 
 use super::versions::version;
 use super::*;
-use crate::attributes::{Attributes, NamedText, RetainUntil, Tags};
+use crate::attributes::{Attributes, NamedText, Origin, Predecessor, RetainUntil, Tags};
 use crate::rows::{Acl, File, FileVersion, ObjectLockMode, OldVersion, VersionId};
 use crate::terms::VersionChange;
 
@@ -21,6 +21,11 @@ pub(super) fn records(golden: &mut Golden) {
     };
     let old = OldVersion::indefinite(FileVersion { attributes: locked.kept(), ..version() }, WallTime(1));
     golden.add("row.version.locked", &old);
+    let receipt = Some(7);
+    let follows = Some(Predecessor { version: Some(Version(2)), modified_at: WallTime(4) });
+    let origin = Some(Origin { modified_at: WallTime(5), etag: "ab-2".to_owned(), is_null: true, follows, receipt });
+    let attributes = Attributes { origin: origin.clone(), ..Attributes::default() }.kept();
+    golden.add("row.version.imported", &OldVersion::indefinite(FileVersion { attributes, ..version() }, WallTime(5)));
     let marked = File::new(FileVersion::delete_marker(Version(4), user));
     golden.add("row.file.survivor", &File { survivor: Some(Version(2)), ..marked.clone() });
     let marked = File { highest: Some(Version(6)), null_version: Some(Version(1)), ..marked };
@@ -38,7 +43,10 @@ pub(super) fn records(golden: &mut Golden) {
             precondition: None,
             bypass_governance: true,
             without_marker: version.is_none(),
+            origin: None,
         };
+        let imported = command::DeleteObject { origin: origin.clone(), ..delete.clone() };
+        golden.command(&format!("delete_object.{name}.imported"), imported.into());
         golden.command(&format!("delete_object.{name}"), delete.into());
     }
     let copy = command::CopyFile::new(user, FileRef::Id(FileId(12)), at());

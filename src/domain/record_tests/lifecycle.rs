@@ -23,7 +23,9 @@ pub(super) fn records(golden: &mut Golden) {
         newer_noncurrent: Some(12),
         abort_upload_days: Some(13),
     };
-    golden.add("row.lifecycle", &BucketDocument::Lifecycle(Lifecycle { rules: vec![rule] }));
+    golden.add("row.lifecycle", &BucketDocument::Lifecycle(Lifecycle { rules: vec![rule], ..Default::default() }));
+    let varying = Lifecycle { rules: Vec::new(), transition_minimum_varies: true };
+    golden.add("row.lifecycle.transition_minimum", &BucketDocument::Lifecycle(varying));
 
     let (bucket, file_id, version, successor) = (FileId(3), FileId(12), Version(4), Version(6));
     let cursor = LifecycleCursor {

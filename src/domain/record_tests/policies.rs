@@ -42,4 +42,10 @@ pub(super) fn add(golden: &mut Golden) {
     let mut context = Context::without_connection();
     context.add_tag("Class", "open");
     golden.add("iam.context", &context);
+
+    let mut client = crate::ClientInfo::new(Some([192, 0, 2, 1].into()), true);
+    crate::PolicyHeader::ALL.into_iter().for_each(|header| client.add_header(header, b"a"));
+    let client = Some(Box::new(client.disclosing(&[crate::PolicyHeader::Referer])));
+    let command = crate::command::CheckState {}.into();
+    golden.add("command.with_client", &crate::Proposal { client, ..crate::Proposal::new(command) });
 }

@@ -17,6 +17,7 @@ fn what_is_not_known_is_a_fault() {
         key: None,
         session: None,
         permit: None,
+        client: None,
         command: Command::Reap(command::Reap { limit: 1, ..Default::default() }),
     }
     .encode();
@@ -108,6 +109,7 @@ fn an_entry_of_a_newer_schema_is_known_by_its_frame() {
         key: None,
         session: None,
         permit: None,
+        client: None,
         command: Command::Reap(command::Reap { limit: 1, ..Default::default() }),
     };
     let whole = LogEntry { at: ClusterTime(1), wall: WallTime(2), proposals: vec![proposal.clone(), proposal.clone()] };
@@ -133,6 +135,7 @@ fn the_rise_of_a_schema_is_framed_by_where_it_goes() {
         key: None,
         session: None,
         permit: None,
+        client: None,
         command: command::RaiseSchema { to: command::Raised(to) }.into(),
     };
     let rise = rise.encode();

@@ -1,6 +1,7 @@
 //! Checks that the cluster's schema can hold a restored row.
 
 use super::{Piece, piece, unreadable};
+use crate::attributes::Attributes;
 use crate::record::{self, Record};
 use crate::rows::{
     Bucket, BucketDocument, Content, Entry, GrantRow, Group, Notifications, OldVersion, ProgramKey, PublicAccessBlock,
@@ -35,6 +36,9 @@ fn schema_of(table: Table, key: &[u8], value: &[u8]) -> Result<Schema, Fault> {
     match piece(table, key, value)? {
         Piece::Content(..) => needs::<Content>(value),
         Piece::Usage(..) => needs::<Usage>(value),
+        Piece::Entry(entry) if entry.folder_attributes().is_some_and(Attributes::has_object_lock) => {
+            needs::<Entry>(value).map(|schema| schema.max(Schema::THIRD))
+        }
         Piece::Entry(_) => needs::<Entry>(value),
         Piece::Version(..) => needs::<OldVersion>(value),
         Piece::Key(..) => needs::<ProgramKey>(value),

@@ -1,7 +1,7 @@
 //! What a file is and was, what waits in the trash, and how much of it is whose.
 
 use super::{ClusterTime, ContentId, Fence, FilePath, Lineage, Sha256, UserId, Version, WallTime};
-use crate::attributes::{Attributes, joined};
+use crate::attributes::{Attributes, Origin, joined};
 use crate::record::declare::record;
 use crate::terms::{Etag, NewContent, VersionId};
 use crate::{FileId, Schema};
@@ -109,6 +109,15 @@ impl FileVersion {
     /// The bytes that count towards the owner's usage.
     pub const fn charged(&self) -> u64 {
         self.size.saturating_sub(self.shared)
+    }
+
+    pub(crate) fn imported(&self) -> Option<&Origin> {
+        self.attributes.as_ref()?.origin.as_ref()
+    }
+
+    /// The date of a version that is written at `wall`.
+    pub(crate) fn date(&self, wall: WallTime) -> WallTime {
+        self.imported().map_or(wall, |origin| origin.modified_at)
     }
 
     pub(crate) fn is_versioned(&self) -> bool {

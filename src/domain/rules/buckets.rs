@@ -102,6 +102,10 @@ fn is_trusted(store: &dyn ReadStore, user: UserId, bucket: &Entry) -> Result<boo
 pub(crate) fn own_bucket(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<Reached, Stop> {
     let reached = reach(store, user, bucket)?;
     require(reached.is_own, RejectionKind::Forbidden, "only the owner can access a bucket's settings: ask the owner")?;
+    // S3 decides for each setting, except at the first schema, which has neither permits nor settings.
+    if tables::schema(store)? >= Some(crate::Schema::SECOND) {
+        super::links::check_not_link(store, store.scope().filter(|scope| scope.authorized_in.is_none()))?;
+    }
     let is_bucket = reached.entry.is_directory() && reached.above.len() == 1 && is_bucket_name(&reached.entry.name);
     let detail = "this is not a bucket: choose a top-level directory whose name has only letters, digits, dots, dashes \
          and underscores";

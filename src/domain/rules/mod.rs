@@ -5,7 +5,9 @@ mod accounts;
 mod attributes;
 mod authorize;
 mod buckets;
+mod bulk_access;
 mod denial;
+pub(crate) mod denied_operations;
 mod describe;
 mod destination;
 mod folders;
@@ -16,9 +18,11 @@ mod identity_claims;
 mod inode;
 mod lifecycle;
 pub(crate) mod limits;
+mod links;
 mod object_lock;
 mod parts;
 mod patches;
+mod prepared_policy;
 mod properties;
 mod quota;
 pub(crate) mod reach;
@@ -43,7 +47,8 @@ pub(crate) use buckets::{
     check_object_lock_settings, check_stored_bucket, is_stored_name, is_top_level, own_bucket, public_access_block,
     published_bucket, resolve_bucket,
 };
-pub(crate) use denial::{Denials, hides_names};
+pub(crate) use bulk_access::{BulkAccess, depth_of};
+pub(crate) use denial::Denials;
 pub(crate) use describe::Describer;
 pub(crate) use destination::place;
 pub(crate) use folders::has_settings;
@@ -57,8 +62,8 @@ pub(crate) use history::{
 };
 pub(crate) use hold::{
     InTheWay, Tokens, check_held, check_lock, check_lock_ttl, check_may_lock, check_new_lock, check_precondition,
-    check_shown, has_strict_locks, held_lock, is_held, locks_below, may_be_locked, may_still_write, standing_locks,
-    tree_locks,
+    check_shown, has_strict_locks, held_lock, held_tokens, locks_below, may_be_locked, may_still_write, standing_locks,
+    standing_locks_with, tree_locks,
 };
 pub(crate) use identity_claims::{HeardGroups, admin_by_issuer, groups_by_issuer};
 pub(crate) use lifecycle::{Enforcement, check_lifecycle, key_part, lifecycle_bucket, move_times, written_at};
@@ -67,8 +72,10 @@ pub(crate) use limits::{
     check_content_type, check_copies, check_extent, check_hash_state, check_identity, check_key, check_key_ttl,
     check_link_terms, check_origin, check_password_hash, check_policy, check_size, check_username,
 };
+pub(crate) use links::{check_not_link, key_reads_history};
 pub(crate) use object_lock::{
-    Clocks, changed_retain_until, check_destroy, check_lock_enabled, check_requested_lock, initial_retain_until,
+    Clocks, changed_retain_until, check_destroy, check_destroy_folder, check_lock_enabled, check_requested_lock,
+    initial_retain_until, lock_folder,
 };
 pub(crate) use parts::{check_list, check_listed, check_open_for, check_part_number, gone, known_parts, other_list};
 pub use patches::slices_digest;
@@ -87,7 +94,6 @@ pub(crate) use scope::author;
 pub(crate) use scope::{check_by_key, scope_of, standing_key, standing_session};
 pub(crate) use servers::check_removable;
 pub(crate) use share::{Grantee, shareable, user_called};
-pub(crate) use spot::check_move;
 pub(crate) use spot::{Found, Spot, check_absent, check_depth, directory_there, look, place_at, spot, spot_in};
 pub(crate) use upload_link::upload_link_room;
 pub(crate) use uploads::{is_in_reach, known_stream, known_upload};
@@ -128,6 +134,9 @@ pub(crate) fn check_update(
     precondition: Option<&Precondition>,
     tokens: Tokens<'_>,
 ) -> Result<(), Stop> {
+    if !reached.may_write() {
+        denied_operations::check_actions(store, user, reached, &[crate::iam::Action::PutObject])?;
+    }
     require(
         reached.may_write(),
         RejectionKind::Forbidden,

@@ -100,7 +100,8 @@ fn is_empty<T: Default + PartialEq>(object: &T) -> bool {
 }
 
 pub(super) fn row(document: Document) -> ApiResult<Lifecycle> {
-    Ok(Lifecycle { rules: document.rules.into_iter().map(rule_row).collect::<ApiResult<_>>()? }.with_ids())
+    Ok(Lifecycle { rules: document.rules.into_iter().map(rule_row).collect::<ApiResult<_>>()?, ..Default::default() }
+        .with_ids())
 }
 
 fn rule_row(rule: Rule) -> ApiResult<LifecycleRule> {

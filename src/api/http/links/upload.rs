@@ -45,7 +45,7 @@ pub(crate) async fn put(
 }
 
 async fn read_head(node: &App, link: &str, parts: &Parts) -> ApiResult<(Caller, Link, Digests)> {
-    let caller = visitor(node, link, &parts.extensions)?;
+    let caller = visitor(node, link, &parts.headers, &parts.extensions)?;
     let link = caller.link(cookie(&parts.headers, COOKIE)).await?;
     body::check_codings(&parts.headers)?;
     if body::is_multipart(&parts.headers) {

@@ -234,8 +234,7 @@ async fn consult(
         );
         return None;
     }
-    let proposal =
-        Proposal { operation: None, key: None, session: None, permit: None, command: Command::ServerDown(down) };
+    let proposal = Proposal::new(Command::ServerDown(down));
     match node.handle().propose(proposal).await {
         Ok(Ok(_)) => {
             let after = heard.elapsed();

@@ -75,7 +75,7 @@ pub async fn log_in(node: &App, asked: LogIn, by: &Connection, agent: String) ->
         from: by.from(),
         agent,
     });
-    match node.propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await? {
+    match node.propose(Proposal::new(command)).await? {
         Outcome::Session { expires_at } => Ok(Opened { token, user: user.user_id, expires_at }),
         other => Err(ApiError::unexpected(&other)),
     }

@@ -141,7 +141,7 @@ pub async fn log_in_by_issuer(node: &App, shown: Shown, by: &Connection, agent: 
     let token = hex::encode(node.clock.random::<32>());
     let (token_hash, from) = (hash_of(&token), by.from());
     let command = command::BeginIdentifiedSession { identity, token_hash, from, agent }.into();
-    match node.propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await? {
+    match node.propose(Proposal::new(command)).await? {
         Outcome::Session { expires_at } => Ok(Opened { token, user: user.user_id, expires_at }),
         other => Err(ApiError::unexpected(&other)),
     }
@@ -341,7 +341,7 @@ async fn heed(
 async fn change(node: &App, by: &Connection, command: Command) -> ApiResult<()> {
     let name = OperationName::of_signup(node, None, "", by);
     let operation = Some(name.operation(node, NOBODY, &Asked::change(command.clone())));
-    node.propose(Proposal { operation, key: None, session: None, permit: None, command }).await.map(drop)
+    node.propose(Proposal { operation, ..Proposal::new(command) }).await.map(drop)
 }
 
 fn unlinked() -> ApiError {

@@ -15,8 +15,7 @@ pub async fn reset_admin(node: &App, username: String, password: String) -> ApiR
     check_password(&password, &username)?;
     let password_hash = node.passwords.hash(password, node.clock.random(), Standing::Known).await?;
     let command = Command::ResetAdmin(command::ResetAdmin { username, password_hash });
-    let (user_id, username) =
-        account(node.propose(Proposal { operation: None, key: None, session: None, permit: None, command }).await?)?;
+    let (user_id, username) = account(node.propose(Proposal::new(command)).await?)?;
     tracing::warn!(%user_id, "an operator reset an admin's password with the cluster secret");
     Ok((user_id, username))
 }

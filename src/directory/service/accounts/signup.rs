@@ -46,8 +46,7 @@ pub async fn sign_up(node: &App, asked: Signup, by: &Connection, key: Option<&st
         return Err(ApiError::new(Code::Overloaded, "the server is still starting: try again in a moment"));
     }
     let command = Command::Enroll(command::Enroll { username, password_hash, by: by_right });
-    let result =
-        node.propose(Proposal { operation: Some(operation), key: None, session: None, permit: None, command }).await;
+    let result = node.propose(Proposal { operation: Some(operation), ..Proposal::new(command) }).await;
     if let Some(retry) = retry {
         retry.ends_as_retry(&result, Instant::now());
     }

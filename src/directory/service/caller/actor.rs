@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::hooks::Bug;
 use ringmaster_domain::terms::Operation;
-use ringmaster_domain::{AccessKey, Command, Permit, Proposal, Sha256, UserId};
+use ringmaster_domain::{AccessKey, ClientInfo, Command, Permit, Proposal, Sha256, UserId};
 
 /// A user, in person or by a program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,11 +16,13 @@ pub(crate) struct Actor {
     pub(super) session: Option<Sha256>,
     /// What an S3 request asks of its bucket, which each commit authorises again.
     pub(super) permit: Option<Arc<Permit>>,
+    /// The client of a request outside S3.
+    pub(super) client: Option<Arc<ClientInfo>>,
 }
 
 impl Actor {
     /// The cluster itself.
-    pub(crate) const NODE: Self = Self { user: UserId(0), key: None, session: None, permit: None };
+    pub(crate) const NODE: Self = Self { user: UserId(0), key: None, session: None, permit: None, client: None };
 
     /// The actor of a commit that comes long after its credentials were checked. Only an injected bug makes it differ.
     pub(crate) fn for_commit(self) -> Self {
@@ -30,6 +32,7 @@ impl Actor {
     /// A change that takes effect once: by its operation, or by itself where it has none.
     pub(crate) fn proposal(&self, operation: Option<Operation>, command: impl Into<Command>) -> Proposal {
         let permit = self.permit.as_deref().cloned().map(Box::new);
-        Proposal { operation, key: self.key, session: self.session, permit, command: command.into() }
+        let client = self.client.as_deref().cloned().map(Box::new);
+        Proposal { operation, key: self.key, session: self.session, permit, client, command: command.into() }
     }
 }

@@ -5,6 +5,7 @@
 
 mod actor;
 mod admin;
+mod attempt;
 mod operation;
 mod permits;
 mod proof;
@@ -24,13 +25,16 @@ use super::logins::InUse;
 use super::shedding::{Claim, InFlightRequest};
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
+use attempt::SecretAttempt;
 use permits::Permitted;
 pub(super) use proof::Known;
 use proof::{By, Now};
 use ringmaster_consensus::{QueryKind, Seen};
 use ringmaster_domain::query::{self, Session, StandingKey};
 use ringmaster_domain::terms::LockProof;
-use ringmaster_domain::{Fault, NOT_BY_KEY, ReadStore, Rejection, Scoped, UserId, restored};
+use ringmaster_domain::{
+    ClientInfo, ClientRequest, Fault, NOT_BY_KEY, ReadStore, Rejection, Scoped, UserId, WallTime, restored,
+};
 use ringmaster_listener::{Crowded, Lease, Who};
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
@@ -52,6 +56,9 @@ pub struct Caller {
     shown: Vec<LockProof>,
     /// The request came through the S3 API.
     is_s3: bool,
+    /// The request claims to be signed with an imported key.
+    signs_with_imported: bool,
+    attempt: SecretAttempt,
     /// Who it is, once the proof was checked: a request of several steps is checked in its first.
     known: Arc<OnceLock<Actor>>,
     /// Set once an S3 request has been authorised.
@@ -67,6 +74,8 @@ pub struct Connection {
     pub address: Option<IpAddr>,
     /// Its request's place among those in hand, which is its user's likewise.
     pub in_hand: Arc<OnceLock<Claim>>,
+    /// What bucket policies can test. `None` for S3, whose permits carry more.
+    pub client: Option<Arc<ClientInfo>>,
 }
 
 impl Connection {
@@ -79,7 +88,18 @@ impl Connection {
 impl Caller {
     pub fn new(node: App, proof: Proof, by: Connection) -> Self {
         let (known, permitted) = Default::default();
-        Self { node, proof, by, change_name: None, shown: Vec::new(), is_s3: false, known, permitted }
+        Self {
+            node,
+            proof,
+            by,
+            change_name: None,
+            shown: Vec::new(),
+            is_s3: false,
+            signs_with_imported: false,
+            attempt: SecretAttempt::default(),
+            known,
+            permitted,
+        }
     }
 
     /// The actor, once it is known. A permit can change it, so one that was found before the permit does not count.
@@ -213,21 +233,27 @@ impl Caller {
     ) -> impl FnOnce(&dyn ReadStore) -> Result<ApiResult<(T, Known)>, Fault> + Clone + Send + 'static {
         let (node, proof, by) = (self.node.clone(), self.proof.clone(), self.by.clone());
         let permit = self.permitted.get().map(|permitted| permitted.permit.clone());
+        let attempt = self.attempt.clone();
         move |store| {
             if let Err(closed) = node.secrets.is_open() {
                 return Ok(Err(closed));
             }
-            let who = match proof.check(store, &node.data_key(), now)? {
+            let known = match attempt.check(&node, &proof, by.address, store, now)? {
+                Ok(known) => known,
+                Err(throttled) => return Ok(Err(throttled)),
+            };
+            let who = match known {
                 Some(who) => who.under(store, permit, now)?.map_err(ApiError::from),
                 None if query::is_restoring(store)? => Err(restoring()),
                 None => Err(not_proven(proof.key().is_some())),
             };
-            let who = match who.and_then(|who| place(&by, &who).map(|()| who)) {
+            let mut who = match who.and_then(|who| place(&by, &who).map(|()| who)) {
                 Ok(who) => who,
                 Err(refused) => return Ok(Err(refused)),
             };
-            let scoped = who.scope().map(|scope| Scoped::new(store, scope));
-            let answer = ask(scoped.as_ref().map_or(store, |scoped| scoped), &who)?;
+            who.client.clone_from(&by.client);
+            let client = by.client.as_deref().map(|client| ClientRequest::new(client, WallTime(now.wall_ms)));
+            let answer = ask(&Scoped::for_request(store, who.scope(), client.as_ref()), &who)?;
             Ok(Ok((answer, who)))
         }
     }
@@ -307,7 +333,9 @@ impl Caller {
     pub async fn known_here(&self) -> ApiResult<UserId> {
         self.node.secrets.is_open()?;
         let (node, proof, now) = (self.node.clone(), self.proof.clone(), self.now());
-        let known = self.node.handle().read_local(move |store| proof.check(store, &node.data_key(), now)).await?;
+        let (attempt, address) = (self.attempt.clone(), self.by.address);
+        let known =
+            self.node.handle().read_local(move |store| attempt.check(&node, &proof, address, store, now)).await??;
         let who = known.ok_or_else(|| not_proven(self.is_program()))?;
         place(&self.by, &who)?;
         Ok(who.user)

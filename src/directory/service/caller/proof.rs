@@ -6,7 +6,9 @@ use subtle::ConstantTimeEq as _;
 
 use super::Actor;
 use ringmaster_domain::query::{self, Asked, Session, StandingKey};
-use ringmaster_domain::{AccessKey, ClusterTime, Fault, Permit, ReadStore, Scope, Sha256, UserId, WallTime};
+use ringmaster_domain::{
+    AccessKey, ClientInfo, ClusterTime, Fault, Permit, ReadStore, Scope, Sha256, UserId, WallTime,
+};
 use ringmaster_platform::hashing::sha256;
 use ringmaster_protocol::sealed::unseal;
 use ringmaster_protocol::secret::ClusterSecret;
@@ -47,6 +49,7 @@ pub(crate) struct Known {
     pub(super) by: By,
     /// The permit of an S3 request, and the scope that results from it.
     permitted: Option<(Arc<Permit>, Scope)>,
+    pub(super) client: Option<Arc<ClientInfo>>,
 }
 
 #[derive(Clone, Debug)]
@@ -58,7 +61,7 @@ pub(super) enum By {
 
 impl Known {
     const fn new(user: UserId, admin: bool, by: By) -> Self {
-        Self { user, admin, by, permitted: None }
+        Self { user, admin, by, permitted: None, client: None }
     }
 
     /// The user, with the credentials and the permit that every proposal for the user carries.
@@ -68,7 +71,13 @@ impl Known {
             By::Program(key) => (Some(key.scope.key), None),
             By::Anonymous => (None, None),
         };
-        Actor { user: self.user, key, session, permit: self.permitted.as_ref().map(|(permit, _)| permit.clone()) }
+        Actor {
+            user: self.user,
+            key,
+            session,
+            permit: self.permitted.as_ref().map(|(permit, _)| permit.clone()),
+            client: self.client.clone(),
+        }
     }
 
     /// The user against whose limits the request counts. All anonymous clients are user 0.
@@ -134,21 +143,31 @@ impl Proof {
         }
     }
 
-    /// Who has shown it, if it holds.
+    /// Who has shown it, if it holds. `on_imported` learns of each comparison with an imported secret, and whether it failed.
     pub(super) fn check(
         &self,
         store: &dyn ReadStore,
         secret: &ClusterSecret,
         now: Now,
+        on_imported: impl FnOnce(AccessKey, bool),
     ) -> Result<Option<Known>, Fault> {
         let hash = match self {
             Self::Anonymous => return Ok(Some(Known::new(Scope::ANONYMOUS.user, false, By::Anonymous))),
             Self::Token(hash) => Some(*hash),
             Self::Ticket { user, session } => query::session_called(store, *user, session, now.cluster)?,
-            Self::Link(key, shown) => return program(store, secret, now, *key, shown),
+            Self::Link(key, shown) => {
+                // Anybody who has the URL of a revoked link could import the ID and the secret in it.
+                let standing = query::access_key(store, *key, now.cluster)?.filter(|standing| !standing.is_imported);
+                return Ok(program(standing, secret, now, shown));
+            }
             Self::Key(key, shown) => {
+                let standing = query::access_key(store, *key, now.cluster)?;
+                let is_imported = standing.as_ref().is_some_and(|standing| standing.is_imported);
+                let known = program(standing, secret, now, shown);
+                if is_imported {
+                    on_imported(*key, known.is_none());
+                }
                 // What a link asks for is asked at its own door alone.
-                let known = program(store, secret, now, *key, shown)?;
                 return Ok(known.filter(|known| !known.is_bare_link()));
             }
         };
@@ -159,18 +178,11 @@ impl Proof {
     }
 }
 
-fn program(
-    store: &dyn ReadStore,
-    secret: &ClusterSecret,
-    now: Now,
-    key: AccessKey,
-    shown: &SecretKey,
-) -> Result<Option<Known>, Fault> {
-    let standing = query::access_key(store, key, now.cluster)?;
+fn program(standing: Option<StandingKey>, secret: &ClusterSecret, now: Now, shown: &SecretKey) -> Option<Known> {
     let holds = standing.filter(|standing| {
         standing.wall_expires_at.is_none_or(|end| now.is_before(end))
-            && unseal(secret, key, &standing.sealed)
+            && unseal(secret, standing.scope.key, &standing.sealed)
                 .is_some_and(|right| bool::from(right.as_bytes().ct_eq(shown.0.as_bytes())))
     });
-    Ok(holds.map(|standing| Known::new(standing.scope.user, false, By::Program(standing))))
+    holds.map(|standing| Known::new(standing.scope.user, false, By::Program(standing)))
 }

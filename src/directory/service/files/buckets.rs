@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::error::ApiResult;
+use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use ringmaster_domain::query::{self, BucketName, BucketPage, BucketSettings, PublicAcl, ResolvedBucket};
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::rows::{BucketChange, PublicAccessBlock};
+use ringmaster_domain::rows::{BucketChange, LifecycleDay, ObjectLockSettings, PublicAccessBlock};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{FileId, command};
+use ringmaster_protocol::ticket::CLOCK_TOLERANCE_MS;
 
 impl Caller {
     /// A page of the caller's own buckets and of the shared ones that resolve for the caller.
@@ -63,7 +64,24 @@ impl Caller {
     /// # Errors
     /// When it is not a bucket of the caller, the access key lacks the right `manage`, or the setting is invalid.
     pub async fn set_bucket(&self, bucket: FileRef, change: BucketChange) -> ApiResult<()> {
+        if let BucketChange::ObjectLock(ObjectLockSettings { default: Some(default) }) = &change {
+            self.check_lock_period(default.period_ms())?;
+        }
         self.change(|user| command::SetBucket { user, bucket, change }.into()).await.map(drop)
+    }
+
+    /// # Errors
+    /// When an object lock of this many milliseconds exceeds `s3.max_retention_days`.
+    pub fn check_lock_period(&self, ms: u64) -> ApiResult<()> {
+        // A client computes its date with its own clock.
+        let days = ms.saturating_sub(CLOCK_TOLERANCE_MS).div_ceil(LifecycleDay::REAL.ms);
+        match self.node().settings.max_retention_days {
+            Some(max) if days > u64::from(max) => Err(ApiError::invalid(format!(
+                "an object lock can last at most {max} days here, not {days}: shorten it, or ask an admin to raise \
+                 `s3.max_retention_days`"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// Makes another user's published name resolve for the caller, or ends that.

@@ -56,10 +56,20 @@ impl Caller {
     ///
     /// # Errors
     /// `NotFound` if there is no such directory, and `VersionConflict` if `modified_at` does not hold.
-    pub async fn delete_folder(&self, at: PathRef, modified_at: Option<WallTime>) -> ApiResult<()> {
+    pub async fn delete_folder(
+        &self,
+        at: PathRef,
+        modified_at: Option<WallTime>,
+        bypass_governance: bool,
+    ) -> ApiResult<()> {
         let directory = FileRef::Path(at.clone());
         if self.has_second_schema().await? {
-            return self.change(|user| command::DeleteFolder { user, directory, modified_at }.into()).await.map(drop);
+            // No folder has an object lock before schema 3.
+            let bypass_governance = bypass_governance && self.node().handle().schema() >= Schema::THIRD;
+            return self
+                .change(|user| command::DeleteFolder { user, directory, modified_at, bypass_governance }.into())
+                .await
+                .map(drop);
         }
         let file = FileRef::Id(self.folder(at).await?.0.file_id);
         let deletion =

@@ -6,11 +6,11 @@
 use super::tree::Deletion;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::attributes::Tags;
+use ringmaster_domain::attributes::{Origin, Tags};
 use ringmaster_domain::query::{self, ObjectVersion, ObjectVersionPage, Wanted};
 use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{FileRef, PathRef, Precondition, VersionChange};
-use ringmaster_domain::{Command, Outcome, command};
+use ringmaster_domain::{Command, Outcome, Schema, command};
 use ringmaster_protocol::problem::Code;
 
 /// The deletion of an object, or of one version of it.
@@ -22,6 +22,8 @@ pub struct ObjectDeletion {
     /// Applies to the named version, or else to the latest one.
     pub precondition: Option<Precondition>,
     pub bypass_governance: bool,
+    /// Makes the delete marker an imported one.
+    pub origin: Option<Origin>,
 }
 
 /// The version that a request created, changed or deleted.
@@ -65,12 +67,22 @@ impl Caller {
         Ok(self.read_many(move |store, who| query::object_versions(store, who.user, &bucket, &wanted, after)).await??)
     }
 
+    /// Checks that versions can have an [`Origin`].
+    ///
+    /// # Errors
+    /// Until the cluster has schema 3.
+    pub async fn check_imports_supported(&self) -> ApiResult<()> {
+        let is_supported = self.node().handle().schema() >= Schema::THIRD
+            || self.read(|store, _| query::schema(store)).await? >= Some(Schema::THIRD);
+        if is_supported { Ok(()) } else { Err(not_upgraded()) }
+    }
+
     /// Deletes a file or one of its versions. Deleting one that does not exist succeeds.
     ///
     /// # Errors
     /// `VersionConflict` if the precondition does not hold, and `Forbidden` if an object lock protects the version.
     pub async fn delete_object(&self, deletion: ObjectDeletion) -> ApiResult<ChangedVersion> {
-        let ObjectDeletion { at, version, precondition, bypass_governance } = deletion;
+        let ObjectDeletion { at, version, precondition, bypass_governance, origin } = deletion;
         if self.has_second_schema().await? {
             let delete = |user, without_marker| {
                 let (at, precondition) = (at.clone(), precondition.clone());
@@ -81,6 +93,7 @@ impl Caller {
                     precondition,
                     bypass_governance,
                     without_marker,
+                    origin: origin.clone(),
                 })
             };
             return changed(match self.change(|user| delete(user, false)).await {

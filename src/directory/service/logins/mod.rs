@@ -4,6 +4,7 @@
 pub(crate) mod guesses;
 pub(crate) mod oidc;
 pub(crate) mod passwords;
+pub(crate) mod secret_guesses;
 pub(crate) mod signups;
 mod strength;
 mod touches;

@@ -19,7 +19,7 @@ impl Tree {
     }
 
     fn run(&mut self, command: Command) {
-        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command };
+        let proposal = Proposal::new(command);
         let stamped = Stamped { at: ClusterTime(0), wall: WallTime(0), proposal };
         apply(&mut self.0, 1, &stamped).expect("no fault in memory").expect("the command is allowed");
     }

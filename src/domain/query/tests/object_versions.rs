@@ -41,6 +41,7 @@ impl Stage {
                 precondition: None,
                 bypass_governance: false,
                 without_marker: false,
+                origin: None,
             }
             .into(),
         ) {

@@ -29,22 +29,10 @@ fn a_change_is_told_once_and_a_refusal_never() {
         shown: Vec::new(),
     };
     for _ in 0..3 {
-        let proposal = Proposal {
-            operation: Some(operation("once")),
-            key: None,
-            session: None,
-            permit: None,
-            command: share("/a"),
-        };
+        let proposal = Proposal { operation: Some(operation("once")), ..Proposal::new(share("/a")) };
         cluster.propose(proposal).expect("it is hers");
     }
-    let refused = Proposal {
-        operation: Some(operation("refused")),
-        key: None,
-        session: None,
-        permit: None,
-        command: share("/nothing"),
-    };
+    let refused = Proposal { operation: Some(operation("refused")), ..Proposal::new(share("/nothing")) };
     cluster.propose(refused).expect_err("there is nothing");
     assert_eq!(rows(&cluster), [(ADA, "share".to_owned(), "/a".to_owned(), "10.0.0.1".to_owned())]);
     cluster.must(

@@ -115,6 +115,7 @@ fn what_has_run_out_ends_in_batches() {
             key: None,
             session: None,
             permit: None,
+            client: None,
             command: Command::CloseSession(command::CloseSession { token_hash: Sha256([0; 32]) }),
         };
         let stamped = Stamped { at: ClusterTime(0), wall: WallTime(0), proposal };
@@ -159,11 +160,7 @@ fn cluster_time_never_runs_backwards() {
 fn nothing_goes_before_bootstrap_and_nothing_changes_by_a_second_one() {
     let mut store = ringmaster_domain::MemoryStore::new();
     let signup = Command::Signup(command::Signup { username: "ada".to_owned(), password_hash: "hash".to_owned() });
-    let stamped = |command| Stamped {
-        at: ClusterTime(0),
-        wall: WallTime(0),
-        proposal: Proposal { operation: None, key: None, session: None, permit: None, command },
-    };
+    let stamped = |command| Stamped { at: ClusterTime(0), wall: WallTime(0), proposal: Proposal::new(command) };
     let refused = apply(&mut store, 1, &stamped(signup)).expect("no fault").expect_err("there is no cluster");
     assert!(!refused.kind.is_final());
     assert_eq!(store, ringmaster_domain::MemoryStore::new());

@@ -90,7 +90,7 @@ impl Cluster {
     }
 
     pub(crate) fn run(&mut self, command: Command) -> CommandResult {
-        self.propose(Proposal { operation: None, key: None, session: None, permit: None, command })
+        self.propose(Proposal::new(command))
     }
 
     pub(crate) fn propose(&mut self, proposal: Proposal) -> CommandResult {

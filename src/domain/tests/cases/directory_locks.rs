@@ -47,13 +47,7 @@ fn show(cluster: &mut Cluster, user: UserId, shown: &[LockProof], command: impl 
         shown: shown.to_vec(),
         keeps_parents: false,
     };
-    cluster.propose(Proposal {
-        operation: Some(operation),
-        key: None,
-        session: None,
-        permit: None,
-        command: command.into(),
-    })
+    cluster.propose(Proposal { operation: Some(operation), ..Proposal::new(command.into()) })
 }
 
 /// Everything that changes which names `/d` has, or what is below it.

@@ -35,7 +35,7 @@ fn show(cluster: &mut Cluster, token: LockProof, command: Command) -> Result<(),
         shown: vec![token],
         keeps_parents: false,
     };
-    let proposal = Proposal { operation: Some(operation), key: None, session: None, permit: None, command };
+    let proposal = Proposal { operation: Some(operation), ..Proposal::new(command) };
     cluster.propose(proposal).map(drop).map_err(|no| no.kind)
 }
 

@@ -30,7 +30,7 @@ fn request(cluster: &Cluster, user: UserId, command: Command) -> Result<(), Reje
     let (id, fingerprint) = ("request".to_owned(), Sha256([1; 32]));
     let operation =
         Operation { keeps_parents: false, user, id, fingerprint, from: String::new(), shown: Vec::new(), until: None };
-    let proposal = Proposal { operation: Some(operation), key: None, session: None, permit: None, command };
+    let proposal = Proposal { operation: Some(operation), ..Proposal::new(command) };
     cluster.clone().propose(proposal).map(drop).map_err(|rejection| rejection.kind)
 }
 

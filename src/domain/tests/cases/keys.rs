@@ -28,7 +28,7 @@ impl Cluster {
     }
 
     pub(crate) fn by(&mut self, key: AccessKey, command: impl Into<Command>) -> CommandResult {
-        self.propose(Proposal { operation: None, key: Some(key), session: None, permit: None, command: command.into() })
+        self.propose(Proposal { key: Some(key), ..Proposal::new(command.into()) })
     }
 
     pub(crate) fn refused_by(&mut self, key: AccessKey, command: impl Into<Command>) -> RejectionKind {
@@ -236,13 +236,7 @@ fn a_key_ends_by_itself_by_being_revoked_and_with_its_account() {
         from: String::new(),
         shown: Vec::new(),
     };
-    let late = Proposal {
-        operation: Some(operation),
-        key: Some(KEY),
-        session: None,
-        permit: None,
-        command: mkdir("/b").into(),
-    };
+    let late = Proposal { operation: Some(operation), key: Some(KEY), ..Proposal::new(mkdir("/b").into()) };
     assert_eq!(cluster.propose(late).expect_err("it has ended").kind, RejectionKind::Unauthenticated);
     assert_eq!(cluster.store.scan(Table::Operations, &[], None, 1).expect("no fault"), []);
     assert_eq!(query::access_key(&cluster.store, KEY, cluster.time()).expect("no fault"), None);
@@ -330,7 +324,7 @@ fn what_a_program_has_done_is_not_taken_for_its_users_own() {
             from: String::new(),
             shown: Vec::new(),
         };
-        Proposal { operation: Some(operation), key, session: None, permit: None, command: mkdir("/a").into() }
+        Proposal { operation: Some(operation), key, ..Proposal::new(mkdir("/a").into()) }
     };
     let first = cluster.propose(propose(Some(KEY))).expect("it is free");
     assert_eq!(cluster.propose(propose(Some(KEY))), Ok(first), "the same again");

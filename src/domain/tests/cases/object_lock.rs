@@ -96,7 +96,12 @@ fn survives_deleting_the_file_or_its_directory() {
         cluster.step(delete_object(KEY, Some(marker)));
         cluster.step(command::Delete { break_locks: true, ..delete("/b/d", false) });
         cluster.mkdir("/b/d");
-        cluster.step(command::DeleteFolder { user: ADA, directory: file("/b/d"), modified_at: None });
+        cluster.step(command::DeleteFolder {
+            user: ADA,
+            directory: file("/b/d"),
+            modified_at: None,
+            bypass_governance: false,
+        });
     });
 }
 
@@ -124,7 +129,8 @@ fn survives_removing_the_bucket() {
             let plain = command::Delete { recursive: false, ..delete("/b", permanently) };
             assert_eq!(cluster.refusal_of(plain), RejectionKind::NotEmpty);
         }
-        let folder = command::DeleteFolder { user: ADA, directory: file("/b"), modified_at: None };
+        let folder =
+            command::DeleteFolder { user: ADA, directory: file("/b"), modified_at: None, bypass_governance: false };
         assert_eq!(cluster.refusal_of(folder), RejectionKind::InvalidRequest);
     });
 }
@@ -319,7 +325,7 @@ fn survives_lifecycle_rules() {
         let VersionId::Of(etag) = id else { panic!("versioning is enabled") };
         let rule =
             LifecycleRule { enabled: true, expire_days: Some(1), noncurrent_days: Some(1), ..Default::default() };
-        let rules = Lifecycle { rules: vec![rule] }.with_ids();
+        let rules = Lifecycle { rules: vec![rule], ..Default::default() }.with_ids();
         cluster.configure(BucketChange::Lifecycle { to: Some(rules) }).expect("the rules are valid");
         cluster.put_object("/b/unlocked", 1);
         for _ in 0..10 {
@@ -352,7 +358,7 @@ fn survives_a_backup_and_restore() {
 fn one_wrong_clock_unlocks_nothing() {
     let (cluster, id) = locked(retained(Compliance, UNTIL));
     let run = |cluster: &mut Cluster, now, wall, command: Command| {
-        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command };
+        let proposal = Proposal::new(command);
         let stamped = Stamped { at: ClusterTime(now), wall: WallTime(wall), proposal };
         apply(&mut cluster.store, 0, &stamped).expect("no fault").is_ok()
     };

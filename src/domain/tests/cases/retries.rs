@@ -20,7 +20,7 @@ fn under(id: &str, until: Option<u64>, command: Command) -> Proposal {
         until: until.map(ClusterTime),
         keeps_parents: false,
     };
-    Proposal { operation: Some(operation), key: None, session: None, permit: None, command }
+    Proposal { operation: Some(operation), ..Proposal::new(command) }
 }
 
 fn write(cluster: &mut Cluster, path: &str) -> Command {

@@ -23,8 +23,7 @@ fn enroll(cluster: &mut Cluster, name: &str) -> UserId {
         until: None,
         keeps_parents: false,
     };
-    let proposal =
-        Proposal { operation: Some(operation), key: None, session: None, permit: None, command: command.into() };
+    let proposal = Proposal { operation: Some(operation), ..Proposal::new(command.into()) };
     match cluster.propose(proposal) {
         Ok(Outcome::User { user_id, .. }) => user_id,
         other => panic!("a signup was answered {other:?}"),

@@ -118,7 +118,7 @@ fn an_upload_link_changes_nothing_that_exists() {
 #[test]
 fn an_upload_link_needs_the_second_schema_a_writable_directory_and_limits() {
     let good = link(ADA, "/inbox", 1, 1);
-    let proposal = Proposal { operation: None, key: None, session: None, permit: None, command: good.clone().into() };
+    let proposal = Proposal::new(good.clone().into());
     assert!(proposal.encode_for(Schema::FIRST).is_err() && proposal.encode_for(Schema::SECOND).is_ok());
 
     let mut cluster = Cluster::new();

@@ -37,6 +37,7 @@ pub(crate) fn delete_object(path: &str, version: Option<VersionId>) -> command::
         precondition: None,
         bypass_governance: false,
         without_marker: false,
+        origin: None,
     }
 }
 

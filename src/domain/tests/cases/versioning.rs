@@ -108,7 +108,7 @@ fn exposing_old_versions_to_a_lifecycle_rule_needs_manage() {
     let (old, current) = (cluster.put_object("/b/d/k", 1), cluster.put_object("/b/d/k", 2));
     let prefix = Some("tmp/".to_owned());
     let rule = LifecycleRule { enabled: true, prefix, noncurrent_days: Some(1), ..Default::default() };
-    let to = Some(Lifecycle { rules: vec![rule] }.with_ids());
+    let to = Some(Lifecycle { rules: vec![rule], ..Default::default() }.with_ids());
     cluster.configure(BucketChange::Lifecycle { to }).expect("the rule is valid");
     let (plain, manage) = (cluster.bucket_key(1, None, false), cluster.bucket_key(2, None, true));
     let tag = |id| set("/b/d/k", Some(id), VersionChange::Tags(Tags(Vec::new())));
@@ -126,7 +126,7 @@ fn full_disks_admit_only_deletes_that_add_no_marker() {
     cluster.put_marker("/b/deleted");
     cluster.write("/plain/k");
     let is_admitted = |delete: command::DeleteObject| {
-        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command: delete.into() };
+        let proposal = Proposal::new(delete.into());
         admit(&proposal.encode(), Schema::SECOND).expect("it is a proposal").frees_room
     };
     let unmarked = |path| command::DeleteObject { without_marker: true, ..delete_object(path, None) };

@@ -267,7 +267,7 @@ impl Run {
 
     fn trim(&mut self, spared: usize) {
         let rule = LifecycleRule { enabled: true, newer_noncurrent: Some(spared as u32), ..LifecycleRule::default() };
-        let to = Some(Lifecycle { rules: vec![rule] }.with_ids());
+        let to = Some(Lifecycle { rules: vec![rule], ..Default::default() }.with_ids());
         self.cluster.configure(BucketChange::Lifecycle { to }).expect("the rule is valid");
         let now = self.cluster.now;
         let time = LifecycleTime { now: self.cluster.time(), wall: WallTime(now), day: LifecycleDay::REAL };

@@ -363,7 +363,8 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         109 => history::delete_object(s),
         101 => {
             let modified_at = s.maybe(|s| WallTime(s.number()));
-            command::DeleteFolder { user: s.user(), directory: s.file_ref(), modified_at }.into()
+            command::DeleteFolder { user: s.user(), directory: s.file_ref(), modified_at, bypass_governance: false }
+                .into()
         }
         72 => command::SetTags {
             user: s.user(),

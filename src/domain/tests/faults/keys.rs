@@ -72,11 +72,7 @@ fn with_keys() -> Stage {
 
 fn run_by(stage: &mut Stage, key: AccessKey, command: Command) -> CommandResult {
     let (at, wall) = (ClusterTime(stage.now), WallTime(stage.now));
-    stage.apply(&Stamped {
-        at,
-        wall,
-        proposal: Proposal { operation: None, key: Some(key), session: None, permit: None, command },
-    })
+    stage.apply(&Stamped { at, wall, proposal: Proposal { key: Some(key), ..Proposal::new(command) } })
 }
 
 /// Any key may open a lease of its own, and a reader may subscribe.

@@ -51,7 +51,7 @@ fn send(stage: &mut Stage, id: &str, user: UserId, command: impl Into<Command>) 
         from: String::new(),
         shown: Vec::new(),
     });
-    let proposal = Proposal { operation, key: None, session: None, permit: None, command: command.into() };
+    let proposal = Proposal { operation, ..Proposal::new(command.into()) };
     let stamped = Stamped { at: ClusterTime(stage.now), wall: WallTime(0), proposal };
     stage.apply(&stamped).expect("the command is allowed");
     stage.last

@@ -268,9 +268,21 @@ impl<'a> Source<'a> {
             retain_until: self.one_in(16).then(|| self.retain_until()),
             legal_hold: self.one_in(16).then(|| self.flag()),
             versioned: self.one_in(16),
+            is_copy: false,
             acl_bucket: self.one_in(16).then(|| self.file()),
+            origin: self.origin(),
         }
         .kept()
+    }
+
+    pub(crate) fn origin(&mut self) -> Option<ringmaster_domain::attributes::Origin> {
+        self.one_in(16).then(|| ringmaster_domain::attributes::Origin {
+            modified_at: WallTime(self.number()),
+            etag: String::new(),
+            is_null: self.flag(),
+            follows: None,
+            receipt: self.maybe(Self::number),
+        })
     }
 
     pub(crate) fn receipt(&mut self) -> Receipt {

@@ -106,11 +106,7 @@ impl Stage {
     }
 
     pub(crate) fn run(&mut self, command: Command) -> CommandResult {
-        self.apply(&Stamped {
-            at: ClusterTime(self.now),
-            wall: WallTime(self.now),
-            proposal: Proposal { operation: None, key: None, session: None, permit: None, command },
-        })
+        self.apply(&Stamped { at: ClusterTime(self.now), wall: WallTime(self.now), proposal: Proposal::new(command) })
     }
 
     /// Through its bytes, as in the log.
@@ -149,7 +145,7 @@ impl Stage {
         self.apply(&Stamped {
             at: ClusterTime(at),
             wall: WallTime(wall),
-            proposal: Proposal { operation, key, session: None, permit: None, command },
+            proposal: Proposal { operation, key, ..Proposal::new(command) },
         })
         .ok();
     }

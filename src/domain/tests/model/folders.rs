@@ -126,7 +126,10 @@ impl Stage {
                     true => Err(RejectionKind::InvalidRequest),
                     false => self.model.delete_folder(actor, place.as_ref()),
                 };
-                (command::DeleteFolder { user, directory, modified_at: None }.into(), verdict.map(|()| (None, None)))
+                (
+                    command::DeleteFolder { user, directory, modified_at: None, bypass_governance: false }.into(),
+                    verdict.map(|()| (None, None)),
+                )
             }
         }
     }

@@ -111,7 +111,7 @@ impl Stage {
 
     /// Proposes something that the story takes as it comes.
     pub(crate) fn run(&mut self, command: Command) -> CommandResult {
-        self.propose(Proposal { operation: None, key: None, session: None, permit: None, command })
+        self.propose(Proposal::new(command))
     }
 
     fn propose(&mut self, proposal: Proposal) -> CommandResult {
@@ -253,6 +253,7 @@ impl Stage {
             key: None,
             session: None,
             permit: None,
+            client: None,
             command,
         };
         let answer = self.propose(proposal);

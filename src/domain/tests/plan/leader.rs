@@ -316,6 +316,7 @@ impl Sim {
             key: None,
             session: None,
             permit: None,
+            client: None,
             command: Command::Rehome(command::Rehome { changes: vec![change.clone()] }),
         };
         let stamped = Stamped { at: ClusterTime(self.now), wall: WallTime(0), proposal };

@@ -159,7 +159,7 @@ impl Sim {
         self.log += 1;
         assert!(self.log < 50_000, "a job finds no end");
         let (before, revisions, time) = (self.counted(), self.revisions(&command), ClusterTime(self.now));
-        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command: command.clone() };
+        let proposal = Proposal::new(command.clone());
         let stamped = Stamped { at: time, wall: WallTime(self.now), proposal };
         let answer = apply(&mut self.store, self.log, &stamped).expect("no fault in memory");
         if let Ok(Outcome::Stat(stat)) = &answer {

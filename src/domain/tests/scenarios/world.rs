@@ -71,7 +71,7 @@ impl World {
                     from: String::new(),
                     shown: Vec::new(),
                 });
-                vec![tell(&self.apply(Proposal { operation, key: None, session: None, permit: None, command }))]
+                vec![tell(&self.apply(Proposal { operation, ..Proposal::new(command) }))]
             }
         }
     }

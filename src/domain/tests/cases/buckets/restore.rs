@@ -28,6 +28,7 @@ fn delete_object(path: &str, version: Option<VersionId>) -> Command {
         precondition: None,
         bypass_governance: true,
         without_marker: false,
+        origin: None,
     }
     .into()
 }
@@ -90,7 +91,11 @@ fn restored_lifecycle_rules_wait_in_safe_mode() {
     let is_safe = |new: Cluster| !safe_mode::causes(&new.store).expect("no fault").is_empty();
     assert!(!is_safe(restored(&old, 0)));
     let rule = LifecycleRule { enabled: true, expire_days: Some(30), ..LifecycleRule::default() };
-    old.must(set(BOB, "site", BucketChange::Lifecycle { to: Some(Lifecycle { rules: vec![rule] }.with_ids()) }));
+    old.must(set(
+        BOB,
+        "site",
+        BucketChange::Lifecycle { to: Some(Lifecycle { rules: vec![rule], ..Default::default() }.with_ids()) },
+    ));
     assert!(is_safe(restored(&old, YEAR)));
 }
 

@@ -49,7 +49,7 @@ impl World {
     }
 
     fn stamped(&self, command: impl Into<Command>) -> Stamped {
-        let proposal = Proposal { operation: None, key: None, session: None, permit: None, command: command.into() };
+        let proposal = Proposal::new(command.into());
         Stamped { at: self.cluster.time(), wall: WallTime(self.wall), proposal }
     }
 
@@ -69,7 +69,7 @@ impl World {
     }
 
     fn rules(&mut self, rules: impl Into<Vec<LifecycleRule>>) {
-        let to = Some(Lifecycle { rules: rules.into() }.with_ids());
+        let to = Some(Lifecycle { rules: rules.into(), ..Default::default() }.with_ids());
         self.set(BucketChange::Lifecycle { to }).expect("the rules are valid");
     }
 

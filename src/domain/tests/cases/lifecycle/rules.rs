@@ -27,7 +27,7 @@ fn set_current(world: &mut World, key: &str, change: VersionChange) {
 fn an_object_expires_at_the_announced_midnight() {
     let mut world = World::new();
     let written = world.put("a").modified_at;
-    let lifecycle = Lifecycle { rules: vec![expire(3), expire(1)] }.with_ids();
+    let lifecycle = Lifecycle { rules: vec![expire(3), expire(1)], ..Default::default() }.with_ids();
     assert_eq!(lifecycle.expiry("a", 10, &[], written), Some((WallTime(START + DAY + DAY / 2), "rule-2")));
     world.rules(lifecycle.rules);
     assert_eq!(world.pass_after(DAY + DAY / 2 - 1), 0);
@@ -210,7 +210,8 @@ fn invalid_rules_change_nothing() {
     let mut world = World::new();
     for rules in single.into_iter().map(|rule| vec![rule]).chain(several) {
         let shown = format!("{:?}", rules.first());
-        let refused = world.set(BucketChange::Lifecycle { to: Some(Lifecycle { rules }.with_ids()) });
+        let refused =
+            world.set(BucketChange::Lifecycle { to: Some(Lifecycle { rules, ..Default::default() }.with_ids()) });
         assert_eq!(refused.map_err(|rejection| rejection.kind), Err(RejectionKind::InvalidRequest), "{shown}");
     }
     assert_eq!(world.next_step(), None);

@@ -14,7 +14,7 @@ fn preview(
     rule: LifecycleRule,
     cursor: Option<&str>,
 ) -> Result<LifecyclePreview, Rejection> {
-    let rules = Some(Lifecycle { rules: vec![rule] }.with_ids());
+    let rules = Some(Lifecycle { rules: vec![rule], ..Default::default() }.with_ids());
     query::lifecycle_preview(&world.cluster.store, user, &file("/b"), rules, cursor, world.time()).expect("no fault")
 }
 

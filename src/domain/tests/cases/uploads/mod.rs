@@ -274,13 +274,7 @@ fn an_upload_becomes_a_file_of_as_many_extents_as_came() {
             cluster.sound();
         }
         let finish = command::FinishUpload { losses: 0, ..finish(ID, size) };
-        let proposal = Proposal {
-            operation: operation("put"),
-            key: None,
-            session: None,
-            permit: None,
-            command: finish.clone().into(),
-        };
+        let proposal = Proposal { operation: operation("put"), ..Proposal::new(finish.clone().into()) };
         let Ok(Outcome::Stat(stat)) = cluster.propose(proposal.clone()) else { panic!("it is whole") };
         assert!(cluster.touched <= 30 && cluster.reads <= 30, "{} {}", cluster.touched, cluster.reads);
         cluster.sound();

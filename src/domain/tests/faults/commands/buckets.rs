@@ -46,7 +46,9 @@ fn change(s: &mut Source<'_>) -> BucketChange {
         5 => BucketChange::Acl { to: s.maybe(|s| one_of(s, &CannedAcl::ALL).acl(s.user(), s.user())) },
         6 => BucketChange::Policy { to: s.maybe(policy) },
         7 => BucketChange::Cors { to: s.maybe(|s| Cors { rules: s.many(cors_rule) }) },
-        8 => BucketChange::Lifecycle { to: s.maybe(|s| Lifecycle { rules: s.many(lifecycle_rule) }.with_ids()) },
+        8 => BucketChange::Lifecycle {
+            to: s.maybe(|s| Lifecycle { rules: s.many(lifecycle_rule), ..Default::default() }.with_ids()),
+        },
         9 => BucketChange::Tags { to: s.tags() },
         10 => BucketChange::Publish,
         11 => BucketChange::Unpublish,

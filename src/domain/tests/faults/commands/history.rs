@@ -10,7 +10,8 @@ use crate::faults::source::Source;
 
 pub(super) fn delete_object(s: &mut Source<'_>) -> Command {
     let (user, at, version, precondition) = (s.user(), s.at(), s.version_id(), s.precondition());
-    command::DeleteObject { user, at, version, precondition, bypass_governance: s.flag(), without_marker: s.one_in(8) }
+    let (bypass_governance, without_marker) = (s.flag(), s.one_in(8));
+    command::DeleteObject { user, at, version, precondition, bypass_governance, without_marker, origin: s.origin() }
         .into()
 }
 

@@ -8,7 +8,8 @@ use crate::faults::source::Source;
 /// Random commands seldom give a bucket valid rules, and without them every step is refused.
 pub(crate) fn bucket_with_rules() -> Command {
     let rule = LifecycleRule { enabled: true, expire_days: Some(1), noncurrent_days: Some(1), ..Default::default() };
-    let settings = vec![BucketChange::Lifecycle { to: Some(Lifecycle { rules: vec![rule] }.with_ids()) }];
+    let settings =
+        vec![BucketChange::Lifecycle { to: Some(Lifecycle { rules: vec![rule], ..Default::default() }.with_ids()) }];
     command::CreateBucket { user: UserId(1), name: "d".to_owned(), keeps_nothing: false, settings }.into()
 }
 
