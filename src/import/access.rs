@@ -8,8 +8,10 @@ use std::cell::Cell;
 use reqwest::Method;
 use tokio::sync::OnceCell;
 
+use crate::endpoint::Request;
 use crate::error::{Error, Result, Side};
 use crate::job::Job;
+use crate::listing::Version;
 use crate::policy::Policy;
 use crate::settings::{ACL, OWNERSHIP, POLICY, PUBLIC_ACCESS, Setting, Status, changed_here};
 
@@ -21,6 +23,25 @@ pub(crate) struct Access<'a> {
     withdrawn: OnceCell<()>,
     /// Why the policy must allow nothing.
     veto: Cell<Option<&'static str>>,
+}
+
+/// The same read on both sides.
+pub(crate) struct Sample {
+    subject: String,
+    source: Request,
+    here: Request,
+}
+
+/// The reads of a key whose histories are equal: one without a version id, and one of its oldest content.
+pub(crate) fn samples_of(job: &Job<'_>, key: &str, source: &[Version], here: &[Version]) -> Vec<Sample> {
+    let current = job.request(Method::HEAD, key);
+    let mut samples = vec![Sample { subject: key.to_owned(), source: current.clone(), here: current }];
+    samples.extend(source.iter().zip(here).find(|(version, _)| !version.is_marker).map(|(source, here)| Sample {
+        subject: format!("a version of {key}"),
+        source: job.version_request(Side::Source, Method::HEAD, key, source),
+        here: job.version_request(Side::Destination, Method::HEAD, key, here),
+    }));
+    samples
 }
 
 fn allows(policy: Option<&str>) -> Result<bool> {
@@ -111,11 +132,11 @@ impl<'a> Access<'a> {
         }
     }
 
-    /// Sets the policy and the ACL. `samples` are keys of current objects.
-    pub(crate) async fn grant(&self, samples: &[String]) -> Result<()> {
+    /// Sets the policy and the ACL.
+    pub(crate) async fn grant(&self, samples: &[Sample], owner: &str) -> Result<()> {
         let job = self.job;
         let has_policy =
-            job.keeps(POLICY.name) || job.tolerate(POLICY.name, self.grant_policy(samples).await)?.is_some();
+            job.keeps(POLICY.name) || job.tolerate(POLICY.name, self.grant_policy(samples, owner).await)?.is_some();
         let copy_acl = async {
             let wanted = job.setting(Side::Source, ACL).await?;
             if wanted.is_some() && (!has_policy || self.veto.get().is_some()) {
@@ -130,9 +151,19 @@ impl<'a> Access<'a> {
         Ok(())
     }
 
-    async fn grant_policy(&self, samples: &[String]) -> Result<()> {
+    async fn grant_policy(&self, samples: &[Sample], owner: &str) -> Result<()> {
         let withheld = |reason: &str| Error::Differs(format!("its Allow statements are withheld, because {reason}"));
         let wanted = self.job.setting(Side::Source, POLICY).await?;
+        if let Some(policy) = wanted.as_deref().filter(|_| self.job.options.check) {
+            let blocked = Policy::parse(policy)?.blocked_actions(owner, self.job.destination.url.scheme() == "https");
+            if !blocked.is_empty() {
+                let reason = format!(
+                    "once it is set, its Deny of {} can block a repeat: use --keep policy until the last run",
+                    blocked.join(", ")
+                );
+                self.job.report(None, Some(POLICY.name), &Error::Unsupported(reason));
+            }
+        }
         let is_open = allows(wanted.as_deref())?;
         if let Some(reason) = self.veto.get().filter(|_| is_open) {
             self.job.apply(POLICY, denials(wanted.as_deref())?.as_deref()).await?;
@@ -140,23 +171,23 @@ impl<'a> Access<'a> {
         }
         // The source may restrict access in ways that its bucket settings do not show, such as an account-wide block.
         let mut private = Vec::new();
-        for key in samples.iter().filter(|_| is_open) {
-            if matches!(self.anonymous_status(Side::Source, key).await?, 400..=403) {
-                private.push(key);
+        for sample in samples.iter().filter(|_| is_open) {
+            if matches!(self.anonymous_status(Side::Source, &sample.source).await?, 400..=403) {
+                private.push(sample);
             }
         }
         self.job.apply(POLICY, wanted.as_deref()).await?;
-        for key in private {
-            if self.anonymous_status(Side::Destination, key).await? == 200 {
+        for Sample { subject, here, .. } in private {
+            if self.anonymous_status(Side::Destination, here).await? == 200 {
                 self.close().await?;
-                return Err(withheld(&format!("they make {key} public, which is private at the source")));
+                return Err(withheld(&format!("they make {subject} public, which is private at the source")));
             }
         }
         Ok(())
     }
 
-    async fn anonymous_status(&self, side: Side, key: &str) -> Result<u16> {
-        match self.job.endpoint(side).call(&self.job.request(Method::HEAD, key).anonymous()).await {
+    async fn anonymous_status(&self, side: Side, request: &Request) -> Result<u16> {
+        match self.job.endpoint(side).call(&request.clone().anonymous()).await {
             Err(Error::Refused { status, .. }) => Ok(status),
             result => result.map(|_| 200),
         }

@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, stream};
 use reqwest::Method;
 use tokio::sync::Semaphore;
 
-use crate::access::Access;
+use crate::access::{Access, Sample, samples_of};
 use crate::compare::compare_key;
 use crate::endpoint::Endpoint;
 use crate::error::{Error, Result, Side};
@@ -84,7 +84,7 @@ async fn run(job: &mut Job<'_>, target: &Target) -> Result<()> {
     let is_equal = import.left.borrow().is_empty();
     job.tolerate(LIFECYCLE.name, job.copy_lifecycle(is_equal).await)?;
     // The policy comes last, because it may deny the changes above.
-    import.access.grant(&samples).await?;
+    import.access.grant(&samples, &target.owner).await?;
     job.report_other_settings().await
 }
 
@@ -185,16 +185,33 @@ impl Import<'_> {
         }
         // MinIO serves `a/b` but does not list it while `a` has a version, so its absence proves nothing.
         let is_hidden = || key.match_indices('/').any(|(end, _)| listing.contains_key(&key[..end]));
-        if job.traits.is_minio && source.is_empty() && is_hidden() {
-            let reason = "the source cannot list it, because an object has the name of its folder: rename that object";
+        let is_imported = !job.journal.borrow().records(key).is_empty();
+        if job.traits.is_minio
+            && is_imported
+            && source.is_empty()
+            && is_hidden()
+            && !self.is_absent_at_source(key).await
+        {
+            if keys::is_live(here) {
+                self.access.forbid("a key that the source cannot list may have been changed or deleted there").await?;
+            }
+            let reason = "the source cannot list it, because an object has the name of its folder: rename that object \
+                 or, if this key was deleted at the source, delete its versions here";
             return Err(Error::Differs(reason.to_owned()));
         }
         let replay = Replay { job, access: &self.access, key, source, here };
         Box::pin(replay.run()).await
     }
 
-    /// Returns the keys of some current objects that are equal on both sides.
-    async fn compare(&self) -> Result<Vec<String>> {
+    /// In a versioned bucket, a 404 does not prove that the older versions are gone.
+    async fn is_absent_at_source(&self, key: &str) -> bool {
+        let job = self.job;
+        !job.traits.is_versioned
+            && job.source.call(&job.request(Method::HEAD, key)).await.is_err_and(|error| error.status() == 404)
+    }
+
+    /// Returns reads of some current objects that are equal on both sides.
+    async fn compare(&self) -> Result<Vec<Sample>> {
         let job = self.job;
         let (source, here) = &job.list_both().await?;
         let mut compared: Vec<&str> = all_keys(source, here).filter(|key| !self.left.borrow().contains(*key)).collect();
@@ -212,7 +229,8 @@ impl Import<'_> {
         self.run_keys(work).await;
         self.failure.take().map_or(Ok(()), Err)?;
         compared.retain(|key| keys::is_live(versions_of(source, key)) && !self.left.borrow().contains(*key));
-        Ok(compared.iter().step_by(compared.len() / SAMPLES + 1).map(|key| (*key).to_owned()).collect())
+        let sampled = compared.iter().step_by(compared.len() / SAMPLES + 1);
+        Ok(sampled.flat_map(|key| samples_of(job, key, versions_of(source, key), versions_of(here, key))).collect())
     }
 
     /// Runs the work of many keys at once, and reports those that fail.

@@ -52,6 +52,8 @@ pub struct Options {
 /// A bucket, with the facts about it that S3 does not show.
 pub struct Target {
     pub bucket: String,
+    /// The name of the account that imports it.
+    pub owner: String,
     pub journal: PathBuf,
     /// Whether a share or a public link reaches into it.
     pub is_shared: bool,
@@ -91,6 +93,9 @@ pub struct Summary {
     pub only_here: u64,
     /// The number of findings.
     pub left: u64,
+    /// The last finding that an unavailable side caused.
+    #[serde(skip)]
+    pub unavailable: Option<Error>,
 }
 
 #[derive(Default)]
@@ -197,6 +202,9 @@ impl Job<'_> {
             Error::Refused { .. } | Error::Unavailable(..) | Error::Journal(_) => FindingKind::Failed,
         };
         self.summary.borrow_mut().left += 1;
+        if matches!(error, Error::Unavailable(..)) {
+            self.summary.borrow_mut().unavailable = Some(error.clone());
+        }
         (self.on_finding)(&Finding { kind, bucket: self.bucket, key, setting, reason: error.to_string() });
     }
 

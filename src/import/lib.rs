@@ -14,6 +14,7 @@ mod job;
 mod journal;
 mod keys;
 mod listing;
+mod minio_policy;
 mod object;
 mod plan;
 mod policy;

@@ -5,11 +5,39 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use crate::error::{Error, Result};
+use crate::minio_policy;
 use crate::signature::Headers;
 use crate::xml;
-use ringmaster_domain::iam;
+use ringmaster_domain::iam::{self, Action};
+use ringmaster_domain::rows::Pattern;
 
 const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
+
+/// The actions that a repeat needs here to read the settings and to bring the objects up to date.
+const CATCH_UP_ACTIONS: &[Action] = &[
+    Action::ListBucket,
+    Action::ListBucketVersions,
+    Action::PutObject,
+    Action::DeleteObject,
+    Action::DeleteObjectVersion,
+    Action::AbortMultipartUpload,
+    Action::GetObjectVersionAcl,
+    Action::GetObjectVersionTagging,
+    Action::PutObjectTagging,
+    Action::PutObjectVersionTagging,
+    Action::GetObjectRetention,
+    Action::PutObjectRetention,
+    Action::GetObjectLegalHold,
+    Action::PutObjectLegalHold,
+    Action::GetBucketAcl,
+    Action::GetBucketCors,
+    Action::GetBucketTagging,
+    Action::GetBucketVersioning,
+    Action::GetLifecycleConfiguration,
+    Action::GetBucketObjectLockConfiguration,
+    Action::GetBucketOwnershipControls,
+    Action::GetBucketPublicAccessBlock,
+];
 
 type Principals = BTreeMap<String, String>;
 
@@ -25,12 +53,28 @@ fn check_mapped(unmapped: &BTreeSet<String>) -> Result<()> {
 }
 
 /// A value that may be one item or a list.
-fn items(value: &Value) -> &[Value] {
+pub(crate) fn items(value: &Value) -> &[Value] {
     match value {
         Value::Array(list) => list,
         Value::Null => &[],
         one => std::slice::from_ref(one),
     }
+}
+
+/// The names in a translated `Principal` or `NotPrincipal`.
+pub(crate) fn accounts(principal: &Value) -> impl Iterator<Item = &str> {
+    items(principal.get("AWS").unwrap_or(principal)).iter().filter_map(Value::as_str)
+}
+
+fn action_pattern(action: &str) -> Option<Pattern> {
+    let syntax = iam::Syntax { wildcards: true, variables: false };
+    iam::compile_pattern(action.to_ascii_lowercase().trim_start_matches("s3:"), syntax)
+}
+
+pub(crate) fn names_action(statement: &Value, action: Action) -> bool {
+    let is_negated = !items(&statement["NotAction"]).is_empty();
+    let listed = items(&statement[if is_negated { "NotAction" } else { "Action" }]);
+    listed.iter().filter_map(Value::as_str).filter_map(action_pattern).any(|it| action.is_named_by(&it)) != is_negated
 }
 
 /// MinIO returns its sets in a different order each time.
@@ -55,7 +99,11 @@ impl Policy {
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let mut policy: Value = serde_json::from_str(text).unwrap_or_default();
         let statements = items(&policy["Statement"]).to_vec();
-        if !policy.is_object() || !statements.iter().all(Value::is_object) {
+        let is_statement = |statement: &Value| match &statement["Condition"] {
+            Value::Object(operators) => operators.values().all(Value::is_object),
+            other => other.is_null() && statement.is_object(),
+        };
+        if !policy.is_object() || !statements.iter().all(is_statement) {
             return Err(Error::Unsupported("it is not a policy document".to_owned()));
         }
         policy["Statement"] = statements.into();
@@ -79,8 +127,25 @@ impl Policy {
         self
     }
 
+    /// The actions of a repeat by `account` that a `Deny` can refuse. Conditions that depend on the request count as met.
+    pub(crate) fn blocked_actions(&self, account: &str, uses_tls: bool) -> Vec<&'static str> {
+        let binds = |statement: &Value| {
+            let is_negated = !statement["NotPrincipal"].is_null();
+            let mut names = accounts(&statement[if is_negated { "NotPrincipal" } else { "Principal" }]);
+            let transport = items(&statement["Condition"]["Bool"]["aws:SecureTransport"]);
+            let is_exempt = minio_policy::is_anonymous_only(statement)
+                || (uses_tls && (transport == [json!("false")] || transport == [json!(false)]));
+            statement["Effect"] == "Deny"
+                && !is_exempt
+                && names.any(|name| name == "*" || name == account) != is_negated
+        };
+        let is_blocked =
+            |action: &Action| items(&self.0["Statement"]).iter().any(|it| binds(it) && names_action(it, *action));
+        CATCH_UP_ACTIONS.iter().copied().filter(is_blocked).map(Action::name).collect()
+    }
+
     /// Translates all of the policy or none of it, because dropping a part could widen access.
-    pub(crate) fn translate(mut self, principals: &Principals) -> Result<Self> {
+    pub(crate) fn translate(mut self, principals: &Principals, is_minio: bool) -> Result<Self> {
         let mut unmapped = BTreeSet::new();
         for statement in self.0["Statement"].as_array_mut().into_iter().flatten() {
             check_supported(statement)?;
@@ -99,6 +164,9 @@ impl Policy {
                 statement[element] = json!({ "AWS": accounts });
             }
         }
+        if is_minio && let Value::Array(statements) = &mut self.0["Statement"] {
+            minio_policy::rewrite(statements);
+        }
         check_mapped(&unmapped).map(|()| self)
     }
 }
@@ -111,10 +179,13 @@ fn check_supported(statement: &Value) -> Result<()> {
     if text.contains("aws:username") || text.contains("aws:userid") {
         return refuse("it depends on user names or ids, which mean other accounts here".to_owned());
     }
+    let mut comparisons =
+        statement["Condition"].as_object().into_iter().flatten().filter(|(name, _)| name.as_str() != "Null");
+    if comparisons.any(|(_, keys)| keys.to_string().to_ascii_lowercase().contains("s3:versionid")) {
+        return refuse("it depends on version ids, which change".to_owned());
+    }
     for action in items(&statement["Action"]).iter().chain(items(&statement["NotAction"])).filter_map(Value::as_str) {
-        let syntax = iam::Syntax { wildcards: true, variables: false };
-        let pattern = iam::compile_pattern(action.to_ascii_lowercase().trim_start_matches("s3:"), syntax);
-        if !pattern.is_some_and(|pattern| iam::names_an_action(&pattern)) {
+        if !action_pattern(action).is_some_and(|pattern| iam::names_an_action(&pattern)) {
             return refuse(format!("the action {action} is not supported"));
         }
     }
@@ -170,7 +241,7 @@ mod tests {
 
     fn translate(statement: &Value) -> Result<Option<String>> {
         let principals = Principals::from([("old".to_owned(), "new".to_owned())]);
-        Ok(Policy::parse(&json!({ "Statement": statement }).to_string())?.translate(&principals)?.text())
+        Ok(Policy::parse(&json!({ "Statement": statement }).to_string())?.translate(&principals, false)?.text())
     }
 
     #[test]
@@ -182,6 +253,7 @@ mod tests {
         }
         for statement in [
             json!({ "Resource": "arn:aws:s3:::b/${aws:username}/*" }),
+            json!({ "Condition": { "StringEquals": { "s3:VersionId": "x" } } }),
             json!({ "Action": "admin:ServerInfo" }),
             json!({ "Condition": { "StringEquals": { "jwt:sub": "x" } } }),
         ] {

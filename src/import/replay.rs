@@ -86,6 +86,7 @@ impl Replay<'_> {
                 self.check_untouched(version).await?;
             }
         }
+        self.release_folder_hold(plan).await?;
         self.append(&plan.pending, is_outdated).await?;
         // Oldest first, so that no removed version becomes current on the way.
         for version in plan.imported.iter().filter(|version| version.source.is_none() && !is_replaced(version)) {
@@ -118,6 +119,18 @@ impl Replay<'_> {
             let mut summary = job.summary.borrow_mut();
             summary.copied += 1;
             summary.bytes = summary.bytes.saturating_add(version.size);
+        }
+        Ok(())
+    }
+
+    /// A folder object keeps its lock when it is written again, so an imported hold that the new state lacks is lifted first.
+    async fn release_folder_hold(&self, plan: &Plan<'_>) -> Result<()> {
+        let Self { job, key, .. } = *self;
+        let (Some(old), Some(new)) = (plan.imported.last(), plan.pending.last()) else { return Ok(()) };
+        let was_held = key.ends_with('/') && old.record.baseline.is_some_and(|baseline| baseline.legal_hold);
+        if was_held && !job.options.check && !job.source_properties(key, new).await?.legal_hold {
+            let request = job.version_request(Side::Destination, Method::PUT, key, old.here).query("legal-hold", "");
+            job.destination.call(&request.body("<LegalHold><Status>OFF</Status></LegalHold>")).await?;
         }
         Ok(())
     }

@@ -85,7 +85,7 @@ impl Job<'_> {
         let Some(text) = self.endpoint(side).optional(&request).await? else { return Ok(None) };
         let principals = (side == Side::Source).then_some(&self.options.principals);
         match (setting, principals) {
-            (POLICY, Some(principals)) => Ok(Policy::parse(&text)?.translate(principals)?.text()),
+            (POLICY, Some(principals)) => Ok(Policy::parse(&text)?.translate(principals, self.traits.is_minio)?.text()),
             (POLICY, None) => Ok(Policy::parse(&text)?.text()),
             (ACL, _) => Acl::parse(&text)?.text(principals),
             // Some stores respond to an unknown sub-resource with a listing.

@@ -29,3 +29,5 @@ macro_rules! scenarios {
 }
 
 scenarios!(history, repeats, confirmations, exposure, bad_input, faults, other_stores, guide);
+scenarios!(version_actions, version_samples, anonymous_denials, blocking_denials, hidden_keys, old_schema);
+scenarios!(local_keys_below_objects, folder_holds, throttled_key);

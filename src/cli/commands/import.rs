@@ -13,6 +13,7 @@ use crate::password::read_secret_file;
 use crate::session::{LEAVE_TIMEOUT, Session, parse_url};
 use crate::table::human_size;
 use ringmaster_client::Directory;
+use ringmaster_domain::Schema;
 use ringmaster_import::{
     Credentials, Endpoint, Error, Finding, KEEPABLE, Options, Progress, Side, Summary, Target, import_bucket,
     list_buckets,
@@ -203,6 +204,11 @@ impl State {
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let timeout = session.limits().retry_for;
     let (source, node) = (args.source(timeout)?, session.directory()?);
+    let schema = node.cluster().await?.schema;
+    if schema < Schema::THIRD.0 {
+        return Err(CliError::refused(format!("an import needs schema 3, but the cluster is at schema {schema}"))
+            .hint("upgrade every directory node to release 0.3.0 or later; the schema then rises by itself"));
+    }
     let endpoints = node.endpoints().await?;
     let url = args.s3_url.clone().or_else(|| endpoints.s3_url.as_deref()?.parse().ok());
     let url = url.ok_or_else(|| CliError::refused("S3 is not enabled on this node").hint("set `s3.listen`"))?;
@@ -236,14 +242,26 @@ async fn import_all(
     out: &Output,
 ) -> Result<(), CliError> {
     let (shared, mut left, mut bytes, mut failure) = (shared_paths(node).await?, 0, 0, None);
+    let owner = node.stat(&at("/".to_owned())).await?.owner;
+    let usage = node.usage().await?;
+    // In a real run, the server enforces the quota.
+    let free =
+        if options.check && usage.max_bytes > 0 { usage.max_bytes.saturating_sub(usage.bytes) } else { u64::MAX };
     for (index, bucket) in buckets.iter().enumerate() {
         let is_shared = shared.iter().any(|path| path == "/" || path.split('/').nth(1) == Some(bucket.as_str()));
         check_own_name(node, sides.1, bucket).await?;
-        let target =
-            Target { bucket: bucket.clone(), journal: state.folder.join(format!("{bucket}.journal")), is_shared };
+        let target = Target {
+            bucket: bucket.clone(),
+            owner: owner.clone(),
+            journal: state.folder.join(format!("{bucket}.journal")),
+            is_shared,
+        };
         let (summary, stopped) = import_with_progress(sides, &target, options, out).await;
-        out.done(&summary, |summary| describe(summary, options.check));
         (left, bytes) = (left + summary.left, summary.bytes.saturating_add(bytes));
+        out.done(&summary, |summary| describe(summary, options.check, bytes <= free));
+        if let Some(error) = &summary.unavailable {
+            failure = Some(explain(error).about(bucket).hint("repeat the command to copy the listed keys"));
+        }
         match stopped {
             Some(error @ Error::Unavailable(..)) => {
                 return Err(
@@ -254,14 +272,9 @@ async fn import_all(
             _ => {}
         }
     }
-    if options.check {
-        let usage = node.usage().await?;
-        let free = usage.max_bytes.saturating_sub(usage.bytes);
-        if usage.max_bytes > 0 && bytes > free {
-            let message =
-                format!("the import needs {}, but your quota has {} left", human_size(bytes), human_size(free));
-            return Err(CliError::refused(message).hint("an admin can raise it with `ringmaster quota`"));
-        }
+    if bytes > free {
+        let message = format!("the import needs {}, but your quota has {} left", human_size(bytes), human_size(free));
+        return Err(CliError::refused(message).hint("an admin can raise it with `ringmaster quota`"));
     }
     let verdict = if options.check { "the import would be incomplete" } else { "the import is incomplete" };
     let incomplete = || CliError::refused(verdict).hint("resolve or exclude the listed items, and repeat the command");
@@ -335,18 +348,19 @@ fn describe_finding(finding: &Finding<'_>) -> String {
     format!("{kind}: {}{subject}: {}\n", finding.bucket, shown(&finding.reason))
 }
 
-fn describe(summary: &Summary, is_check: bool) -> String {
-    let Summary { bucket, versions, copied, bytes, updated, deleted, only_here, left } = summary;
+fn describe(summary: &Summary, is_check: bool, fits_quota: bool) -> String {
+    let Summary { bucket, versions, copied, bytes, updated, deleted, only_here, left, .. } = summary;
     let [copy, update, delete] =
         if is_check { ["to copy", "to update", "to delete"] } else { ["copied", "updated", "deleted"] };
     let mut text = format!("{bucket}: {copied} of {versions} versions {copy} ({})", human_size(*bytes));
-    for (count, what) in [(updated, update), (deleted, delete), (only_here, "only here"), (left, "left")] {
+    let problems = if *left == 1 { "problem" } else { "problems" };
+    for (count, what) in [(updated, update), (deleted, delete), (only_here, "only here"), (left, problems)] {
         if *count > 0 {
             text.push_str(&format!(", {count} {what}"));
         }
     }
     text + match (*left, is_check) {
-        (0, true) => ". Everything can move.\n",
+        (0, true) if fits_quota => ". Everything can move.\n",
         (0, false) => ". The comparison passed.\n",
         _ => ".\n",
     }

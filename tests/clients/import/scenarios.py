@@ -29,6 +29,15 @@ def publish(store: Store, bucket: str, principal: str = "*") -> None:
     store.put(bucket, json.dumps(policy).encode(), policy="")
 
 
+def set_policy(store: Store, bucket: str, *rules: str) -> None:
+    """A rule for everybody is `EFFECT RESOURCE ACTION...`."""
+    statements = [
+        {"Effect": effect, "Principal": "*", "Resource": f"arn:aws:s3:::{path}", "Action": [f"s3:{n}" for n in names]}
+        for effect, path, *names in map(str.split, rules)
+    ]
+    store.put(bucket, json.dumps({"Version": "2012-10-17", "Statement": statements}).encode(), policy="")
+
+
 def expect(outcome: Outcome, left: Texts, phrase: str = "") -> None:
     assert outcome.left == left and phrase in outcome.output, outcome.output
 
@@ -170,6 +179,125 @@ def exposure(old: Store, new: Ringmaster) -> None:
     assert new.anonymous("site/page") in (403, 404)
 
 
+def version_actions(old: Store, new: Ringmaster) -> None:
+    old.put("ver", b"", LOCKED)
+    for key in ("open", "s/a", "s/a"):
+        old.put(f"ver/{key}", b"x")
+    reads, others = ["GET ", "GET versionId={}"], ["GET tagging&versionId={}", "DELETE tagging&versionId={}"]
+    for rules, refused in (
+        (["Allow ver/* GetObject GetObjectVersion", "Deny ver/s/* GetObject"], reads),
+        (["Allow ver/* GetObject", "Deny ver/s/* GetObjectVersion"], reads),
+        (["Allow ver/* *", "Deny ver/s/* GetObjectTagging DeleteObjectTagging"], others),
+        (["Allow ver/* *", "Deny ver/s/* DeleteObject"], ["DELETE versionId={}"]),
+        (["Allow ver/* GetObject", "Allow ver/* DeleteObjectVersion"], ["DELETE versionId={}"]),
+    ):
+        set_policy(old, "ver", *rules)
+        new.imports(old)
+        for store in (old, new):
+            assert store.anonymous("ver/open") == 200
+            for request in refused:
+                method, query = request.format(store.versions("ver")[-1].id).split(" ")
+                status = store.send(method, f"/ver/s/a?{query}", b"", {}).status
+                assert status == 403, (store, rules, request, status)
+
+
+def version_samples(old: Store, new: Ringmaster) -> None:
+    old.put("ver", b"", LOCKED)
+    old.put("ver/key", b"x")
+    set_policy(old, "ver", "Allow ver/* GetObject GetObjectVersion")
+    source = Proxy(old)
+    source.fault = lambda request, forward: refusal(403, "") if "HEAD /ver/key?versionId" in request else forward()
+    expect(new.imports(source, code=1), {"ver policy": "differs"}, "a version of key")
+    assert new.anonymous("ver/key") in (403, 404)
+
+
+def anonymous_denials(old: Store, new: Ringmaster) -> None:
+    old.put("deny")
+    denials = ["Deny deny/* PutObject DeleteObject", "Deny deny ListBucket", "Deny deny/s/* GetObject"]
+    set_policy(old, "deny", "Allow deny/* *", *denials)
+    for key in ("gone", "open", "s/a"):
+        old.put(f"deny/{key}", b"x")
+        new.imports(old, "--check")
+        new.imports(old, "--verify")
+    old.call("DELETE", "deny/gone")
+    new.imports(old, "--delete")
+    assert_equal(old, new, "deny")
+    for store in (old, new):
+        store.put("deny/own", b"x")
+        assert [store.anonymous(path) for path in ("deny/open", "deny/s/a", "deny")] == [200, 403, 403]
+        assert store.send("GET", "/deny/s/a?versionId=null", b"", {}).status == 403
+        assert store.send("DELETE", "/deny/open", b"", {}).status == 403
+    # Other accounts must not get the Allow without the Deny.
+    for statement in json.loads(new.call("GET", "deny", policy="").body)["Statement"]:
+        assert statement["Condition"] == {"StringEquals": {"aws:PrincipalType": "Anonymous"}}
+
+
+def blocking_denials(old: Ringmaster, new: Ringmaster) -> None:
+    old.put("deny")
+    set_policy(old, "deny", "Deny deny/* GetObject")
+    new.imports(old, "--check")
+    set_policy(old, "deny", "Deny deny/* Put*")
+    expect(new.imports(old, "--check", code=1), {"deny policy": "unsupported"}, "Deny of PutObject")
+    new.imports(old, "--check", "--keep", "policy")
+
+
+def hidden_keys(old: Store, new: Ringmaster) -> None:
+    for bucket, headers in (("deleted", {}), ("marked", LOCKED), ("retagged", {})):
+        old.put(bucket, b"", headers)
+        old.put(f"{bucket}/b/c", b"x")
+        publish(old, bucket)
+        new.imports(old, bucket)
+        if bucket == "retagged":
+            old.tag("retagged/b/c", "private")
+        else:
+            old.call("DELETE", f"{bucket}/b/c")
+        old.put(f"{bucket}/b", b"x")
+        new.imports(old, bucket, *([] if bucket == "deleted" else ["--delete"]), code=1)
+        assert new.anonymous(f"{bucket}/b/c") in (403, 404), bucket
+        assert new.get(f"{bucket}/b/c") == b"x"
+    new.imports(old, "deleted", "--delete")
+    assert_equal(old, new, "deleted")
+    assert new.anonymous("deleted/b") == 200
+
+
+def local_keys_below_objects(old: Store, new: Ringmaster) -> None:
+    for store, key in ((old, "k"), (new, "k/x")):
+        store.put("used")
+        store.put(f"used/{key}", b"x")
+    expect(new.imports(old, "--merge", "--delete", code=1), {"used/k": "failed"})
+    assert "1 only here, 1 problem." in new.cli("import", old.url, code=1).stdout
+
+
+def folder_holds(old: Store, new: Ringmaster) -> None:
+    old.put("held", b"", LOCKED)
+    for headers in (HELD, {}, HELD):
+        old.put("held/d/", b"", headers)
+        new.imports(old, "--verify")
+
+
+def throttled_key(old: Store, new: Ringmaster) -> None:
+    for path in ("busy", "busy/key", "calm", "calm/key"):
+        old.put(path, b"x" if "/" in path else b"")
+    source = Proxy(old)
+    source.fault = lambda request, forward: refusal(503, "SlowDown") if "/busy/key" in request else forward()
+    expect(new.imports(source, "--timeout", "3s", code=3), {"busy/key": "failed"}, "--jobs")
+    assert new.get("calm/key") == b"x"
+
+
+def old_schema(old: Store, new: Ringmaster) -> None:
+    def downgrade(_request: str, forward: Forward) -> Response:
+        response = forward()
+        return response._replace(body=re.sub(rb'"schema":\d', b'"schema":2', response.body))
+
+    node = Proxy(Store(NEW_PORT))
+    node.fault, new.env["RINGMASTER_URL"] = downgrade, node.url
+    new.cli("login", "admin", "--password-stdin", stdin="correct horse battery")
+    old.put("early")
+    for options in (["--check"], []):
+        expect(new.imports(old, *options, code=1), {}, "needs schema 3")
+    assert new.get("early") is None
+
+
 def bad_input(old: Store, new: Ringmaster) -> None:
     old.put("keys")
     for key in ("good", "Icon\r", "tab\t", "content/", "file/hidden"):
@@ -201,6 +329,7 @@ def bad_input(old: Store, new: Ringmaster) -> None:
         old.put(f"large/{key}", bytes(400_000))
     new.cli("quota", "admin", "--bytes", "1M")
     expect(new.imports(old, "large", "--check", code=1), {}, "quota")
+    assert "Everything" not in new.cli("import", old.url, "large", "--check", code=1).stdout
     left = {"large/c": "failed", "large/d": "differs", "large": "failed"}
     expect(new.imports(old, "large", "--jobs", "1", code=1), left, "raise the quota")
     new.cli("quota", "admin", "--bytes", "any")
@@ -342,7 +471,7 @@ def guide(old: Store) -> None:
 
 
 def main(name: str) -> None:
-    with ringmaster(OLD_PORT) if name == "other_stores" else minio(OLD_PORT) as old:
+    with ringmaster(OLD_PORT) if name in ("other_stores", "blocking_denials") else minio(OLD_PORT) as old:
         if name == "guide":
             return guide(old)
         with ringmaster(NEW_PORT) as new:
