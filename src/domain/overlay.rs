@@ -48,6 +48,11 @@ impl<'a> Overlay<'a> {
     }
 
     fn set(&mut self, table: Table, key: &[u8], value: Option<Vec<u8>>) {
+        if matches!(table, Table::Grants | Table::GroupsOf)
+            && let Some(work) = self.base.work()
+        {
+            work.has_changed_grants.set(true);
+        }
         self.changes.entry(table).or_default().insert(key.to_vec(), value);
     }
 }

@@ -250,6 +250,10 @@ pub struct CommandWork {
     pub(crate) spent: Cell<usize>,
     /// See `rules::prepared_policy`. It is untyped because this module must not depend on the rules.
     pub(crate) policies: OnceCell<Box<dyn Any>>,
+    /// See `rules::group_grants`.
+    pub(crate) group_grants: OnceCell<Box<dyn Any>>,
+    /// The command has written a grant or a membership, so `group_grants` may be outdated.
+    pub(crate) has_changed_grants: Cell<bool>,
 }
 
 /// Reads of one consistent state.

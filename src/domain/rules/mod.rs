@@ -11,6 +11,7 @@ pub(crate) mod denied_operations;
 mod describe;
 mod destination;
 mod folders;
+mod group_grants;
 mod groups;
 mod history;
 mod hold;

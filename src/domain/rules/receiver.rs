@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
+use super::group_grants::GroupGrants;
 use crate::{Fault, FileId, GroupId, Permission, ReadStore, UserId, tables};
 
 /// So many groups are asked for one by one. For who is in more it is first read whom the entry was shared with, which mostly is
@@ -38,30 +39,27 @@ impl Receiver {
 
     /// The best that was given on an entry itself.
     pub(super) fn granted(&self, store: &dyn ReadStore, id: FileId) -> Result<Option<Permission>, Fault> {
-        let mut best = tables::grant(store, self.user, id)?;
-        if best == Some(Permission::Write) {
-            return Ok(best);
+        let own = tables::grant(store, self.user, id)?;
+        if own == Some(Permission::Write) {
+            return Ok(own);
         }
-        for group in self.groups_with(store, id)? {
-            match tables::grant(store, group.grantee(), id)? {
-                Some(Permission::Write) => return Ok(Some(Permission::Write)),
-                given => best = best.or(given),
-            }
-        }
-        Ok(best)
-    }
-
-    /// The user's groups that may have been given an entry.
-    fn groups_with(&self, store: &dyn ReadStore, id: FileId) -> Result<Vec<GroupId>, Fault> {
         let groups = self.groups(store)?;
-        if groups.len() > FEW {
-            let grantees = tables::grantees(store, id, groups.len())?;
-            if grantees.len() < groups.len() {
-                let given = grantees.into_iter().map(|grantee| GroupId(grantee.0));
-                return Ok(given.filter(|group| groups.binary_search(group).is_ok()).collect());
-            }
+        if groups.len() <= FEW {
+            return Ok(best_of(store, groups, id)?.or(own));
         }
-        Ok(groups.to_vec())
+        let best = GroupGrants::with(store, self.user, |known| {
+            if let Some(all) = &known.all {
+                return Ok(all.get(&id).copied());
+            }
+            let grantees = tables::grantees(store, id, groups.len())?;
+            known.count(store, groups, grantees.len())?;
+            if grantees.len() == groups.len() {
+                return best_of(store, groups, id);
+            }
+            let given = grantees.into_iter().map(|grantee| GroupId(grantee.0));
+            best_of(store, &Vec::from_iter(given.filter(|group| groups.binary_search(group).is_ok())), id)
+        });
+        Ok(best?.or(own))
     }
 
     /// At most `limit` of what was shared with the user, by id, from `from` on; each once, by however many it was.
@@ -73,6 +71,18 @@ impl Receiver {
         }
         Ok(found.into_iter().take(limit).collect())
     }
+}
+
+/// The best grant on an entry to any of `groups`.
+fn best_of(store: &dyn ReadStore, groups: &[GroupId], id: FileId) -> Result<Option<Permission>, Fault> {
+    let mut best = None;
+    for group in groups {
+        match tables::grant(store, group.grantee(), id)? {
+            Some(Permission::Write) => return Ok(Some(Permission::Write)),
+            given => best = best.or(given),
+        }
+    }
+    Ok(best)
 }
 
 /// At most `limit` of what one was given and has accepted, by id, from `from` on.

@@ -1,4 +1,4 @@
-//! `cargo test --profile measure -p ringmaster-domain --test work_limits -- --ignored --nocapture`
+//! `cargo test -p ringmaster-domain --test work_limits -- --ignored --nocapture`
 //!
 //! It reports the least CPU time of three runs over a store in memory, and needs Linux.
 
@@ -62,7 +62,7 @@ fn id_of(cluster: &Cluster, path: &str) -> FileId {
 }
 
 /// Branch 0 has locked and shared files, branch 1 has free files, and every folder of branch 2 is locked. Returns bob's lease.
-fn populate(cluster: &mut Cluster) -> u64 {
+fn populate(cluster: &mut Cluster, groups: usize) -> u64 {
     cluster.must(command::SetPolicy(Policy::default()).into());
     cluster.group("team", &["bob"]);
     let files = cluster.fill(&deep(0), 400);
@@ -70,6 +70,7 @@ fn populate(cluster: &mut Cluster) -> u64 {
     cluster.fill(&deep(2), 1);
     let overwrite = overwrite(cluster, 1);
     cluster.must(overwrite);
+    cluster.share_with_groups(groups, &[deep(1), deep(2)]);
     for number in 0..128 {
         cluster.must(write_share(&format!("{}/{number}", deep(0)), "bob"));
         let (access_key, bound_to) = (AccessKey(number + 1), Some(named(&format!("{}/{number}", deep(0)))));
@@ -204,11 +205,9 @@ fn measure_pages(results: &mut Results, mut cluster: Cluster) {
     }
 }
 
-#[test]
-#[ignore = "a benchmark, which needs an optimised build"]
-fn worst_legal_input() {
-    let (mut cluster, mut results) = (Cluster::with_shared_bucket(Schema::SECOND), Results::default());
-    let lease = populate(&mut cluster);
+fn measure_all(results: &mut Results, groups: usize) {
+    let mut cluster = Cluster::with_shared_bucket(Schema::SECOND);
+    let lease = populate(&mut cluster, groups);
     // Schema 3 refuses to take so many nested locks, but an upgraded cluster can have them.
     cluster.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
     for policy in policies() {
@@ -217,7 +216,16 @@ fn worst_legal_input() {
             let stamped = Stamped { at: cluster.time(), wall: WallTime(cluster.now), proposal };
             results.measure(COMMAND_MS, name, || apply(&mut Overlay::new(&cluster.store), 0, &stamped));
         }
-        measure_pages(&mut results, cluster.clone());
+        measure_pages(results, cluster.clone());
+    }
+}
+
+#[test]
+#[ignore = "a benchmark"]
+fn worst_legal_input() {
+    let mut results = Results::default();
+    for groups in [0, 99] {
+        measure_all(&mut results, groups);
     }
     for ((limit, name), (time, outcome)) in &results.0 {
         println!("{name:24} {time:8.1?} of {limit:3} ms  {outcome}");

@@ -100,3 +100,17 @@ fn pages_are_charged_per_folder_and_always_advance() {
         assert_eq!(sizes.iter().sum::<usize>(), if is_search { 62 } else { 69 });
     }
 }
+
+#[test]
+fn a_command_reads_the_grants_of_many_groups_once() {
+    let mut cluster = Cluster::with_shared_bucket(Schema::THIRD);
+    let id = cluster.fill(&deep(0), 1)[0];
+    cluster.share_with_groups(30, &[deep(0)]);
+    cluster.must(command::Unshare { user: ADA, file: file("/b"), with: "bob".to_owned() }.into());
+    let refusal = cluster.run(shared_lock(BOB, FileRef::Id(id))).map_err(|it| it.kind);
+    assert_eq!(refusal, Err(RejectionKind::Forbidden));
+    cluster.must(write_share("/b/0", "group7"));
+    cluster.must(shared_lock(BOB, FileRef::Id(id)));
+    // One check without the cache reads two rows for each of the 3,690 grants.
+    assert!(cluster.reads < 7_000, "{} reads", cluster.reads);
+}

@@ -103,6 +103,17 @@ impl Cluster {
         (0..count).map(|number| self.write(&format!("{folder}/{number}")).file_id).collect()
     }
 
+    /// Puts bob into `count` groups, and lets each read every folder on the way to each of `folders`.
+    pub(crate) fn share_with_groups(&mut self, count: usize, folders: &[String]) {
+        for name in (0..count).map(|number| format!("group{number}")) {
+            self.group(&name, &["bob"]);
+            for path in folders.iter().flat_map(|it| it.match_indices('/').skip(2).map(|(end, _)| &it[..end])) {
+                let with = name.clone();
+                self.must(command::Share { user: ADA, file: file(path), with, permission: Permission::Read }.into());
+            }
+        }
+    }
+
     /// Bob's lease with a lock on each file.
     pub(crate) fn lease(&mut self, files: &[FileId]) -> u64 {
         let Outcome::Handle { id, .. } = self.must(command::RenewLease { user: BOB, lease: None }.into()) else {
