@@ -155,6 +155,8 @@ fn the_quarantine_starts_again_when_safe_mode_is_turned_off() {
 #[test]
 fn an_orphan_from_before_a_restart_stays_until_an_admin_confirms_the_index() {
     let mut cluster = Cluster::new();
+    cluster.raise_to_second_schema();
+    cluster.must(command::RaiseSchema { to: command::Raised(ringmaster_domain::Schema::THIRD) }.into());
     leave(&mut cluster);
     let orphans = vec![command::Orphan { blob_id: BlobId(500), copy_id: CopyId(9), size: 1 }];
     cluster.must(command::Quarantine { server_id: SERVER, orphans, needs_confirmation: true }.into());
