@@ -51,6 +51,9 @@ impl Act for MakeInode {
             rules::denied_operations::check_new_directory(change.store, self.user, &at)?;
             change.create(&spot, EntryKind::Directory(Span::default()))?
         } else {
+            if self.kind == InodeKind::File && self.data.is_none() {
+                rules::denied_operations::check_new_inode(change.store, self.user, &at)?;
+            }
             rules::check_content_type(&self.content_type)?;
             let edit = Edit { append: size, data: self.data.clone(), max_size: size, ..Edit::default() };
             let Built { content_id, size, sha256 } = change.edit_content(None, &edit, self.at.parent, spot.owner)?;

@@ -9,7 +9,7 @@ use super::prepared_policy::PreparedPolicy;
 use crate::attributes::NamedText;
 use crate::client::RequestOrigin;
 use crate::iam::{self, Action, Context, Decision, PolicyCost, Request, Requester, Target};
-use crate::rows::{Pattern, PatternPart, PublicAccessBlock, Statement};
+use crate::rows::{ConditionTest, Pattern, PatternPart, PolicyCondition, PublicAccessBlock, Statement};
 use crate::segments::key_segment;
 use crate::stop::{Stop, reject};
 use crate::{Fault, FileId, GroupId, ReadStore, RejectionKind, Schema, UserId, WallTime, tables};
@@ -97,6 +97,20 @@ impl Denials {
             statement.conditions.retain(|each| !ENTRY_KEYS.iter().any(|key| each.key.starts_with(key)));
         }
         self
+    }
+
+    /// Denies a listing if the policy might deny it for any prefix in the directory at `path`.
+    pub(super) fn for_any_prefix_in(mut self, path: &[String]) -> Self {
+        let prefix = key_of(path, true);
+        let is_never_met = |condition: &PolicyCondition| match &condition.test {
+            ConditionTest::Text { patterns } if condition.key == "s3:prefix" => match condition.negated {
+                true => patterns.iter().any(|pattern| matches_all_with(pattern, &prefix)),
+                false => !patterns.iter().any(|pattern| may_match_one_with(pattern, &prefix)),
+            },
+            _ => false,
+        };
+        self.policy.statements_mut().retain(|statement| !statement.conditions.iter().any(is_never_met));
+        self.for_any_entry()
     }
 
     /// Denies an action on objects if the policy might deny it for any key in the directory at `path`. This examines only the

@@ -91,6 +91,14 @@ pub(crate) fn check_new_directory(store: &dyn ReadStore, user: UserId, at: &Path
     refuse_if(denials.creating().denies(Action::PutObject, at.path.components(), true, &[]), Action::PutObject)
 }
 
+/// Refuses a mount's new file if it could not be written afterwards, which would leave it empty.
+pub(crate) fn check_new_inode(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<(), Stop> {
+    let Some(denials) = denials_at(store, user, at)? else { return Ok(()) };
+    [Action::GetObject, Action::PutObject]
+        .into_iter()
+        .try_for_each(|action| refuse_if(denials.denies(action, at.path.components(), false, &[]), action))
+}
+
 pub(crate) fn check_version_listing(store: &dyn ReadStore, user: UserId, file: &Reached) -> Result<(), Stop> {
     let Some(denials) = denials_of(store, user, file)? else { return Ok(()) };
     let action = Action::ListBucketVersions;
@@ -195,10 +203,13 @@ pub(crate) fn check_move(store: &dyn ReadStore, user: UserId, source: &Reached, 
         if !tables::has_children(store, id)? && !tables::has_deleted_children(store, id)? {
             return check_new_directory(store, user, to);
         }
-        if let Some(denials) = denials_of(store, user, source)?.map(Denials::for_any_entry) {
+        if let Some(denials) = denials_of(store, user, source)? {
+            let denials = denials.for_any_prefix_in(source.path.components());
             for action in [ListBucket, ListBucketVersions] {
                 refuse_if(denials.denies_prefix(action, ""), action)?;
             }
+        }
+        if let Some(denials) = denials_of(store, user, source)? {
             check_subtree(denials, &source.path, &[GetObject, GetObjectVersion, GetObjectTagging, DeleteObject])?;
         }
         let writes = [Action::PutObject, Action::PutNewObjectTagging, Action::PutNewObjectAcl];

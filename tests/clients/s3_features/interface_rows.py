@@ -240,7 +240,7 @@ ROWS = [
         GET,
         lambda c: c.ask({"draft": c.prepare("POST", "/fs/draft/open", c.file)["id"], "offset": 0, "length": 1}),
     ),
-    Row("POST /fs/create", PUT, lambda c: c.post({"at": c.child("new"), "kind": "file"})),
+    Row("POST /fs/create", CHANGE, lambda c: c.post({"at": c.child("new"), "kind": "file"})),
     Row("POST /fs/attributes", CHANGE, lambda c: c.post({**c.file, "set": {"mode": 0o600}})),
     Row("POST /fs/unlink", DELETE, lambda c: c.post({"at": c.child()})),
     Row("POST /fs/rename", MOVE, lambda c: c.post({"from": c.child(), "to": c.child("new")})),

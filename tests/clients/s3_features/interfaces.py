@@ -126,6 +126,23 @@ def test_a_folder_does_not_carry_its_files_past_a_deny() -> None:
     equal(keys(OWNER.s3, bucket), ["a/keep/x", "e/", "e/x"])
 
 
+def test_a_denied_prefix_blocks_only_moves_of_its_own_folders() -> None:
+    bucket = shared_bucket("a/hidden/x", "b/x", "c/x")
+    deny(bucket, "ListBucket", {"StringLike": {"s3:prefix": "a/hidden/*"}})
+    equal([move(KEY, f"/{bucket}/{name}", f"/{bucket}/d") for name in "ab"], [403, 200])
+    deny(bucket, "ListBucket", {"StringNotLike": {"s3:prefix": ["c/*", "e/*"]}})
+    equal([move(KEY, f"/{bucket}/{name}", f"/{bucket}/e") for name in "ac"], [403, 200])
+
+
+def test_a_mount_creates_no_file_that_it_cannot_write() -> None:
+    bucket = shared_bucket("a")
+    at = {"parent": must(OWNER.api("GET", f"/stat?path=/{bucket}"))["file_id"], "name": "new"}
+    for action, *conditions in (("GetObject",), ("PutObject", {"Null": {"s3:if-none-match": "true"}})):
+        deny(bucket, action, *conditions, pattern="new")
+        equal(KEY.send("POST", "/fs/create", {"at": at, "kind": "file"})[0], 403)
+    equal(keys(OWNER.s3, bucket), ["a"])
+
+
 def test_listings_from_above_the_bucket_hide_denied_names() -> None:
     name = unique("hidden")
     bucket, cursor = shared_bucket(), json.loads(KEY.send("GET", "/changes?path=/")[2])["cursor"]
