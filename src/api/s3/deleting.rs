@@ -168,6 +168,11 @@ impl Removal<'_> {
             }
             match door.caller.delete_folder(door.at(&object.path), modified_at, self.bypass_governance).await {
                 Err(error) if error.code == Code::VersionConflict => {}
+                // Amazon would add a marker, and clients abandon a recursive deletion at its first error. The folder stays.
+                Err(error) if error.code == Code::Forbidden && self.version.is_none() => {
+                    let is_locked = folders::has_object_lock(door, object).await;
+                    return if is_locked { Ok(()) } else { Err(of(error, About::Object)) };
+                }
                 deleted => return deleted.map_err(|error| of(error, About::Object)),
             }
         }

@@ -35,6 +35,15 @@ pub(super) async fn stat(door: &S3Session, bucket: &str, object: &Object) -> S3R
     }
 }
 
+/// Whether the folder object is known to have a legal hold or an unexpired retention.
+pub(super) async fn has_object_lock(session: &S3Session, object: &Object) -> bool {
+    let now = session.caller.node().clock.agreed_ms();
+    let found = session.caller.folder(session.at(&object.path)).await.ok();
+    found.and_then(|(_, metadata)| metadata.attributes).is_some_and(|attributes| {
+        attributes.legal_hold == Some(true) || attributes.retain_until.is_some_and(|retain| retain.date.0 > now)
+    })
+}
+
 fn as_empty_file(stat: Stat, FolderMetadata { content_type, attributes }: FolderMetadata) -> Stat {
     let content = ContentStat {
         version: Version(0),

@@ -22,9 +22,12 @@ def test_folder_objects() -> None:
     s3.put_object_legal_hold(**at, LegalHold={"Status": "ON"})
     s3.put_object(**at, ObjectLockLegalHoldStatus="OFF")
     equal(s3.get_object_retention(**at)["Retention"], retention)
-    refused("AccessDenied", s3.delete_object, **at, BypassGovernanceRetention=True)
+    refused("AccessDenied", s3.delete_object, **at, VersionId="null", BypassGovernanceRetention=True)
     s3.put_object_legal_hold(**at, LegalHold={"Status": "OFF"})
-    refused("AccessDenied", s3.delete_object, **at)
+    refused("AccessDenied", s3.delete_object, **at, VersionId="null")
+    # An error would end `mc rm -r` before the remaining batches.
+    equal(s3.delete_objects(Bucket=at["Bucket"], Delete={"Objects": [{"Key": "folder/"}]}).get("Errors"), None)
+    equal(s3.get_object_retention(**at)["Retention"], retention)
     s3.delete_object(**at, VersionId="null", BypassGovernanceRetention=True)
     equal(keys(s3, at["Bucket"]), [])
 
