@@ -156,7 +156,16 @@ impl Node {
         if self.stopper.is_closing() {
             return ProposeOutcome::NotLeader("the leader is shutting down".into());
         }
-        let admitted = match self.machine.admit(&proposal, self.storage.state.applied().schema) {
+        let admit = || self.machine.admit(&proposal, self.storage.state.applied().schema);
+        let mut admitted = admit();
+        if admitted.is_err() {
+            // The proposer may have applied a rise of the schema that this node has not applied yet.
+            if let Err(error) = self.catch_up().await {
+                return ProposeOutcome::NotLeader(error.to_string());
+            }
+            admitted = admit();
+        }
+        let admitted = match admitted {
             Ok(admitted) => admitted,
             Err(fault) => return ProposeOutcome::Refused(fault.0),
         };

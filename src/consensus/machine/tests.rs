@@ -1,12 +1,18 @@
 //! A state machine small enough to see through.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use super::Machine;
 use ringmaster_domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
 
 const TIME: &[u8] = b"time";
 const CLUSTER: &[u8] = b"cluster";
+
+/// The proposal `slow_rise=` stands for a rise of the schema: `needs_rise=` is admitted only after it has been applied.
+pub(crate) static IS_RISING: AtomicBool = AtomicBool::new(false);
+static HAS_RISEN: AtomicBool = AtomicBool::new(false);
 
 /// Keys and values: a proposal reads `key=value` and is answered with the index of its entry. It faults where
 /// the times in the log run backwards, and at the proposal `fault`.
@@ -30,6 +36,9 @@ impl Machine for Registers {
     }
 
     fn admit(&self, proposal: &[u8], schema: Schema) -> Result<Admitted, Fault> {
+        if proposal == b"needs_rise=" && !HAS_RISEN.load(Ordering::SeqCst) {
+            return Err(Fault("the schema is too old".to_owned()));
+        }
         Ok(Admitted { schema, rows: 1, frees_room: proposal.starts_with(b"free") })
     }
 
@@ -65,6 +74,11 @@ impl Machine for Registers {
             rest = others;
             if text == b"fault" {
                 return Err(Fault("the proposal asks for one".into()));
+            }
+            if text == b"slow_rise=" {
+                IS_RISING.store(true, Ordering::SeqCst);
+                std::thread::sleep(Duration::from_millis(500));
+                HAS_RISEN.store(true, Ordering::SeqCst);
             }
             let equals = text.iter().position(|byte| *byte == b'=').ok_or_else(|| Fault("no register".into()))?;
             store.put(Table::Entries, &text[..equals], &text[equals + 1..])?;

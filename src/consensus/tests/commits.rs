@@ -104,3 +104,15 @@ async fn nodes_ask_one_another() {
     assert!(refused.to_string().contains("an empty request"), "{refused}");
     assert!(node.ask(NodeId(77), "x".into()).await.is_err());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_applies_what_is_committed_before_it_refuses_a_proposal() {
+    let cluster = Cluster::started(1, Tuning::default()).await;
+    let node = cluster.node(cluster.leader().await);
+    assert!(matches!(set(node, "needs_rise", "").await, Err(ProposeError::Refused(_))));
+    let (rise, dependent) = tokio::join!(set(node, "slow_rise", ""), async {
+        until(|| crate::machine::tests::IS_RISING.load(std::sync::atomic::Ordering::SeqCst).then_some(())).await;
+        set(node, "needs_rise", "").await
+    });
+    assert!(rise.unwrap() < dependent.unwrap());
+}
