@@ -21,6 +21,7 @@ mod policy;
 mod replay;
 mod settings;
 mod signature;
+mod statement;
 mod transfer;
 mod xml;
 

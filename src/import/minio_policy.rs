@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::policy::{accounts, items, names_action};
+use crate::statement::{accounts, items, names_action};
 use ringmaster_domain::iam::Action;
 
 /// MinIO accepts this key only in lower case, so adding it replaces no condition of the source.
