@@ -8,9 +8,10 @@
 use std::collections::VecDeque;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::Context;
+use parking_lot::Mutex;
 
 use super::damaged;
 use super::format::{BLOCK, Frame, Frames, Head, TRAILER, read_block, read_head, read_trailer};
@@ -157,7 +158,7 @@ impl Index {
     }
 
     fn block(&self, position: usize) -> Result<Arc<Vec<Row>>, Fault> {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.kept.lock();
         if let Some(at) = kept.iter().position(|(known, _)| *known == position) {
             let found = kept.remove(at).expect("it was found there");
             kept.push_front(found.clone());

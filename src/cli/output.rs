@@ -5,8 +5,8 @@
 
 use std::fmt;
 use std::io::{self, Write};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::error::CliError;
@@ -94,7 +94,7 @@ impl Output {
         }
     }
 
-    fn failed(&self) -> std::sync::MutexGuard<'_, Option<io::Error>> {
-        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
+    fn failed(&self) -> parking_lot::MutexGuard<'_, Option<io::Error>> {
+        self.failed.lock()
     }
 }

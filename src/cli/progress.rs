@@ -1,9 +1,11 @@
 //! How far a command is that takes long: a line on standard error now and then, where there is something new to say.
 //! With `--json` and `--quiet` there is none.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::output::Output;
 use super::table::human_size;
@@ -33,7 +35,7 @@ impl Progress {
     pub(super) fn begin(&self, what: impl Into<String>, files: u64) -> Arc<Seen> {
         let seen = Arc::<Seen>::default();
         let stage = Stage { what: what.into(), files, seen: seen.clone() };
-        *self.stage.lock().unwrap_or_else(PoisonError::into_inner) = Some(stage);
+        *self.stage.lock() = Some(stage);
         seen
     }
 
@@ -54,7 +56,7 @@ impl Progress {
     }
 
     fn sentence(&self) -> String {
-        match &*self.stage.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &*self.stage.lock() {
             None => "waiting for the cluster".to_owned(),
             Some(Stage { what, files, seen }) => {
                 let (done, bytes) = (seen.files.load(Ordering::Relaxed), seen.bytes.load(Ordering::Relaxed));

@@ -1,13 +1,14 @@
 //! What all commands share: the options that come before or after any verb, and the client made from them.
 
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use url::Url;
 
@@ -159,11 +160,11 @@ impl Session {
     /// What is to be done should the command be interrupted from here on. It bounds itself to [`LEAVE_TIMEOUT`], so that it
     /// can say what it leaves behind.
     pub(super) fn on_interrupt(&self, leave: impl Future<Output = ()> + Send + 'static) {
-        *self.leave.lock().unwrap_or_else(PoisonError::into_inner) = Some(leave.boxed());
+        *self.leave.lock() = Some(leave.boxed());
     }
 
     pub(super) async fn take_leave(&self) {
-        let leave = self.leave.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let leave = self.leave.lock().take();
         if let Some(leave) = leave {
             leave.await;
         }
@@ -250,7 +251,7 @@ impl Session {
                 .hint("log in with: ringmaster login USERNAME; or set RINGMASTER_TOKEN to a token")
         })?;
         let directory = self.client_of(&login, Some(login.token.clone()))?;
-        *self.used.lock().unwrap_or_else(PoisonError::into_inner) = Some((login, directory.clone()));
+        *self.used.lock() = Some((login, directory.clone()));
         Ok(directory)
     }
 
@@ -262,19 +263,19 @@ impl Session {
 
     /// The token that [`Self::directory`] has taken from a saved login, or else that of `RINGMASTER_TOKEN`.
     pub(super) fn token(&self) -> Option<String> {
-        let used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+        let used = self.used.lock();
         used.as_ref().map(|(login, _)| login.token.clone()).or_else(|| self.token_of_environment())
     }
 
     /// Makes [`Self::save_members`] do nothing, for a command that promises to change nothing.
     pub(super) fn leave_login_unchanged(&self) {
-        self.used.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.used.lock().take();
     }
 
     /// Updates the members of the saved login that this command used, so that the next command can fail over to nodes that have
     /// joined since. The command's result does not depend on it: the file may be read-only.
     pub(super) async fn save_members(&self) {
-        let used = self.used.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let used = self.used.lock().take();
         let Some((login, directory)) = used else { return };
         let Some(cluster) = directory.current_cluster(MEMBERS_TIMEOUT).await else { return };
         let Ok(file) = CredentialsFile::of_user() else { return };

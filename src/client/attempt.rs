@@ -2,14 +2,15 @@
 
 use std::io;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::stream;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, LOCATION};
 use http::{HeaderMap, HeaderName, HeaderValue};
+use parking_lot::Mutex;
 use reqwest::{Body, Response};
 use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
@@ -216,7 +217,7 @@ impl Wire {
         loop {
             tokio::select! {
                 result = &mut sending => return result.map_err(|error| {
-                    let own = transfer.broken.lock().unwrap_or_else(PoisonError::into_inner).take();
+                    let own = transfer.broken.lock().take();
                     match own {
                         Some(own) => local(&own),
                         None if transfer.finished.load(Ordering::Acquire) || error.is_connect() => self.broken(&at, error),
@@ -289,7 +290,7 @@ fn body(
                 }
                 Err(error) => {
                     let told = io::Error::new(error.kind(), error.to_string());
-                    *transfer.broken.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+                    *transfer.broken.lock() = Some(error);
                     Err(told)
                 }
             }

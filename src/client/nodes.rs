@@ -1,8 +1,8 @@
 //! Which directory nodes there are, which one leads, and which ones failed lately.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use url::{Host, Url};
 
 use super::error::ClientError;
@@ -336,7 +336,7 @@ impl Nodes {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

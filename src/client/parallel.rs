@@ -5,12 +5,13 @@
 //! all recovery are left to the single stream of `resumable`.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use http::HeaderName;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::directory::Directory;
@@ -47,7 +48,7 @@ impl Extents<'_> {
         self.extent_bytes > 0
             && self.extent_bytes.is_multiple_of(BLOCK_BYTES)
             && self.range(1).is_some()
-            && self.digest.lock().unwrap_or_else(PoisonError::into_inner).at() <= self.offset
+            && self.digest.lock().at() <= self.offset
     }
 
     /// The bytes to send for an extent, or `None` from the last extent on.
@@ -85,14 +86,14 @@ impl Directory {
         limit: Duration,
     ) -> Result<(), Failure> {
         let (total, probed) = (&Arc::new(AtomicU64::new(0)), &Arc::new(Notify::new()));
-        let ahead = &Mutex::new(extents.digest.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        let ahead = &Mutex::new(extents.digest.lock().clone());
         let prepare = move |index: u64| async move {
             let Some(range) = extents.range(index) else { return Ok(None) };
             if index == 1 && tokio::time::timeout(PROBE_TIME, probed.notified()).await.is_err() {
                 return Ok(None);
             }
             digest_on(extents.source, ahead, range.start).await?;
-            let before = ahead.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let before = ahead.lock().clone();
             let (source, progress) = (extents.source.section(range.clone()), Some(extents.counter(total, probed)));
             let mut request = Request::patch(extents.path.to_owned(), range.start, Upload { source, progress })?;
             // The first extent is an ordinary request, of which the node keeps what arrives before an interruption.
@@ -110,7 +111,7 @@ impl Directory {
         // Without the box, the compiler cannot prove that a caller's future is `Send`.
         let mut sent = requests.map_ok(send).try_buffered(streams).boxed();
         while let Some(before) = sent.next().await {
-            *extents.digest.lock().unwrap_or_else(PoisonError::into_inner) = before?;
+            *extents.digest.lock() = before?;
         }
         Ok(())
     }

@@ -4,11 +4,11 @@
 //! because it has much to do is not asked a thousand times why.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, WeakShared};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use url::Url;
 
@@ -49,7 +49,7 @@ impl Probes {
         at: Url,
         ask: impl FnOnce(Url) -> BoxFuture<'static, Word>,
     ) -> Shared<BoxFuture<'static, (Word, Duration)>> {
-        let mut probes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut probes = self.0.lock();
         probes.retain(|_, probe| probe.begun.elapsed() < JOINED_WITHIN);
         if let Some(answer) = probes.get(&at).and_then(|probe| probe.answer.upgrade()) {
             return answer;

@@ -8,12 +8,13 @@
 //! Whoever begins looks first whether an upload to the same place, of the same length, was begun before and broke off. Its first
 //! bytes are compared by their digest, so that another file of the same length is never gone on with.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http::header::{IF_MATCH, LOCATION};
 use http::{HeaderMap, HeaderName, Method};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::directory::Directory;
@@ -129,7 +130,7 @@ impl Directory {
             attempts.after(failure).await?;
         };
         let stat = self.stat(&FileName { file_id: Some(file_id), ..FileName::default() }).await?;
-        let running = digest.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let running = digest.lock().clone();
         let whole = running.at() == sending.source.length();
         match &stat.sha256 {
             Some(stored) if whole && *stored != running.digest().to_string() => Err(ClientError::untrusted(format!(
@@ -150,7 +151,7 @@ impl Directory {
                 if let Some(read) = digest_of(sending.source, begun.stored).await?
                     && read.digest().to_string() == begun.sha256
                 {
-                    *digest.lock().unwrap_or_else(PoisonError::into_inner) = read;
+                    *digest.lock() = read;
                     return Ok(Some(begun.upload_id.clone()));
                 }
             }
@@ -279,6 +280,6 @@ fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
 async fn digest_of(source: &Source, bytes: u64) -> Result<Option<RunningDigest>, ClientError> {
     let digest = Digest::default();
     digest_on(source, &digest, bytes).await?;
-    let read = digest.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let read = digest.lock().clone();
     Ok((read.at() == bytes).then_some(read))
 }

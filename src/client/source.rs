@@ -8,12 +8,13 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use rustix::fs::OFlags;
 use sha2::Digest as _;
 use sha2::digest::common::hazmat::SerializableState;
@@ -200,7 +201,7 @@ impl Source {
 
     /// Of what was sent, for the answer to be compared with; nothing where no attempt handed over all of it.
     pub(super) fn sent(&self) -> Option<Sha256> {
-        self.digest.or_else(|| *self.sent.lock().unwrap_or_else(PoisonError::into_inner))
+        self.digest.or_else(|| *self.sent.lock())
     }
 
     /// Whether it can be read from any byte on.
@@ -379,7 +380,7 @@ impl AsyncRead for Hashing {
         if this.left == 0
             && let Some(hash) = this.hash.take()
         {
-            *this.sent.lock().unwrap_or_else(PoisonError::into_inner) = Some(hash.finish());
+            *this.sent.lock() = Some(hash.finish());
         }
         Poll::Ready(Ok(()))
     }
@@ -425,7 +426,7 @@ impl RunningDigest {
 /// Reads `source` into `digest` up to the offset `to`, or to its end.
 pub(super) async fn digest_on(source: &Source, digest: &Mutex<RunningDigest>, to: u64) -> Result<(), ClientError> {
     let cannot = |error: io::Error| ClientError::local(format_args!("cannot read {}", source.name()), &error);
-    let mut at = digest.lock().unwrap_or_else(PoisonError::into_inner).at();
+    let mut at = digest.lock().at();
     if at >= to {
         return Ok(());
     }
@@ -436,7 +437,7 @@ pub(super) async fn digest_on(source: &Source, digest: &Mutex<RunningDigest>, to
         if read == 0 {
             return Ok(());
         }
-        digest.lock().unwrap_or_else(PoisonError::into_inner).take(at, &chunk[..read]);
+        digest.lock().take(at, &chunk[..read]);
         at += read as u64;
     }
 }
@@ -458,7 +459,7 @@ impl AsyncRead for Digesting {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut this.reader).poll_read(context, buffer))?;
         let came = &buffer.filled()[before..];
-        this.digest.lock().unwrap_or_else(PoisonError::into_inner).take(this.at, came);
+        this.digest.lock().take(this.at, came);
         this.at += came.len() as u64;
         Poll::Ready(Ok(()))
     }

@@ -16,8 +16,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::types::Vote;
@@ -66,7 +66,7 @@ impl Recollections {
     }
 
     pub(crate) fn note(&self, member: NodeId, point: Acknowledged) {
-        let mut points = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut points = self.0.lock();
         if points.of.get(&member).is_none_or(|known| *known < point) {
             points.of.insert(member, point);
             points.changed = true;
@@ -74,12 +74,12 @@ impl Recollections {
     }
 
     pub(crate) fn of(&self, member: NodeId) -> Option<Acknowledged> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).of.get(&member).copied()
+        self.0.lock().of.get(&member).copied()
     }
 
     /// All of them, where they are to be written down.
     pub(crate) fn unwritten(&self) -> Option<BTreeMap<NodeId, Acknowledged>> {
-        let mut points = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut points = self.0.lock();
         std::mem::take(&mut points.changed).then(|| points.of.clone())
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! Unlike tokio's `watch`, it hands out the value without holding a lock, and wakes waiters in the order of their arrival.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// The value, and those who wait for it to change.
@@ -59,7 +60,7 @@ impl<T: PartialEq> Published<T> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Arc<T>> {
-        self.value.lock().unwrap_or_else(PoisonError::into_inner)
+        self.value.lock()
     }
 }
 
@@ -77,7 +78,7 @@ mod tests {
                 let (value, order) = (Arc::clone(&value), Arc::clone(&order));
                 tokio::spawn(async move {
                     let found = value.wait_for(|value| (*value >= 2).then_some(*value)).await;
-                    order.lock().unwrap().push(waiter);
+                    order.lock().push(waiter);
                     found
                 })
             })
@@ -86,12 +87,12 @@ mod tests {
         value.publish(1);
         value.publish(1);
         tokio::task::yield_now().await;
-        assert!(order.lock().unwrap().is_empty());
+        assert!(order.lock().is_empty());
         value.publish(2);
         for waiter in waiters {
             assert_eq!(waiter.await.unwrap(), 2);
         }
-        assert_eq!(*order.lock().unwrap(), (0..20).collect::<Vec<_>>());
+        assert_eq!(*order.lock(), (0..20).collect::<Vec<_>>());
         assert_eq!(value.changed_from(&2).now_or_never(), None);
         assert_eq!(value.changed_from(&1).now_or_never(), Some(()));
     }

@@ -1,9 +1,9 @@
 //! The threads on which Raft runs outside the simulator.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
+use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// Applying, snapshots: a few at a time at most.
@@ -41,7 +41,7 @@ impl Threads {
     /// Waits until the tasks are gone and with them the databases are closed. RocksDB must not be closing when the
     /// process exits: it locks a mutex that C++ has destroyed by then, and aborts.
     pub(crate) fn end(&self) {
-        let Some(runtimes) = self.runtimes.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
+        let Some(runtimes) = self.runtimes.lock().take() else { return };
         // On a thread of its own, because a runtime may not be waited for on another one's worker.
         let ending = std::thread::Builder::new().name("raft-end".into());
         if let Ok(thread) = ending.spawn(move || runtimes.map(|runtime| runtime.shutdown_timeout(END_TIMEOUT)))

@@ -4,9 +4,10 @@
 //! nor on the rate of writes. It sleeps while nobody waits.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -43,16 +44,12 @@ pub(crate) struct PollSlot<'a>(&'a FeedWatch, Poller);
 
 impl Drop for PollSlot<'_> {
     fn drop(&mut self) {
-        let mut polls = lock(&self.0.polls);
+        let mut polls = self.0.polls.lock();
         if let Some(count) = polls.remove(&self.1).filter(|count| *count > 1) {
             polls.insert(self.1, count - 1);
         }
         self.0.total.dec();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl FeedWatch {
@@ -63,7 +60,7 @@ impl FeedWatch {
     }
 
     pub(crate) fn begin_poll(&self, user: UserId, key: Option<AccessKey>) -> ApiResult<PollSlot<'_>> {
-        let mut polls = lock(&self.polls);
+        let mut polls = self.polls.lock();
         if self.total.get() >= MAX_POLLS as i64 {
             let detail = "too many requests are waiting for changes at this node: use another node, or omit `wait`";
             return Err(ApiError::new(Code::Overloaded, detail));
@@ -88,7 +85,7 @@ impl FeedWatch {
             self.added.notify_one();
             watch::Sender::new(0)
         };
-        let mut end = lock(&self.ends).entry(tree).or_insert_with(add).subscribe();
+        let mut end = self.ends.lock().entry(tree).or_insert_with(add).subscribe();
         let _ = tokio::time::timeout_at(deadline, end.wait_for(|end| *end > number)).await;
     }
 
@@ -113,7 +110,7 @@ impl FeedWatch {
             });
             // Waiters meet a storage fault in their own next read, and report it.
             for (tree, end) in read.await.unwrap_or_default() {
-                if let Some(sender) = lock(&self.ends).get(&tree) {
+                if let Some(sender) = self.ends.lock().get(&tree) {
                     sender.send_if_modified(|known| std::mem::replace(known, end) != end);
                 }
             }
@@ -121,7 +118,7 @@ impl FeedWatch {
     }
 
     fn watched_trees(&self) -> Vec<UserId> {
-        let mut ends = lock(&self.ends);
+        let mut ends = self.ends.lock();
         ends.retain(|_, sender| sender.receiver_count() > 0);
         ends.keys().copied().collect()
     }
@@ -140,6 +137,6 @@ mod tests {
         let others: Vec<_> = (2..100).flat_map(|user| fill(user, None)).collect();
         assert_eq!(others.len(), MAX_POLLS - MAX_POLLS_OF_USER);
         drop((by_key, by_login, others));
-        assert_eq!((lock(&feeds.polls).len(), feeds.total.get()), (0, 0));
+        assert_eq!((feeds.polls.lock().len(), feeds.total.get()), (0, 0));
     }
 }

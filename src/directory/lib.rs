@@ -262,7 +262,7 @@ async fn launch(
         latest_servers: ServerListCache::default(),
         reads,
         doubts: Suspects::new(),
-        recent_blockers: std::sync::Mutex::default(),
+        recent_blockers: parking_lot::Mutex::default(),
         continuity: repair::continuity::Continuity::default(),
         adoptions: Arc::new(tokio::sync::Semaphore::new(repair::adoption::AT_ONCE)),
         clocks: Clocks::default(),

@@ -3,7 +3,8 @@
 
 use std::mem;
 use std::ops::{Deref, DerefMut};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use ringmaster_platform::crc::CHUNK_BYTES;
 use ringmaster_platform::fs::DIRECT_ALIGNMENT;
@@ -36,7 +37,7 @@ impl Pool {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Vec<u8>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 }
 

@@ -4,8 +4,10 @@
 //! is told what is not there at all (`inventory`), and all that was written in the last minutes before is read. All else counts as
 //! it is from then on; to read it is the scrubber's affair. Where this takes too long, the directory has copy after copy verified.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::check::check;
 use super::identity::Identity;

@@ -3,9 +3,10 @@
 //! Every message from a directory node passes [`GenerationGuard::check`], whether it is a request or a response. A newer
 //! generation is written to disk before the message takes effect; an older or rival one is refused.
 
-use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
+use std::sync::{Arc, Weak};
 
 use http::HeaderMap;
+use parking_lot::{Mutex, RwLock};
 
 use super::identity::{Identity, held};
 use super::store::Store;
@@ -29,12 +30,12 @@ impl GenerationGuard {
     }
 
     pub(super) fn own(&self) -> Stamp {
-        *self.own.read().unwrap_or_else(PoisonError::into_inner)
+        *self.own.read()
     }
 
     /// Records the cluster that has admitted this server.
     pub(super) fn bind(&self, cluster_id: ClusterId) {
-        self.own.write().unwrap_or_else(PoisonError::into_inner).cluster_id = Some(cluster_id);
+        self.own.write().cluster_id = Some(cluster_id);
     }
 
     /// Checks the headers of a message from a directory node, and adopts the node's generation if it is newer. Messages
@@ -71,7 +72,7 @@ impl GenerationGuard {
             let mut identity = held(&identity);
             if newer.relative_to(identity.stamp().generation) == Relation::Newer {
                 identity.enter_generation(newer)?;
-                self.own.write().unwrap_or_else(PoisonError::into_inner).generation = newer;
+                self.own.write().generation = newer;
                 RarePath::GenerationAdopted.reached();
                 tracing::warn!(generation = %newer, "the cluster was recovered: earlier directory nodes are refused");
             }

@@ -3,9 +3,9 @@
 
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use crate::hooks::FileReliedOn;
@@ -111,7 +111,7 @@ pub(super) fn check_in_place(dir: &Path, uuid: ServerUuid) -> anyhow::Result<()>
 
 /// A panic leaves the record as it is on disk, because memory is changed after the write.
 pub(super) fn held(identity: &Mutex<Identity>) -> MutexGuard<'_, Identity> {
-    identity.lock().unwrap_or_else(PoisonError::into_inner)
+    identity.lock()
 }
 
 /// What a registration says of this data directory's past and future. All requests for one admission say the same.

@@ -6,12 +6,13 @@
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use parking_lot::{Mutex, MutexGuard};
 use reqwest::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -50,7 +51,7 @@ pub(super) struct Siblings {
 
 impl Siblings {
     pub(super) fn add(&self, joining: &Arc<Joining>) {
-        let mut members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut members = self.members.lock();
         members.retain(|member| member.strong_count() > 0);
         members.push(Arc::downgrade(joining));
     }
@@ -58,7 +59,7 @@ impl Siblings {
     /// Sends `request` with the certificate of each other disk in turn, until the node grants it.
     async fn sponsor(&self, new: &Joining, node: &str, request: &JoinRequest) -> Option<Result<JoinAnswer, CallError>> {
         let sponsors: Vec<Credentials> = {
-            let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+            let members = self.members.lock();
             let others = members.iter().filter_map(Weak::upgrade).filter(|other| other.seed != new.seed);
             others.filter(|other| other.capabilities().is_some()).map(|other| other.credentials.clone()).collect()
         };
@@ -205,7 +206,7 @@ impl Joining {
     }
 
     fn record(&self) -> MutexGuard<'_, Record> {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+        self.record.lock()
     }
 
     fn show(&self, given: &Given) -> anyhow::Result<()> {

@@ -7,11 +7,12 @@
 //! processors. So while it runs here, the first half of each period is *reserved*: clients that have spent a small allowance
 //! wait for the second half. Periods follow the cluster's agreed time, so that source and target are free at the same moment.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt};
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::metrics::counter::Counter;
 use tokio::time::{Instant, sleep};
 
@@ -57,7 +58,7 @@ pub(super) struct Load {
 
 impl Load {
     fn account(&self) -> MutexGuard<'_, Account> {
-        self.account.lock().unwrap_or_else(PoisonError::into_inner)
+        self.account.lock()
     }
 
     /// The clients' recent load, from 0 to 100.

@@ -5,8 +5,8 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +59,7 @@ impl PositionFile {
     /// When the file cannot be read or is of a newer format, so that the directory deletes nothing here. A failed write is
     /// only logged, because deletions must work on a full disk.
     pub(super) fn advance(&self, position: LogPosition) -> io::Result<LogPosition> {
-        let mut highest = self.highest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut highest = self.highest.lock();
         let known = highest.map_or_else(|| self.read(), Ok)?;
         if position > known
             && let Err(error) = self.write(position)

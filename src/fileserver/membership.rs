@@ -8,12 +8,13 @@
 mod heartbeats;
 mod leaving;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use reqwest::StatusCode;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};

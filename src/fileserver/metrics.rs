@@ -1,10 +1,11 @@
 //! What a file server tells Prometheus.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -186,7 +187,7 @@ impl Metrics {
     }
 
     pub(super) fn asked_scrub(&self) -> Option<ScrubPass> {
-        *self.asked_scrub.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.asked_scrub.lock()
     }
 
     /// Sets the levels. Blocks, and fails where the file system cannot be measured.

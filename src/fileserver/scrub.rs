@@ -10,7 +10,7 @@
 mod progress;
 
 use std::path::Path;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -311,7 +311,7 @@ impl Scrubber {
     fn tell(&self) {
         let pass = self.progress.pass.as_ref().filter(|pass| pass.demanded);
         let told = pass.map(|pass| ScrubPass { copies: pass.blobs, damaged: pass.damaged });
-        *self.metrics.asked_scrub.lock().unwrap_or_else(PoisonError::into_inner) = told;
+        *self.metrics.asked_scrub.lock() = told;
     }
 
     async fn save(&mut self) {

@@ -4,18 +4,19 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
 use ringmaster_platform::task;
 use tokio::sync::Semaphore;
 
+use crate::Result;
 use crate::cache::{BlockKey, Cache, Content};
 use crate::ranges::{indexes, overlap};
 use crate::remote::{Remote, stale_if_missing};
-use crate::{Result, locked};
 
 /// Each block costs a request. Larger ones gain little, and waste more on short reads.
 const BLOCK: u64 = 4 << 20;
@@ -134,7 +135,7 @@ impl Blocks {
     }
 
     fn is_recent(&self, key: BlockKey) -> bool {
-        locked(&self.recent).iter().any(|(other, _)| *other == key)
+        self.recent.lock().iter().any(|(other, _)| *other == key)
     }
 
     fn prefetch(self: &Arc<Self>, key: BlockKey) {
@@ -152,15 +153,15 @@ impl Blocks {
 
     /// Failures are not cached.
     async fn finish(&self, key: BlockKey, fetch: Fetch) -> Result<Fetched> {
-        fetch.await.inspect_err(|_| locked(&self.recent).retain(|(other, _)| *other != key))
+        fetch.await.inspect_err(|_| self.recent.lock().retain(|(other, _)| *other != key))
     }
 
     fn was_downloaded(&self, key: BlockKey) -> bool {
-        locked(&self.downloaded).peek(&key).is_some()
+        self.downloaded.lock().peek(&key).is_some()
     }
 
     fn fetch(&self, key: BlockKey) -> Fetch {
-        let mut recent = locked(&self.recent);
+        let mut recent = self.recent.lock();
         if let Some((_, fetch)) = recent.iter().find(|(other, _)| *other == key) {
             return fetch.clone();
         }
@@ -169,7 +170,7 @@ impl Blocks {
         let is_near = |other: &BlockKey| other.0 == key.0 && other.1.abs_diff(key.1) <= BLOCKS_IN_MEMORY as u64;
         let is_stream = recent.iter().filter(|(other, _)| is_near(other)).count() >= BLOCKS_IN_MEMORY / 2;
         let is_worth_storing = !is_stream || self.was_downloaded(key);
-        locked(&self.downloaded).insert(key, ());
+        self.downloaded.lock().insert(key, ());
         let (remote, cache, stores) = (self.remote.clone(), self.cache.clone(), self.stores.clone());
         let fetch = async move {
             let fetched = download(&remote, key.0, &extent(key.1)).await?;

@@ -4,13 +4,11 @@ use std::collections::{HashSet, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use parking_lot::Mutex;
 use ringmaster_platform::local;
 use tempfile::{NamedTempFile, TempDir};
-
-use crate::locked;
 
 const PREFIX: &str = "ringmaster-mount-";
 /// Bounds the memory for the index of blocks.
@@ -108,7 +106,7 @@ impl Cache {
     }
 
     pub(crate) fn has_block(&self, key: BlockKey) -> bool {
-        locked(&self.stored).keys.contains(&key)
+        self.stored.lock().keys.contains(&key)
     }
 
     pub(crate) fn block_path(&self, (content, number): BlockKey) -> PathBuf {
@@ -126,14 +124,14 @@ impl Cache {
             fs::remove_file(path).ok();
             return;
         }
-        let mut stored = locked(&self.stored);
+        let mut stored = self.stored.lock();
         stored.keys.insert(key);
         stored.order.push_back((key, size));
         stored.bytes += size;
     }
 
     pub(crate) fn evict_to(&self, bytes: u64) {
-        let mut stored = locked(&self.stored);
+        let mut stored = self.stored.lock();
         while (stored.bytes > bytes || stored.order.len() > MAX_BLOCKS)
             && let Some((key, size)) = stored.order.pop_front()
         {

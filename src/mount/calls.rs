@@ -6,17 +6,18 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use fuser::{Errno, Request, RequestId};
+use parking_lot::Mutex;
 use ringmaster_platform::task;
 use rustix::process::Signal;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::{Result, locked};
+use crate::Result;
 
 const POLL: Duration = Duration::from_millis(500);
 /// Longer than a failover.
@@ -64,11 +65,11 @@ pub(crate) struct Progress(Mutex<Option<Instant>>);
 
 impl Progress {
     pub(crate) fn note(&self) {
-        *locked(&self.0) = Some(Instant::now());
+        *self.0.lock() = Some(Instant::now());
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
-        locked(&self.0).is_none_or(|at| at.elapsed() >= GRACE)
+        self.0.lock().is_none_or(|at| at.elapsed() >= GRACE)
     }
 }
 
@@ -93,7 +94,7 @@ impl Calls {
     {
         let (calls, id) = (self.clone(), request.request_id());
         let call = Arc::new(Call { pid: request.pid(), ..Call::default() });
-        locked(&self.running).insert(id, call.clone());
+        self.running.lock().insert(id, call.clone());
         let mut work = Box::pin(work(call.clone()));
         let _runtime = self.runtime.enter();
         task::spawn(async move {
@@ -102,7 +103,7 @@ impl Calls {
                 result = &mut work => result,
                 () = call.abandonment(&calls.progress) => Err(Errno::EINTR),
             });
-            locked(&calls.running).remove(&id);
+            calls.running.lock().remove(&id);
             if call.check().is_err() {
                 work.await.ok();
             }
@@ -110,7 +111,7 @@ impl Calls {
     }
 
     pub(crate) fn interrupt(&self, id: RequestId) {
-        if let Some(call) = locked(&self.running).get(&id) {
+        if let Some(call) = self.running.lock().get(&id) {
             call.interrupted.cancel();
         }
     }

@@ -27,13 +27,6 @@ mod spool;
 mod uploader;
 mod volume;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use session::{Mounted, Options, mount};
 
 type Result<T, E = fuser::Errno> = std::result::Result<T, E>;
-
-/// Ignores poisoning: a panic fails one request, and other files must still be committed.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

@@ -5,15 +5,15 @@
 //! version, at the latest before `open` or a lock returns.
 
 use std::collections::{HashMap, HashSet, VecDeque};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use fuser::{INodeNo, Notifier};
+use parking_lot::Mutex;
 use ringmaster_platform::task;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::attributes::TTL;
-use crate::locked;
 
 #[derive(PartialEq, Eq, Hash)]
 pub(crate) enum Cached {
@@ -52,15 +52,15 @@ pub(crate) struct Notices {
 
 impl Notices {
     pub(crate) fn opened(&self, ino: u64) {
-        locked(&self.dropped).entry(ino).or_default();
+        self.dropped.lock().entry(ino).or_default();
     }
 
     pub(crate) fn closed(&self, ino: u64) {
-        locked(&self.dropped).remove(&ino);
+        self.dropped.lock().remove(&ino);
     }
 
     pub(crate) fn grant(&self, item: Cached) {
-        let (mut granted, now) = (locked(&self.granted), Instant::now());
+        let (mut granted, now) = (self.granted.lock(), Instant::now());
         while granted.front().is_some_and(|(at, _)| now - *at > TTL + TTL / 10) {
             granted.pop_front();
         }
@@ -70,7 +70,7 @@ impl Notices {
     /// Makes the kernel ask again for every name and attribute.
     pub(crate) async fn revoke_all(&self) {
         let _revoking = self.revoking.lock().await;
-        let items: HashSet<Cached> = locked(&self.granted).drain(..).map(|(_, item)| item).collect();
+        let items: HashSet<Cached> = self.granted.lock().drain(..).map(|(_, item)| item).collect();
         if !items.is_empty() {
             self.invalidate(items).await.ok();
         }
@@ -95,8 +95,8 @@ impl Notices {
 
 fn send(notifier: &Notifier, dropped: &Dropped, item: Cached) {
     let drop_pages = |ino: u64, version: u64, force: bool| {
-        let last = locked(dropped).get(&ino).cloned().unwrap_or_default();
-        let mut last = locked(&last);
+        let last = dropped.lock().get(&ino).cloned().unwrap_or_default();
+        let mut last = last.lock();
         if !force && *last >= version {
             return Ok(());
         }
@@ -105,7 +105,7 @@ fn send(notifier: &Notifier, dropped: &Dropped, item: Cached) {
     };
     let sent = match item {
         Cached::Attributes(ino) => {
-            let open = locked(dropped);
+            let open = dropped.lock();
             if open.contains_key(&ino) { Ok(()) } else { notifier.inval_inode(INodeNo(ino), -1, 0) }
         }
         Cached::Pages(ino) => drop_pages(ino, 0, true),

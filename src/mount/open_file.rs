@@ -1,17 +1,18 @@
 //! The state that all descriptors of one inode share, and the descriptors.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use fuser::Errno;
+use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
+use crate::Result;
 use crate::attributes::Attributes;
 use crate::blocks::Streak;
 use crate::cache::Content;
 use crate::dirty::Dirty;
 use crate::ranges::Ranges;
-use crate::{Result, locked};
 
 pub(crate) struct OpenFile {
     /// Reads share it. Changes and commits hold it exclusively.
@@ -39,7 +40,7 @@ impl OpenFile {
 
     /// The attributes, if they differ from the cluster's. Does not wait for a commit.
     pub(crate) fn local(&self) -> Option<Attributes> {
-        *locked(&self.local)
+        *self.local.lock()
     }
 }
 
@@ -85,7 +86,7 @@ impl State {
 
     /// Must follow every change of the attributes.
     pub(crate) fn publish(&self) {
-        *locked(&self.local) = (self.dirty.is_some() || self.draft.is_some()).then(|| self.attributes());
+        *self.local.lock() = (self.dirty.is_some() || self.draft.is_some()).then(|| self.attributes());
     }
 
     pub(crate) fn content(&self, epoch: u64) -> Content {

@@ -1,9 +1,9 @@
 //! Calls to the cluster: retries through an outage, and the errno of each failure.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use fuser::Errno;
+use parking_lot::Mutex;
 use ringmaster_client::{ClientError, Directory, ErrorKind};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::FileName;
@@ -11,7 +11,7 @@ use ringmaster_protocol::problem::Code;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::{Result, locked};
+use crate::Result;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Status 429 stands for both rate limits, which pass, and limits on counts, which do not.
@@ -70,7 +70,7 @@ impl Remote {
 
     /// Logs the reason where the errno does not convey it.
     fn log(&self, errno: Errno, error: &ClientError) {
-        let mut warned = locked(&self.warned);
+        let mut warned = self.warned.lock();
         if [Errno::ENOENT, Errno::EEXIST, Errno::ENOTEMPTY, Errno::EAGAIN, Errno::ESTALE].contains(&errno)
             || warned.is_some_and(|(last, at)| last == errno && at.elapsed() < WARNING_INTERVAL)
         {

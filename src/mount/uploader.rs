@@ -1,8 +1,9 @@
 //! Sends patches within a memory limit, and opens and discards drafts.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use ringmaster_client::Directory;
 use ringmaster_platform::task;
 use ringmaster_protocol::fs::{Edit, Inode, Patch};
@@ -11,9 +12,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+use crate::Result;
 use crate::calls::Progress;
 use crate::remote::{Remote, by_id, stale_if_missing};
-use crate::{Result, locked};
 
 /// The largest body of a patch. It is held in memory until the response arrives.
 pub(crate) const PATCH_BYTES: u64 = 16 << 20;
@@ -60,13 +61,13 @@ impl Uploader {
 
     /// The signal for an early upload to stop, and a token that it holds until its draft is complete or closed.
     pub(crate) fn register_early(&self) -> (CancellationToken, TaskTrackerToken) {
-        let (stop, running) = &*locked(&self.early);
+        let (stop, running) = &*self.early.lock();
         (stop.child_token(), running.token())
     }
 
     /// Frees the quota that the drafts of early uploads take. Returns whether there were any.
     pub(crate) async fn stop_early_uploads(&self) -> bool {
-        let (stop, running) = std::mem::take(&mut *locked(&self.early));
+        let (stop, running) = std::mem::take(&mut *self.early.lock());
         let had_any = !running.is_empty();
         stop.cancel();
         running.close();

@@ -1,7 +1,6 @@
 //! RocksDB's flush and compaction threads, which all databases of a process share.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use rocksdb::Env;
 
 use super::BACKGROUND_JOBS;
@@ -23,7 +22,7 @@ impl BackgroundThreads {
     /// When RocksDB has no environment.
     pub fn add() -> Result<Self, rocksdb::Error> {
         let mut env = Env::new()?;
-        let (now, most) = &mut *HOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
+        let (now, most) = &mut *HOLDERS.lock();
         *now += 1;
         if *now > *most {
             *most = *now;
@@ -36,6 +35,6 @@ impl BackgroundThreads {
 
 impl Drop for BackgroundThreads {
     fn drop(&mut self) {
-        HOLDERS.lock().unwrap_or_else(PoisonError::into_inner).0 -= 1;
+        HOLDERS.lock().0 -= 1;
     }
 }

@@ -5,11 +5,12 @@ mod drives;
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use fastrand::Rng;
+use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 
@@ -24,11 +25,6 @@ use ringmaster_platform::{fs, network, task};
 
 /// The true wall-clock time at which every run begins: 2027-01-15.
 pub(crate) const START_MS: u64 = 1_800_000_000_000;
-
-/// Locks a mutex that a process may have held when it exited.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// How long blocking work takes on a machine.
 #[derive(Clone, Copy, Debug, Default)]
@@ -83,7 +79,7 @@ impl Machine {
         let others = self.drives().iter().map(|drive| (drive.mounted("/"), mount(&drive.disk))).collect();
         let process = Arc::new(Process {
             machine: Arc::downgrade(self),
-            id: lock(&self.clock.random).u64(..),
+            id: self.clock.random.lock().u64(..),
             boot: self.boots.load(Relaxed),
             clock: Arc::clone(&self.clock),
             mount: MountTable { root: mount(&self.disk), others },
@@ -91,7 +87,7 @@ impl Machine {
             state: Mutex::default(),
             ended: CancellationToken::new(),
         });
-        *lock(&self.process) = Some(Arc::clone(&process));
+        *self.process.lock() = Some(Arc::clone(&process));
         process
     }
 
@@ -100,7 +96,7 @@ impl Machine {
         if let Some(bay) = &self.bay {
             return bay.chassis.upgrade().filter(|_| !bay.is_ejected.load(Relaxed))?.process();
         }
-        lock(&self.process).clone().filter(|process| !process.has_ended())
+        self.process.lock().clone().filter(|process| !process.has_ended())
     }
 
     /// As `kill -9`: unsynced writes survive, and peers see their connections reset.
@@ -130,7 +126,7 @@ impl Machine {
     }
 
     pub(crate) fn set_latency(&self, latency: Latency) {
-        *lock(&self.latency) = latency;
+        *self.latency.lock() = latency;
     }
 }
 
@@ -149,7 +145,7 @@ impl Clock for MachineClock {
     }
 
     fn fill_random(&self, bytes: &mut [u8]) {
-        lock(&self.random).fill(bytes);
+        self.random.lock().fill(bytes);
     }
 }
 
@@ -226,21 +222,21 @@ impl Process {
 
     /// As `SIGSTOP`: no task runs, while time passes and requests queue up.
     pub(crate) fn pause(&self) {
-        lock(&self.state).paused.get_or_insert_default();
+        self.state.lock().paused.get_or_insert_default();
     }
 
     pub(crate) fn resume(&self) {
-        let mut waiting = lock(&self.state).paused.take().unwrap_or_default();
-        lock(&self.clock.random).shuffle(&mut waiting);
+        let mut waiting = self.state.lock().paused.take().unwrap_or_default();
+        self.clock.random.lock().shuffle(&mut waiting);
         waiting.into_iter().for_each(Waker::wake);
     }
 
     pub(crate) fn is_paused(&self) -> bool {
-        lock(&self.state).paused.is_some()
+        self.state.lock().paused.is_some()
     }
 
     pub(crate) fn has_ended(&self) -> bool {
-        lock(&self.state).has_ended
+        self.state.lock().has_ended
     }
 
     pub(crate) async fn ended(&self) {
@@ -249,7 +245,7 @@ impl Process {
 
     /// The task that is executing runs on until it yields, but it can no longer reach the disk or the network.
     fn end(&self, resets_connections: bool) {
-        let tasks = lock(&self.state).end();
+        let tasks = self.state.lock().end();
         self.mount.close();
         self.endpoint.close(resets_connections);
         tasks.iter().for_each(AbortHandle::abort);
@@ -257,7 +253,7 @@ impl Process {
     }
 
     fn delays(&self, latency: Latency) -> [Duration; 2] {
-        let mut random = lock(&self.clock.random);
+        let mut random = self.clock.random.lock();
         [(); 2].map(|()| match random.f64() < latency.fraction {
             true => world::millis(&mut random, 0..=latency.most_ms),
             false => Duration::ZERO,
@@ -267,11 +263,11 @@ impl Process {
 
 impl Host for Process {
     fn adopt(&self, task: AbortHandle) {
-        lock(&self.state).adopt(task);
+        self.state.lock().adopt(task);
     }
 
     fn poll_runnable(&self, context: &mut Context<'_>) -> Poll<()> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.has_ended {
             return Poll::Pending;
         }
@@ -285,7 +281,7 @@ impl Host for Process {
     }
 
     fn blocking_delays(&self) -> [Duration; 2] {
-        self.delays(self.machine.upgrade().map(|machine| *lock(&machine.latency)).unwrap_or_default())
+        self.delays(self.machine.upgrade().map(|machine| *machine.latency.lock()).unwrap_or_default())
     }
 
     fn clock(&self) -> Arc<dyn Clock> {

@@ -7,10 +7,11 @@ mod targets;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::IsTerminal;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, anyhow};
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
@@ -213,7 +214,7 @@ impl Metrics {
 
     fn lock(&self) -> MutexGuard<'_, Registered> {
         // A panic while registering leaves the set as it was before or after: both are fine to go on with.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,9 +1,10 @@
 //! What a member shows others, and whom it believes.
 
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, verify_tls13_signature};
@@ -85,11 +86,11 @@ impl Credentials {
     }
 
     fn now(&self) -> RwLockReadGuard<'_, Now> {
-        self.0.now.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.now.read()
     }
 
     fn change(&self, change: impl FnOnce(&mut Now)) {
-        let mut now = self.0.now.write().unwrap_or_else(PoisonError::into_inner);
+        let mut now = self.0.now.write();
         now.generation += 1;
         change(&mut now);
     }
@@ -178,7 +179,7 @@ impl Credentials {
         let kept = Mutex::new((self.generation(), self.server(strangers)?));
         let this = self.clone();
         Ok(Arc::new(move || {
-            let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut kept = kept.lock();
             let generation = this.generation();
             if kept.0 != generation {
                 match this.server(strangers) {

@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::Context;
+use parking_lot::Mutex;
 
 use super::credentials::Credentials;
 use super::crypto::http;
@@ -68,7 +69,7 @@ impl Members {
     /// # Errors
     /// As [`Self::member`].
     pub fn of(&self, expected: Expected) -> anyhow::Result<reqwest::Client> {
-        let mut clients = self.0.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.0.clients.lock();
         let generation = self.0.credentials.generation();
         if clients.generation != generation {
             // Connections that are kept show the old certificate, or none. What is under way on them goes on.

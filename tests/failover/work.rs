@@ -6,10 +6,11 @@ mod inspect;
 mod report;
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use ringmaster::client::{Directory, Limits};
 use rusty_s3::Credentials;
 use serde_json::json;
@@ -146,7 +147,7 @@ impl Work {
 
     /// An event happens now: outages are measured from it to the next one.
     pub(crate) fn mark(&self) {
-        lock(&self.shared.marks).push(self.shared.record.now());
+        self.shared.marks.lock().push(self.shared.record.now());
     }
 
     /// Reads the files that are worked on, each with requests of its own, through one node alone and with the command
@@ -173,7 +174,7 @@ impl Work {
             (found, began.elapsed())
         };
         println!("{} requests checked in {} ms", ops.len(), checked.as_millis());
-        violations.extend(std::mem::take(&mut *lock(&shared.wrong)));
+        violations.extend(std::mem::take(&mut *shared.wrong.lock()));
         let kept = (!violations.is_empty()).then(|| shared.record.keep());
         if let Some(kept) = &kept {
             let mut text = format!("seed {}: the history is kept in {}", shared.seed, kept.display());
@@ -184,7 +185,7 @@ impl Work {
         Report {
             violations,
             kept,
-            failed: std::mem::take(&mut *lock(&shared.failed)),
+            failed: std::mem::take(&mut *shared.failed.lock()),
             outages: shared.outages(stopped_at),
             acknowledged: ops.iter().filter(|op| op.act.changes() && acknowledged(&op.outcome)).count(),
             unknown: ops.iter().filter(|op| op.act.changes() && op.outcome == Outcome::Unknown).count(),
@@ -229,10 +230,10 @@ impl Shared {
 
     /// The outage of each patient client at each mark, sorted.
     fn outages(&self, end: Moment) -> Vec<Outage> {
-        let marks = lock(&self.marks).clone();
+        let marks = self.marks.lock().clone();
         let mut outages = Vec::new();
         for patient in &self.patient {
-            let mut moments = lock(&patient.moments).clone();
+            let mut moments = patient.moments.lock().clone();
             moments.push(end.max(moments.last().copied().unwrap_or(0)));
             let nexts = marks.iter().skip(1).chain([&Moment::MAX]);
             outages.extend(marks.iter().zip(nexts).filter_map(|(mark, next)| report::outage(&moments, *mark, *next)));
@@ -240,10 +241,6 @@ impl Shared {
         outages.sort_unstable();
         outages
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(crate) fn from_environment(name: &str) -> Option<u64> {

@@ -8,7 +8,7 @@ mod render;
 
 use std::collections::HashMap;
 use std::panic::catch_unwind;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use axum::Extension;
@@ -16,6 +16,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use futures_util::TryStreamExt as _;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
@@ -88,7 +89,7 @@ async fn thumbnail(
     if matches!(verdict(source.etag)?, Verdict::NotModified) {
         return Ok((StatusCode::NOT_MODIFIED, validators(source.etag)).into_response());
     }
-    let cached = lock(&shared.cache).get(&source.key);
+    let cached = shared.cache.lock().get(&source.key);
     let (source, rendered) = match cached {
         Some(rendered) => (source, rendered),
         None => shared.generate(&caller, file, version, source).await?,
@@ -142,7 +143,7 @@ impl Thumbnails {
         let _queued = self.queue.enter(user).ok_or_else(busy)?;
         let decoder = tokio::time::timeout(MAX_WAIT, self.decoders.acquire(user)).await;
         let decoder = decoder.map_err(|_| busy())?.map_err(ApiError::internal)?;
-        let cached = lock(&self.cache).get(&source.key);
+        let cached = self.cache.lock().get(&source.key);
         if let Some(rendered) = cached {
             return Ok((source, rendered));
         }
@@ -161,7 +162,7 @@ impl Thumbnails {
             let _decoder = decoder;
             let renderer = &shared.renderer;
             let rendered = catch_unwind(|| renderer.render(&bytes)).unwrap_or(Err(Refusal::Corrupt));
-            lock(&shared.cache).insert(source.key, rendered.clone());
+            shared.cache.lock().insert(source.key, rendered.clone());
             rendered
         });
         Ok((source, task.await.map_err(ApiError::internal)?))
@@ -170,10 +171,6 @@ impl Thumbnails {
 
 fn busy() -> ApiError {
     ApiError::new(Code::TooManyRequests, "too many thumbnails are being generated on this node: try again in a second")
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Gives each user at most one decoder, so users take turns however many requests each has queued.
@@ -193,7 +190,7 @@ impl Decoders {
     }
 
     fn turn_of(&self, user: UserId) -> Arc<Semaphore> {
-        let mut turns = lock(&self.turns);
+        let mut turns = self.turns.lock();
         turns.retain(|_, turn| turn.strong_count() > 0);
         let turn = turns.get(&user).and_then(Weak::upgrade).unwrap_or_else(|| Arc::new(Semaphore::new(1)));
         turns.insert(user, Arc::downgrade(&turn));
@@ -210,7 +207,7 @@ struct Queued<'a>(&'a Queue, UserId);
 
 impl Queue {
     fn enter(&self, user: UserId) -> Option<Queued<'_>> {
-        let mut counts = lock(&self.0);
+        let mut counts = self.0.lock();
         if counts.values().sum::<usize>() >= MAX_QUEUED || counts.get(&user) == Some(&MAX_QUEUED_PER_USER) {
             return None;
         }
@@ -222,7 +219,7 @@ impl Queue {
 impl Drop for Queued<'_> {
     fn drop(&mut self) {
         let Self(queue, user) = self;
-        let mut counts = lock(&queue.0);
+        let mut counts = queue.0.lock();
         counts.entry(*user).and_modify(|count| *count -= 1);
         counts.retain(|_, count| *count > 0);
     }
@@ -259,6 +256,6 @@ mod tests {
         held[0].pop();
         assert_eq!(fill(5).len(), 1);
         drop(held);
-        assert!(lock(&queue.0).is_empty());
+        assert!(queue.0.lock().is_empty());
     }
 }

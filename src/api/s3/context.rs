@@ -1,8 +1,9 @@
 //! What is learnt of one request on its way, for the log and the counts.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use http::StatusCode;
+use parking_lot::Mutex;
 use s3s::S3Error;
 use s3s::path::S3Path;
 
@@ -38,7 +39,7 @@ impl RequestContext {
     }
 
     fn with<T>(&self, read: impl FnOnce(&mut Noted) -> T) -> T {
-        read(&mut self.noted.lock().unwrap_or_else(PoisonError::into_inner))
+        read(&mut self.noted.lock())
     }
 
     pub(super) fn id(&self) -> &str {

@@ -3,12 +3,13 @@
 //! s3s verifies `x-amz-content-sha256` by hashing the body as it is read, and the directory computes the same digest anyway. So
 //! the handlers of uploads take the body from here, together with the digest to compare. Every other handler reads it through s3s.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use axum::body::Body;
 use futures_util::{TryStreamExt as _, stream};
 use http::request::Parts;
 use http::{Extensions, Method};
+use parking_lot::Mutex;
 use s3s::dto::StreamingBlob;
 
 use ringmaster_domain::Sha256;
@@ -22,7 +23,7 @@ struct SignedPayload {
 
 impl SignedPayload {
     fn take(&self) -> Option<Body> {
-        self.body.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.body.lock().take()
     }
 }
 

@@ -5,8 +5,8 @@ use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use rustix::fs::OFlags;
 
 use super::MODE_BITS;
@@ -85,14 +85,14 @@ impl DirectoryModes {
         let meanwhile = (wanted | 0o700) & (present | !0o022);
         set_mode(path, meanwhile)?;
         if meanwhile != wanted {
-            self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_owned(), wanted);
+            self.0.lock().insert(path.to_owned(), wanted);
         }
         Ok(())
     }
 
     /// Sets the modes, children first, and returns the first error.
     pub(crate) fn finish(&self) -> Result<(), CliError> {
-        let pending = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let pending = std::mem::take(&mut *self.0.lock());
         let mut result = Ok(());
         for (path, mode) in pending.iter().rev().filter(|(path, _)| path.exists()) {
             result = result.and(set_mode(path, *mode));

@@ -2,9 +2,9 @@
 
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, bail};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::super::acknowledged::Acknowledged;
@@ -57,7 +57,7 @@ impl OwnIdentity {
     }
 
     pub(crate) fn get(&self) -> Identity {
-        self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.identity.lock().clone()
     }
 
     /// Changes what this node is part of, and writes it down before anybody hears of it. One change at a time: each is
@@ -66,7 +66,7 @@ impl OwnIdentity {
     /// # Errors
     /// Those of `change`, and one sentence when the disk fails.
     pub(crate) fn change(&self, change: impl FnOnce(&Identity) -> Result<Identity, String>) -> Result<(), String> {
-        let mut current = self.identity.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.identity.lock();
         let next = change(&current)?;
         if next == *current {
             return Ok(());

@@ -1,8 +1,8 @@
 //! The membership change that runs on this node, or ran last: one at a time.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -86,6 +86,6 @@ impl MembershipChanges {
     }
 
     fn slot(&self) -> MutexGuard<'_, Option<RunningChange>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

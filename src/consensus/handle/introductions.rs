@@ -1,7 +1,8 @@
 //! Which of the others have told this node what they remember of it. `rollback.rs` asks them.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::super::acknowledged::Acknowledged;
 use ringmaster_domain::NodeId;
@@ -33,6 +34,6 @@ impl Introductions {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.done.lock().unwrap_or_else(PoisonError::into_inner)
+        self.done.lock()
     }
 }

@@ -3,7 +3,7 @@
 //! Every node keeps the journal of what it sees itself: that it begins to lead, that it leads no more and why, and who
 //! leads instead (`succession.rs`).
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::super::status::StepDownReason;
@@ -43,7 +43,7 @@ impl Journal {
     }
 
     pub(super) fn pages(&self) -> MutexGuard<'_, Pages> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

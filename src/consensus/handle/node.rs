@@ -1,10 +1,11 @@
 //! What a running node is made of.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use openraft::RaftMetrics;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::super::environment::Environment;

@@ -1,9 +1,9 @@
 //! What nodes say about themselves, and what is kept of it.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -67,16 +67,16 @@ pub(crate) struct Words {
 impl Words {
     pub(crate) fn hear(&self, from: NodeId, status: PeerStatus) {
         let word = Word { at: Instant::now(), status };
-        self.words.lock().unwrap_or_else(PoisonError::into_inner).insert(from, word);
+        self.words.lock().insert(from, word);
     }
 
     pub(crate) fn all(&self) -> BTreeMap<NodeId, Word> {
-        self.words.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.words.lock().clone()
     }
 
     /// The cluster's time by the last word of whoever leads, or led a moment ago, and by what has passed since.
     pub(crate) fn cluster_time(&self) -> Option<ClusterTime> {
-        let words = self.words.lock().unwrap_or_else(PoisonError::into_inner);
+        let words = self.words.lock();
         let told = words.values().filter(|word| word.is_fresh()).filter_map(|word| {
             let since = u64::try_from(word.at.elapsed().as_millis()).unwrap_or(u64::MAX);
             Some(ClusterTime(word.status.cluster_time?).plus_ms(since))
@@ -86,11 +86,11 @@ impl Words {
 
     /// Why a member does not take part and never will as it is, in a sentence that says what to do.
     pub(crate) fn trouble(&self, of: NodeId) -> Option<String> {
-        self.troubles.lock().unwrap_or_else(PoisonError::into_inner).get(&of).cloned()
+        self.troubles.lock().get(&of).cloned()
     }
 
     pub(crate) fn set_trouble(&self, of: NodeId, trouble: Option<String>) {
-        let mut troubles = self.troubles.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut troubles = self.troubles.lock();
         match trouble {
             Some(trouble) => troubles.insert(of, trouble),
             None => troubles.remove(&of),

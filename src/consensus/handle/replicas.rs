@@ -2,9 +2,10 @@
 //! gives up a state that a quorum contradicts, and schedules full checks.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::MutexGuard;
 use tokio::time::Instant;
 
 use super::super::damage;
@@ -27,7 +28,7 @@ const CHECK_PAUSE: Duration = Duration::from_secs(3);
 impl Node {
     /// The current generation of the state, and the comparison for it.
     pub(super) fn comparison(&self) -> (Arc<StateDb>, MutexGuard<'_, Comparison>) {
-        let mut comparison = self.comparison.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut comparison = self.comparison.lock();
         let db = self.storage.state.db();
         if comparison.generation != db.number() {
             comparison.generation = db.number();

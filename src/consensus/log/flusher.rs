@@ -11,11 +11,12 @@
 //! In the simulator a task takes the thread's place.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -163,8 +164,8 @@ impl Drop for Flusher {
 }
 
 impl Shared {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Queue> {
+        self.queue.lock()
     }
 
     fn notify(&self) {
@@ -213,7 +214,7 @@ fn on_thread(mut rounds: SyncRounds, sync: &SyncLog) {
         let waiting = {
             let mut queue = shared.lock();
             while queue.waiting.is_empty() && !queue.closed {
-                queue = shared.arrived.wait(queue).unwrap_or_else(PoisonError::into_inner);
+                shared.arrived.wait(&mut queue);
             }
             if queue.waiting.is_empty() {
                 return;

@@ -25,12 +25,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use openraft::storage::{LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -202,7 +203,7 @@ impl LogStore {
     /// how closely the age of entries is known.
     pub(crate) fn outlived(&self, keep: KeepLog) -> Option<u64> {
         let (bytes, now) = (self.appended_bytes(), Instant::now());
-        let mut milestones = self.0.milestones.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut milestones = self.0.milestones.lock();
         if let Some(last) = self.ends().last {
             milestones.pass(last.index, bytes, now);
         }
@@ -295,11 +296,11 @@ impl LogStore {
     }
 
     fn ends(&self) -> Ends {
-        self.0.ends.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.ends.lock().clone()
     }
 
     fn set_ends(&self, change: impl FnOnce(&mut Ends)) {
-        change(&mut self.0.ends.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.0.ends.lock());
     }
 
     /// Syncs the change that `claim` describes. `bug` is the injected bug that skips this sync.

@@ -1,9 +1,9 @@
 //! How long syncs of the log take, of late and in all.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use ringmaster_telemetry::{Histogram, exponential_buckets};
@@ -41,11 +41,11 @@ impl Pace {
     }
 
     pub(super) fn begin(&self, now: Instant) {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner).begun = Some(now);
+        self.recent.lock().begun = Some(now);
     }
 
     pub(super) fn end(&self, now: Instant) {
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock();
         let Some(begun) = recent.begun.take() else { return };
         let took = now.saturating_duration_since(begun);
         recent.done.push_back((now, took));
@@ -64,7 +64,7 @@ impl Pace {
     /// The syncs of the last seconds, nothing where there were none. One that is under way counts once it takes longer
     /// than the median of the others: a disk that hangs ends no sync by which it could be known.
     pub(super) fn of_late(&self, now: Instant) -> Option<SyncPace> {
-        let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = self.recent.lock();
         let fresh = recent.done.iter().filter(|(at, _)| now.saturating_duration_since(*at) < WINDOW);
         let mut took: Vec<Duration> = fresh.map(|(_, took)| *took).collect();
         let under_way = recent.begun.map(|begun| now.saturating_duration_since(begun));

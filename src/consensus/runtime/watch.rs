@@ -1,11 +1,12 @@
 //! A value that is watched, for openraft. Whoever waits is woken in the order in which the waits began.
 
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use openraft::async_runtime::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft::{OptionalSend, OptionalSync};
+use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 
 pub(crate) enum Ordered {}
@@ -66,12 +67,12 @@ impl<T> Shared<T> {
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Value<T>> {
-        self.value.read().unwrap_or_else(PoisonError::into_inner)
+        self.value.read()
     }
 
     fn modify(&self, modify: impl FnOnce(&mut T) -> bool) -> bool {
         let modified = {
-            let mut current = self.value.write().unwrap_or_else(PoisonError::into_inner);
+            let mut current = self.value.write();
             let modified = modify(&mut current.value);
             current.version += u64::from(modified);
             modified
@@ -171,7 +172,7 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<Ordered, T> for Receiver<T> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
+    use parking_lot::Mutex;
 
     use futures_util::FutureExt;
 
@@ -186,7 +187,7 @@ mod tests {
                 let (mut receiver, order) = (receiver.clone(), Arc::clone(&order));
                 tokio::spawn(async move {
                     receiver.changed().await.unwrap();
-                    order.lock().unwrap().push(waiter);
+                    order.lock().push(waiter);
                     *receiver.borrow_watched()
                 })
             })
@@ -196,7 +197,7 @@ mod tests {
         for waiter in waiters {
             assert_eq!(waiter.await.unwrap(), 7);
         }
-        assert_eq!(*order.lock().unwrap(), (0..20).collect::<Vec<_>>());
+        assert_eq!(*order.lock(), (0..20).collect::<Vec<_>>());
     }
 
     #[tokio::test]

@@ -14,10 +14,11 @@ mod tests;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context;
+use parking_lot::Mutex;
 
 use super::hooks::RarePath;
 use super::records::{self, AppliedRecord};
@@ -139,7 +140,7 @@ impl Snapshots {
     }
 
     pub(crate) fn current(&self) -> Option<Snapshot> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.current.lock().clone()
     }
 
     /// How many snapshots this process has taken.
@@ -216,7 +217,7 @@ impl Snapshots {
     ) -> anyhow::Result<Snapshot> {
         files::write_atomically(&dir.join(MARK), |file| file.write_all(&records::seal(MARK.as_bytes(), mark)))?;
         files::sync_dir(&dir.join(DATABASE))?;
-        let _finishing = self.finishing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _finishing = self.finishing.lock();
         if let Some(current) = self.current().filter(stays) {
             files::remove_dir(dir)?;
             return Ok(current);
@@ -226,7 +227,7 @@ impl Snapshots {
         fs::rename(dir, &target).with_context(|| format!("cannot rename {} to {}", dir.display(), target.display()))?;
         files::sync_dir(&self.root)?;
         let snapshot = snapshot_at(target, mark.clone())?;
-        let old = self.current.lock().unwrap_or_else(PoisonError::into_inner).replace(snapshot.clone());
+        let old = self.current.lock().replace(snapshot.clone());
         if let Some(old) = old.filter(|old| old.snapshot.0.dir != snapshot.snapshot.0.dir) {
             old.snapshot.retire();
         }

@@ -10,11 +10,12 @@
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -115,7 +116,7 @@ impl Receiver {
     /// When the offer makes no sense, or the disk fails.
     pub(crate) fn begin(&self, from: u64, offer: Offer) -> anyhow::Result<Vec<u64>> {
         check(&offer)?;
-        let mut slot = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.incoming.lock();
         let same = slot.take().filter(|incoming| incoming.from == from && incoming.offer == offer);
         let incoming = match same {
             Some(incoming) => Incoming { touched: Instant::now(), ..incoming },
@@ -135,7 +136,7 @@ impl Receiver {
     /// # Errors
     /// When it is not the next piece of a file that was offered, is damaged, or the disk fails.
     pub(crate) fn write(&self, from: u64, piece: &Piece) -> anyhow::Result<()> {
-        let mut slot = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.incoming.lock();
         let incoming = expected(&mut slot, from, &piece.snapshot)?;
         incoming.touched = Instant::now();
         let written = incoming.write(piece);
@@ -150,7 +151,7 @@ impl Receiver {
 
     /// Throws away what stopped arriving `idle` ago, and what this node has applied in the meantime by other means.
     pub(crate) fn forget(&self, idle: Duration, applied: Option<u64>) {
-        let mut slot = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.incoming.lock();
         let old = slot.as_ref().is_some_and(|incoming| {
             let covers = covered_index(&incoming.offer.name);
             incoming.touched.elapsed() >= idle || covers.is_some_and(|index| applied.is_some_and(|at| at >= index))
@@ -165,7 +166,7 @@ impl Receiver {
     /// # Errors
     /// When something is missing.
     pub(crate) fn finish(&self, from: u64, name: &str) -> anyhow::Result<SnapshotFiles> {
-        let mut slot = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.incoming.lock();
         let incoming = expected(&mut slot, from, name)?;
         for (offered, progress) in incoming.offer.files.iter().zip(&incoming.progress) {
             ensure!(progress.complete, "the snapshot file {} is incomplete", offered.name);

@@ -2,7 +2,8 @@
 //! grows with the files, and of some others those that were read lately.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::medium::Change;
 use ringmaster_domain::store::Row;
@@ -52,7 +53,7 @@ impl Held {
 
     /// Follows what was written.
     pub(super) fn follow(&self, changes: Vec<Change>) {
-        let mut held = self.small.write().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.small.write();
         let mut lately = self.lately();
         for (table, key, value) in changes {
             if !table.is_small() {
@@ -70,11 +71,11 @@ impl Held {
     }
 
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
-        self.small.read().unwrap_or_else(PoisonError::into_inner).get(&table)?.get(key).cloned()
+        self.small.read().get(&table)?.get(key).cloned()
     }
 
     fn lately(&self) -> MutexGuard<'_, Lately> {
-        self.lately.lock().unwrap_or_else(PoisonError::into_inner)
+        self.lately.lock()
     }
 }
 

@@ -2,9 +2,9 @@
 //! changed or vanished on the disk after they were written.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::super::hooks::RarePath;
@@ -76,7 +76,7 @@ impl Checks {
 
 impl StateDb {
     pub(crate) fn verification(&self) -> Verification {
-        self.checks.verification.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.checks.verification.lock().clone()
     }
 
     /// Changes the verification durably.
@@ -84,11 +84,11 @@ impl StateDb {
     /// # Errors
     /// When the disk fails.
     pub(crate) fn change_verification(&self, change: impl FnOnce(&mut Verification)) -> anyhow::Result<()> {
-        let _saving = self.checks.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self.checks.saving.lock();
         let mut next = self.verification();
         change(&mut next);
         self.rows.set_note(NOTE, &serde_json::to_vec(&(FORMAT, &next))?)?;
-        *self.checks.verification.lock().unwrap_or_else(PoisonError::into_inner) = next;
+        *self.checks.verification.lock() = next;
         Ok(())
     }
 

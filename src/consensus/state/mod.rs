@@ -18,10 +18,11 @@ mod view;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use anyhow::Context;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use self::cache::{BesideHeld, Held};
 use self::corruption::Reads;
@@ -136,7 +137,7 @@ impl StateStore {
 
     /// The generation of now. A caller keeps it for one query or one batch.
     pub(crate) fn db(&self) -> Arc<StateDb> {
-        Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.current.read())
     }
 
     pub(crate) fn applied(&self) -> Applied {
@@ -158,14 +159,14 @@ impl StateStore {
 
     /// Whether the state must not be served, and waits for a snapshot from another node.
     pub(crate) fn is_damaged(&self) -> bool {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).is_damaged()
+        self.current.read().is_damaged()
     }
 
     /// Excludes other writers. `None` if the pace is [`Pace::AtOnce`] and there is one.
     pub(crate) fn lock_writer(&self, pace: Pace) -> Option<MutexGuard<'_, ()>> {
         match pace {
-            Pace::AtOnce => self.writer.try_lock().ok(),
-            Pace::Patient => Some(self.writer.lock().unwrap_or_else(PoisonError::into_inner)),
+            Pace::AtOnce => self.writer.try_lock(),
+            Pace::Patient => Some(self.writer.lock()),
         }
     }
 
@@ -229,7 +230,7 @@ impl StateStore {
         db.number = self.db().number + 1;
         self.generations.switch()?;
         let old = {
-            let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+            let mut current = self.current.write();
             std::mem::replace(&mut *current, Arc::new(db))
         };
         old.set_running_check(None);
@@ -267,7 +268,7 @@ impl StateDb {
 
     /// The running hashes of the entries that were applied last.
     pub(crate) fn hashes(&self) -> MutexGuard<'_, Recent> {
-        self.hashes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.hashes.lock()
     }
 
     /// The last full check that the log asked for.

@@ -8,11 +8,12 @@
 //! cluster its new address (`handle/address.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 
 use super::{Call, CallError, Peers, Target};
 use ringmaster_domain::NodeId;
@@ -24,11 +25,11 @@ pub(crate) struct KnownAddresses(Mutex<BTreeMap<NodeId, String>>);
 
 impl KnownAddresses {
     pub(crate) fn set(&self, known: BTreeMap<NodeId, String>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = known;
+        *self.0.lock() = known;
     }
 
     pub(crate) fn of(&self, node: NodeId) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&node).cloned()
+        self.0.lock().get(&node).cloned()
     }
 }
 
@@ -58,7 +59,7 @@ impl Peers for AddressBook {
             return self.peers.call(target, call, body, timeout);
         };
         let (id, listed) = (target.id, Target { id: target.id, address: listed.clone() });
-        let by_list = self.by_list.lock().unwrap_or_else(PoisonError::into_inner).contains(&id);
+        let by_list = self.by_list.lock().contains(&id);
         let (first, second) = if by_list { (listed, target.clone()) } else { (target.clone(), listed) };
         let begun = self.peers.call(&first, call, body.clone(), timeout);
         let (peers, preferences) = (Arc::clone(&self.peers), Arc::clone(&self.by_list));
@@ -68,7 +69,7 @@ impl Peers for AddressBook {
                 answered => return answered,
             };
             {
-                let mut preferences = preferences.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut preferences = preferences.lock();
                 if by_list {
                     preferences.remove(&id)
                 } else {

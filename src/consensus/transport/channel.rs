@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::error::Error;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -18,6 +18,7 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use http_body::Body;
 use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::client::conn::http1;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -71,11 +72,6 @@ enum Queued {
 /// Calls that were sent, by number.
 type Unanswered = Arc<Mutex<HashMap<u64, Waiting>>>;
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each change is one step.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// A call for as long as its caller waits. Who gives up cancels it, and suspects a channel that was silent for the second half of
 /// his wait.
 struct Awaited<'a> {
@@ -92,7 +88,7 @@ impl Drop for Awaited<'_> {
         if let Some(number) = number {
             drop(channel.queue.send(Queued::Cancel(number)));
         }
-        if lock(&channel.shared.heard).elapsed() >= since.elapsed() / 2 && channel.opened.elapsed() > YOUNG {
+        if channel.shared.heard.lock().elapsed() >= since.elapsed() / 2 && channel.opened.elapsed() > YOUNG {
             channel.is_suspect.store(true, Ordering::Relaxed);
         }
     }
@@ -224,7 +220,7 @@ impl Connection {
     }
 
     fn hear(&self) {
-        *lock(&self.shared.heard) = Instant::now();
+        *self.shared.heard.lock() = Instant::now();
     }
 
     async fn read_answers(&self, answers: impl Answers) -> Result<Infallible, CallError> {
@@ -235,7 +231,7 @@ impl Connection {
             while let Some(Frame { number, kind, body }) =
                 frames.next().map_err(|why| CallError::Unreachable(why.into()))?
             {
-                let Some((answer, _place)) = lock(&self.unanswered).remove(&number) else { continue };
+                let Some((answer, _place)) = self.unanswered.lock().remove(&number) else { continue };
                 // Whoever gave up is gone.
                 drop(answer.send(if kind == ANSWER { Ok(body) } else { Err(CallError::Refused(text(&body))) }));
             }
@@ -273,7 +269,7 @@ fn write_calls(queued: mpsc::UnboundedReceiver<Queued>, unanswered: Unanswered) 
                 Queued::Call { waiting, .. } if waiting.0.is_closed() => {}
                 Queued::Call { frame, is_sent, waiting, .. } => {
                     is_sent.store(true, Ordering::SeqCst);
-                    lock(&unanswered).insert(frame.number, waiting);
+                    unanswered.lock().insert(frame.number, waiting);
                     frame.write(&mut bytes);
                 }
                 Queued::Cancel(number) => Frame { number, kind: CANCEL, body: Bytes::new() }.write(&mut bytes),

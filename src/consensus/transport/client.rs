@@ -1,12 +1,13 @@
 //! The peer transport, calling side: one [`Channel`] for each node and lane, opened when it is needed.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::channel::Channel;
@@ -50,7 +51,7 @@ impl HttpPeers {
         let (key, now) = ((target.clone(), lane), Instant::now());
         let shown = (self.cluster.get(), self.credentials.generation());
         // Each change is one step.
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.channels.lock();
         channels.retain(|_, kept| kept.shown == shown && now < kept.used + IDLE && kept.channel.is_usable());
         let kept = channels.entry(key).or_insert_with(|| {
             let channel = Channel::open(self.credentials.clone(), target.clone(), self.headers(target.id, shown.0));

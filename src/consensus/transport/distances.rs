@@ -4,9 +4,9 @@
 //! several are under way at once.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use ringmaster_domain::NodeId;
@@ -58,7 +58,7 @@ impl Distances {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Shortest>> {
         // Each change is one step.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

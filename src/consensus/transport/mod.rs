@@ -21,9 +21,10 @@ mod turns;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use parking_lot::RwLock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use self::addresses::{AddressBook, KnownAddresses};
@@ -166,16 +167,16 @@ pub struct KnownCluster(Arc<RwLock<(Option<ClusterId>, Generation)>>);
 impl KnownCluster {
     /// `None` until the node belongs to a cluster.
     pub fn get(&self) -> Option<ClusterId> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).0
+        self.0.read().0
     }
 
     /// It changes only when the node first joins its cluster.
     pub fn generation(&self) -> Generation {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).1
+        self.0.read().1
     }
 
     pub(crate) fn set(&self, cluster: Option<ClusterId>, generation: Generation) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = (cluster, generation);
+        *self.0.write() = (cluster, generation);
     }
 }
 

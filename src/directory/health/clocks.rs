@@ -1,7 +1,8 @@
 //! What this node knows of the other nodes' clocks, and the time that follows from them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use ringmaster_domain::NodeId;
 
@@ -13,7 +14,7 @@ pub(crate) struct Clocks {
 
 impl Clocks {
     fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, i64>> {
-        self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ahead.lock()
     }
 
     /// Takes what was answered; nothing where a node did not answer, whose last answer then goes on counting. Says whether

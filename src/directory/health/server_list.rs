@@ -4,8 +4,9 @@
 //! thousand servers would have a node send a hundred megabytes a second otherwise. Its revision follows from what is in it,
 //! so that it is the same at all nodes, and after a restart.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
 use super::monitor::address;
@@ -35,14 +36,14 @@ impl ServerListCache {
     /// The servers as this node has just read them.
     pub(crate) fn note(&self, servers: &[Server]) {
         let entries = entries(servers);
-        let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = self.list.lock();
         if list.revision == 0 || list.entries != entries {
             *list = Arc::new(ServerList { revision: revision(&entries), entries });
         }
     }
 
     pub(crate) fn list(&self) -> Arc<ServerList> {
-        Arc::clone(&self.list.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.list.lock())
     }
 }
 

@@ -1,9 +1,10 @@
 //! Where the calls of other directory nodes come in, each to whom it is for.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::peers::{PeerCall, PeerReply, decode, encode};
 use crate::health::monitor::HealthMonitor;
@@ -51,7 +52,7 @@ impl PeerRouter {
     }
 
     fn slot(&self) -> MutexGuard<'_, Option<Handle>> {
-        self.handle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.handle.lock()
     }
 
     async fn answer(&self, call: PeerCall) -> Result<PeerReply, String> {

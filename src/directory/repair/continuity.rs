@@ -3,8 +3,9 @@
 //! A rollback of the last few seconds leaves no trace in the log positions, so its orphans look like those of a crash.
 //! A node that was running all the time is the evidence that the index has not lost their files.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use ringmaster_platform::clock::SharedClock;
 
@@ -29,7 +30,7 @@ impl Continuity {
     }
 
     fn advance(&self, now: Observation) -> u128 {
-        let mut start = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut start = self.0.lock();
         let start = start.get_or_insert(now);
         let elapsed_ms = now.monotonic.saturating_sub(start.monotonic).as_millis();
         if (u128::from(start.wall_ms) + elapsed_ms).abs_diff(now.wall_ms.into()) > MAX_STEP_MS {

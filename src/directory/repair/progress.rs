@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -91,7 +91,7 @@ impl Progress {
     pub(crate) fn copied(&self, bytes: u64) {
         self.copied.inc();
         self.copied_bytes.inc_by(bytes);
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock();
         match recent.back_mut().filter(|(at, _)| at.elapsed() < RATE_STEP) {
             Some((_, sum)) => *sum += bytes,
             None => recent.push_back((Instant::now(), bytes)),
@@ -113,7 +113,7 @@ impl Progress {
 
     /// As this node counts it.
     pub(crate) fn status(&self) -> JobStatus {
-        let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = self.recent.lock();
         let within = recent.iter().filter(|(at, _)| at.elapsed() <= RATE_WINDOW);
         let bytes: u64 = within.map(|(_, bytes)| bytes).sum();
         JobStatus {

@@ -1,9 +1,10 @@
 //! Which copies are being looked at, since a read met something wrong with them, and which were lately.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
@@ -32,7 +33,7 @@ impl Suspects {
     /// A turn at looking at the copy; nothing where it was looked at lately, or too many are being looked at.
     pub(crate) fn turn(&self, copy: CopyAt) -> Option<OwnedSemaphorePermit> {
         // No code that holds this can panic between two steps of one change.
-        let mut lately = self.lately.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lately = self.lately.lock();
         lately.retain(|_, at| at.elapsed() < tuned_delay("pause between checks of a copy", QUIET, 2_000..=20_000));
         if lately.contains_key(&copy) || lately.len() >= REMEMBERED {
             return None;

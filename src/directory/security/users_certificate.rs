@@ -6,11 +6,12 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use anyhow::bail;
+use parking_lot::RwLock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
@@ -150,8 +151,8 @@ impl Kept {
         Some([trace(certificate)?, trace(key)?])
     }
 
-    fn shown(&self) -> std::sync::RwLockReadGuard<'_, Pair> {
-        self.shown.read().unwrap_or_else(PoisonError::into_inner)
+    fn shown(&self) -> parking_lot::RwLockReadGuard<'_, Pair> {
+        self.shown.read()
     }
 
     fn days_left(&self) -> Option<i64> {
@@ -162,7 +163,7 @@ impl Kept {
         match self.read() {
             Ok(pair) => {
                 let days = pair.ends_ms.and_then(|ends| days(ends, self.clock.agreed_ms()));
-                *self.shown.write().unwrap_or_else(PoisonError::into_inner) = pair;
+                *self.shown.write() = pair;
                 self.refused.store(false, Ordering::Relaxed);
                 self.exchanged.inc();
                 tracing::info!(days, "reloaded the user-facing TLS certificate");

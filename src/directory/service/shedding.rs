@@ -6,7 +6,9 @@
 //! cluster's own calls and an operator's are heard. Nor can one user take all places of a class.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::error::ApiError;
 use ringmaster_domain::{AccessKey, UserId};
@@ -91,7 +93,7 @@ pub(crate) struct LinkUploadSlot<'a> {
 
 impl Drop for LinkUploadSlot<'_> {
     fn drop(&mut self) {
-        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.lock();
         if let Some(count) = counts.remove(&self.link).filter(|count| *count > 1) {
             counts.insert(self.link, count - 1);
         }
@@ -137,7 +139,7 @@ enum Whose {
 
 impl Limit {
     fn now(&self) -> MutexGuard<'_, Now> {
-        self.now.lock().unwrap_or_else(PoisonError::into_inner)
+        self.now.lock()
     }
 
     /// Counts one more of a user, who may have as many in hand as are left free, or a part of that: one alone has half or less,
@@ -183,7 +185,7 @@ impl Limit {
 
 impl Place {
     fn whose(&self) -> MutexGuard<'_, Whose> {
-        self.whose.lock().unwrap_or_else(PoisonError::into_inner)
+        self.whose.lock()
     }
 }
 
@@ -256,7 +258,7 @@ impl Shedding {
     /// # Errors
     /// When the link has [`MAX_LINK_UPLOADS`] in progress at this node.
     pub(crate) fn begin_link_upload(&self, link: AccessKey) -> Result<LinkUploadSlot<'_>, ApiError> {
-        let mut counts = self.link_uploads.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.link_uploads.lock();
         let count = counts.entry(link).or_default();
         if *count >= MAX_LINK_UPLOADS {
             let detail = format!("this link accepts {MAX_LINK_UPLOADS} uploads at a time: try again in a moment");

@@ -8,7 +8,9 @@
 //! it would need a message for each copy, and one slow read of another file hinders nothing for longer than `linger`.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use ringmaster_domain::ClusterTime;
 
@@ -43,7 +45,7 @@ impl Reads {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterTime, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -13,7 +13,7 @@
 //! Runs begin short and grow. Rebalancing moves the first blobs by id, and takes them for a fair sample of all: with a few long
 //! runs a new server would get only small files, or all large ones.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 use ringmaster_domain::BlobId;
 use ringmaster_protocol::batch::MAX_COPY_BYTES;
@@ -43,7 +43,7 @@ impl BlobIds {
         if at_most.is_none_or(|bytes| bytes > MAX_COPY_BYTES) {
             return BlobId(random);
         }
-        let mut runs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut runs = self.0.lock();
         if runs.left == 0 {
             (runs.next, runs.left) = ((random >> 64) as u64 / RUN * RUN, (runs.given / LEAST_RUNS).clamp(1, RUN));
         }

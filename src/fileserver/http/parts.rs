@@ -4,10 +4,11 @@
 //! disk's queue, and not behind a sector that takes seconds.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
 use crate::transfer::blocking;
@@ -26,7 +27,7 @@ struct Reading<T> {
 
 fn lock<T>(reading: &Mutex<Reading<T>>) -> MutexGuard<'_, Reading<T>> {
     // Each change is one step.
-    reading.lock().unwrap_or_else(PoisonError::into_inner)
+    reading.lock()
 }
 
 /// What `read`, which blocks, gives for each number below `count`; nothing for those that it has not given when `late` comes.
@@ -91,6 +92,6 @@ mod tests {
 
         let (_hangs, until) = std::sync::mpsc::channel::<()>();
         let until = Mutex::new(until);
-        assert_eq!(read_all(2, ready(()), move |_| until.lock().expect("no panic").recv()).await, [None, None]);
+        assert_eq!(read_all(2, ready(()), move |_| until.lock().recv()).await, [None, None]);
     }
 }

@@ -1,7 +1,9 @@
 //! A large copy on its way to the disk: a growing file in `tmp/`.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::trailer::{self, CopyRecord};
 use super::{Fence, NewCopy, Store, StoreError, direct, disk};
@@ -58,7 +60,7 @@ impl Leftovers {
     }
 
     fn paths(&self) -> MutexGuard<'_, Vec<PathBuf>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

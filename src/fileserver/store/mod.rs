@@ -39,9 +39,10 @@ mod tests;
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::metrics::histogram::Histogram;
 
 use self::damage::DamageQueue;
@@ -402,7 +403,7 @@ impl Store {
 
     fn shard(&self, shard: u8) -> MutexGuard<'_, Shard> {
         // The flags stay true to the disk even where their holder panicked: each is set after the fact.
-        self.shards[usize::from(shard)].lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards[usize::from(shard)].lock()
     }
 
     /// Opens a large copy, without a lock.

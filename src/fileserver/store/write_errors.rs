@@ -10,9 +10,10 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::io::Errno;
 use tokio::sync::watch;
 
@@ -82,7 +83,7 @@ impl Refusals {
 
     fn state(&self) -> MutexGuard<'_, State> {
         // Each change is one step.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn begin(&self) -> Running<'_> {

@@ -10,6 +10,7 @@ use nix::libc;
 use ringmaster_protocol::fs::{Edit, PosixChange};
 
 use super::Volume;
+use crate::Result;
 use crate::blocks::Fetched;
 use crate::cache::Content;
 use crate::calls::Call;
@@ -17,7 +18,6 @@ use crate::dirty::{Change, Dirty};
 use crate::notices::Cached;
 use crate::open_file::{Descriptor, State};
 use crate::ranges::overlap;
-use crate::{Result, locked};
 
 /// A change that grows a file by more asks the cluster first, so that it is this call that reports `EFBIG` or `EDQUOT`.
 const MAX_UNCHECKED_GROWTH: u64 = 1 << 30;
@@ -25,7 +25,7 @@ const MAX_UNCHECKED_GROWTH: u64 = 1 << 30;
 impl Volume {
     pub(crate) async fn read(&self, handle: u64, range: Range<u64>) -> Result<Bytes> {
         let descriptor = self.descriptor(handle)?;
-        let streak = locked(&descriptor.streak).advance(&range);
+        let streak = descriptor.streak.lock().advance(&range);
         let mut state = descriptor.file.state.read().await;
         if state.draft.is_none() {
             let current = self.committed(state.ino).await?;

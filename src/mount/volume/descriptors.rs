@@ -1,18 +1,19 @@
 //! Opens, syncs and closes files.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use fuser::{Errno, FopenFlags};
 use nix::libc;
+use parking_lot::Mutex;
 
 use super::names::NewEntry;
 use super::{Entry, Opened, Volume, gate_of};
+use crate::Result;
 use crate::attributes::Attributes;
 use crate::calls::Call;
 use crate::dirty::Change;
 use crate::inodes::Place;
 use crate::open_file::{Descriptor, OpenFile};
-use crate::{Result, locked};
 
 const fn writes(flags: i32) -> bool {
     flags & (libc::O_WRONLY | libc::O_RDWR | libc::O_TRUNC) != 0
@@ -82,7 +83,7 @@ impl Volume {
         writer: u64,
     ) -> Result<Opened> {
         let file = {
-            let mut files = locked(&self.files);
+            let mut files = self.files.lock();
             if !attributes.linked && !files.contains_key(&ino) {
                 return Err(Errno::ESTALE);
             }
@@ -109,7 +110,7 @@ impl Volume {
             failures: state.failures,
             streak: Mutex::default(),
         };
-        locked(&self.descriptors).insert(handle, Arc::new(descriptor));
+        self.descriptors.lock().insert(handle, Arc::new(descriptor));
         Ok(Opened { handle, flags })
     }
 
@@ -132,7 +133,7 @@ impl Volume {
 
     /// Follows the last `close` or `munmap` of a descriptor. The kernel does not wait for it.
     pub(crate) async fn release(&self, handle: u64) -> Result<()> {
-        let descriptor = locked(&self.descriptors).remove(&handle).ok_or(Errno::EBADF)?;
+        let descriptor = self.descriptors.lock().remove(&handle).ok_or(Errno::EBADF)?;
         let state = &mut *descriptor.file.state.write().await;
         // A later descriptor may already have begun its own changes, which are not ready to be seen.
         let wrote_last = state.dirty.as_ref().is_some_and(|dirty| Some(dirty.writer) == descriptor.writer);
@@ -142,7 +143,7 @@ impl Volume {
         for owner in owners {
             result = result.and(self.unlock_all(state, owner).await);
         }
-        let mut files = locked(&self.files);
+        let mut files = self.files.lock();
         if let Some((_, descriptors @ 2..)) = files.get_mut(&state.ino) {
             *descriptors -= 1;
             return result;

@@ -7,9 +7,9 @@ use ringmaster_protocol::fs::InodePage;
 use tokio::time::Instant;
 
 use super::{Entry, Opened, Volume, gate_of};
+use crate::Result;
 use crate::attributes::Attributes;
 use crate::inodes::Place;
-use crate::{Result, locked};
 
 /// The size of `fuse_direntplus` without the name.
 const ENTRY_BYTES: usize = 152;
@@ -40,18 +40,18 @@ impl Page {
 impl Volume {
     pub(crate) fn open_listing(&self) -> Opened {
         let handle = self.new_handle();
-        locked(&self.listings).entry(handle).or_default();
+        self.listings.lock().entry(handle).or_default();
         Opened { handle, flags: FopenFlags::empty() }
     }
 
     pub(crate) fn close_listing(&self, handle: u64) {
-        locked(&self.listings).remove(&handle);
+        self.listings.lock().remove(&handle);
     }
 
     /// The entries from `offset` on that fit into `capacity` bytes. They come from one page, because the kernel asks again
     /// for those that did not fit into the caller's buffer.
     pub(crate) async fn list(&self, ino: u64, handle: u64, offset: u64, mut capacity: usize) -> Result<Vec<Listed>> {
-        let listing = locked(&self.listings).get(&handle).cloned().ok_or(Errno::EBADF)?;
+        let listing = self.listings.lock().get(&handle).cloned().ok_or(Errno::EBADF)?;
         let (mut listing, file_id, first) = (listing.lock().await, self.file_id(ino)?, offset.max(FIRST_CHILD));
         let mut fits = |name: &str| {
             capacity

@@ -12,11 +12,12 @@ mod names;
 mod xattrs;
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use fuser::{Errno, FileAttr, FopenFlags};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::RwLock;
 use tokio::time::Instant;
 
@@ -25,6 +26,7 @@ pub(crate) use self::locks::range_lock;
 pub(crate) use self::metadata::Space;
 pub(crate) use self::names::NewEntry;
 pub(crate) use self::xattrs::property_name;
+use crate::Result;
 use crate::attributes::Attributes;
 use crate::blocks::Blocks;
 use crate::cache::Cache;
@@ -35,7 +37,6 @@ use crate::notices::Notices;
 use crate::open_file::{Descriptor, OpenFile};
 use crate::remote::Remote;
 use crate::uploader::Uploader;
-use crate::{Result, locked};
 
 /// Enough that unrelated names rarely share one.
 const GATES: usize = 1024;
@@ -111,7 +112,7 @@ impl Volume {
     }
 
     fn inodes(&self) -> MutexGuard<'_, Inodes> {
-        locked(&self.inodes)
+        self.inodes.lock()
     }
 
     fn file_id(&self, ino: u64) -> Result<u64> {
@@ -123,15 +124,15 @@ impl Volume {
     }
 
     fn open_file(&self, ino: u64) -> Option<Arc<OpenFile>> {
-        locked(&self.files).get(&ino).map(|(file, _)| file.clone())
+        self.files.lock().get(&ino).map(|(file, _)| file.clone())
     }
 
     fn open_inodes(&self) -> Vec<u64> {
-        locked(&self.files).keys().copied().collect()
+        self.files.lock().keys().copied().collect()
     }
 
     fn descriptor(&self, handle: u64) -> Result<Arc<Descriptor>> {
-        locked(&self.descriptors).get(&handle).cloned().ok_or(Errno::EBADF)
+        self.descriptors.lock().get(&handle).cloned().ok_or(Errno::EBADF)
     }
 
     fn new_handle(&self) -> u64 {

@@ -10,9 +10,9 @@ mod tables;
 use std::io::{self, ErrorKind, Write as _};
 use std::ops::Range;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 
 pub use self::tables::{Batch, Snapshot};
 use ringmaster_platform::fs::{self, File};
@@ -105,7 +105,7 @@ impl Database {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

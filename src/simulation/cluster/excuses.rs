@@ -3,10 +3,10 @@
 //! The faults write here before they act, and the history and the checks read. Everything that is not listed still holds.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::machine::lock;
+use parking_lot::Mutex;
+
 use crate::world;
 use ringmaster_types::BlobId;
 
@@ -39,95 +39,95 @@ struct Declared {
 impl Excuses {
     /// Whether any fault or disruptive administration has begun.
     pub(crate) fn has_faults(&self) -> bool {
-        lock(&self.0).has_faults
+        self.0.lock().has_faults
     }
 
     /// Whether a disk has failed, filled up or lost data.
     pub(crate) fn has_disk_faults(&self) -> bool {
-        lock(&self.0).has_disk_faults
+        self.0.lock().has_disk_faults
     }
 
     /// A run has at most one.
     pub(crate) fn rewinds(&self) -> Vec<Rewind> {
-        lock(&self.0).rewinds.clone()
+        self.0.lock().rewinds.clone()
     }
 
     /// Whether the operator has asked to leave the safe mode that followed the rewind.
     pub(crate) fn rewind_accepted(&self) -> bool {
-        lock(&self.0).is_rewind_accepted
+        self.0.lock().is_rewind_accepted
     }
 
     /// When rows were removed from the node on this machine. It may give wrong responses until it is rebuilt.
     pub(crate) fn diverged(&self, machine: &str) -> Option<Duration> {
-        lock(&self.0).divergence.as_ref().filter(|(name, _)| name == machine).map(|(_, since)| *since)
+        self.0.lock().divergence.as_ref().filter(|(name, _)| name == machine).map(|(_, since)| *since)
     }
 
     /// When rows were removed from any node. A run does so at most once.
     pub(crate) fn divergence(&self) -> Option<Duration> {
-        lock(&self.0).divergence.as_ref().map(|(_, since)| *since)
+        self.0.lock().divergence.as_ref().map(|(_, since)| *since)
     }
 
     /// Whether a block was damaged on this machine. Its node may stop, but must not give wrong responses.
     pub(crate) fn had_damaged_block(&self, machine: &str) -> bool {
-        lock(&self.0).damaged_blocks.contains(machine)
+        self.0.lock().damaged_blocks.contains(machine)
     }
 
     /// Whether any node has lost rows or had a damaged block.
     pub(crate) fn has_index_damage(&self) -> bool {
-        let declared = lock(&self.0);
+        let declared = self.0.lock();
         declared.divergence.is_some() || !declared.damaged_blocks.is_empty()
     }
 
     /// Whether all copies of the blob are hidden or damaged now. A read may fail, but not return wrong bytes.
     pub(crate) fn may_be_unreadable(&self, blob: BlobId) -> bool {
-        lock(&self.0).unreadable.contains(&blob) || self.is_lost(blob)
+        self.0.lock().unreadable.contains(&blob) || self.is_lost(blob)
     }
 
     pub(crate) fn has_unreadable_blobs(&self) -> bool {
-        let declared = lock(&self.0);
+        let declared = self.0.lock();
         !declared.unreadable.is_empty() || !declared.lost.is_empty()
     }
 
     /// Whether no copy of the blob will come back.
     pub(crate) fn is_lost(&self, blob: BlobId) -> bool {
-        lock(&self.0).lost.contains(&blob)
+        self.0.lock().lost.contains(&blob)
     }
 
     pub(crate) fn begin_faults(&self) {
-        lock(&self.0).has_faults = true;
+        self.0.lock().has_faults = true;
     }
 
     pub(crate) fn begin_disk_faults(&self) {
-        lock(&self.0).has_disk_faults = true;
+        self.0.lock().has_disk_faults = true;
     }
 
     pub(crate) fn begin_rewind(&self, since: Duration) {
-        lock(&self.0).rewinds.push(Rewind { since, until: None });
+        self.0.lock().rewinds.push(Rewind { since, until: None });
     }
 
     pub(crate) fn end_old_timeline(&self) {
-        lock(&self.0).rewinds.iter_mut().for_each(|rewind| rewind.until = Some(world::now()));
+        self.0.lock().rewinds.iter_mut().for_each(|rewind| rewind.until = Some(world::now()));
     }
 
     pub(crate) fn accept_rewind(&self) {
-        let mut declared = lock(&self.0);
+        let mut declared = self.0.lock();
         declared.is_rewind_accepted = declared.rewinds.iter().any(|rewind| rewind.until.is_some());
     }
 
     pub(crate) fn begin_divergence(&self, machine: &str) {
-        lock(&self.0).divergence = Some((machine.to_owned(), world::now()));
+        self.0.lock().divergence = Some((machine.to_owned(), world::now()));
     }
 
     pub(crate) fn damage_block(&self, machine: &str) {
-        lock(&self.0).damaged_blocks.insert(machine.to_owned());
+        self.0.lock().damaged_blocks.insert(machine.to_owned());
     }
 
     pub(crate) fn make_unreadable(&self, blobs: &[BlobId]) {
-        lock(&self.0).unreadable.extend(blobs);
+        self.0.lock().unreadable.extend(blobs);
     }
 
     pub(crate) fn make_readable(&self, blobs: &[BlobId]) {
-        let unreadable = &mut lock(&self.0).unreadable;
+        let unreadable = &mut self.0.lock().unreadable;
         for blob in blobs {
             let position = unreadable.iter().position(|listed| listed == blob);
             unreadable.swap_remove(position.expect("the same fault has listed it"));
@@ -135,6 +135,6 @@ impl Excuses {
     }
 
     pub(crate) fn lose(&self, blobs: &[BlobId]) {
-        lock(&self.0).lost.extend(blobs);
+        self.0.lock().lost.extend(blobs);
     }
 }

@@ -9,18 +9,19 @@ mod program;
 mod server;
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use fastrand::Rng;
+use parking_lot::Mutex;
 
 use self::excuses::Excuses;
 pub(crate) use self::member::Member;
 pub(crate) use self::node::{Node, RESERVE_BYTES};
 pub(crate) use self::server::Server;
 use self::server::ServerConfig;
-use crate::machine::{Machine, Process, lock};
+use crate::machine::{Machine, Process};
 use crate::network::Network;
 use crate::scenario::{Scenario, WEEK};
 use ringmaster_client::{ClientError, Directory as Client};
@@ -88,7 +89,7 @@ impl Cluster {
         });
         let nodes: Vec<_> = (0..cluster.scenario.nodes).map(|_| cluster.new_node()).collect();
         for node in &nodes {
-            let config = &mut lock(&node.config).cluster;
+            let config = &mut node.config.lock().cluster;
             (config.members, config.join) = (nodes.iter().map(|node| node.member()).collect(), false);
         }
         nodes.iter().for_each(|node| node.start());
@@ -109,7 +110,7 @@ impl Cluster {
             .context("cannot set the policy")?;
         for number in 0..self.scenario.servers {
             let most = self.scenario.most_disks;
-            let disks = if number == 0 { most } else { lock(&self.machines).random.u8(1..=most) };
+            let disks = if number == 0 { most } else { self.machines.lock().random.u8(1..=most) };
             self.new_server(self.join_token().await?, disks).start();
         }
         until("the file servers are admitted", || self.servers().iter().all(|server| server.id().is_some())).await
@@ -118,12 +119,12 @@ impl Cluster {
     /// Opens the session that [`Self::as_admin`] uses.
     pub(crate) async fn log_in(&self) -> Result<(), ClientError> {
         let login = self.as_admin(|client| async move { client.login(ADMIN, PASSWORD).await }).await?;
-        *lock(&self.admin_token) = Some(login.token);
+        *self.admin_token.lock() = Some(login.token);
         Ok(())
     }
 
     pub(crate) fn admin_token(&self) -> Option<String> {
-        lock(&self.admin_token).clone()
+        self.admin_token.lock().clone()
     }
 
     /// Makes calls as the administrator, with the production client and its retries.
@@ -149,23 +150,23 @@ impl Cluster {
 
     /// The nodes that have not been retired, whether they run or not.
     pub(crate) fn nodes(&self) -> Vec<Arc<Node>> {
-        lock(&self.machines).nodes.clone()
+        self.machines.lock().nodes.clone()
     }
 
     /// The file servers that have not been retired, whether they run or not.
     pub(crate) fn servers(&self) -> Vec<Arc<Server>> {
-        lock(&self.machines).servers.clone()
+        self.machines.lock().servers.clone()
     }
 
     /// The nodes and file servers that have not been retired.
     pub(crate) fn members(&self) -> Vec<Member> {
-        let machines = lock(&self.machines);
+        let machines = self.machines.lock();
         machines.nodes.iter().map(Member::from).chain(machines.servers.iter().map(Member::from)).collect()
     }
 
     /// Every machine, also those of clients and retired ones.
     pub(crate) fn machines(&self) -> Vec<Arc<Machine>> {
-        lock(&self.machines).all.clone()
+        self.machines.lock().all.clone()
     }
 
     pub(crate) fn is_retired(&self, machine: &Machine) -> bool {
@@ -176,7 +177,7 @@ impl Cluster {
     pub(crate) fn update_configurations(&self) {
         let nodes = self.nodes();
         for server in self.servers() {
-            lock(&server.config).directory = nodes.iter().map(|node| node.member().peer.as_str().to_owned()).collect();
+            server.config.lock().directory = nodes.iter().map(|node| node.member().peer.as_str().to_owned()).collect();
         }
     }
 
@@ -192,7 +193,7 @@ impl Cluster {
 
     /// Creates a node with the next id, configured to join the others. It is not started.
     pub(crate) fn new_node(&self) -> Arc<Node> {
-        let mut machines = lock(&self.machines);
+        let mut machines = self.machines.lock();
         machines.last_node += 1;
         let id = machines.last_node;
         let machine = machines.add(format!("node-{id}"), 1, id, &self.network);
@@ -204,7 +205,7 @@ impl Cluster {
 
     /// Creates a machine with a file server on each of its empty disks, and returns the first. It is not started.
     pub(crate) fn new_server(&self, join_token: SignedToken, disks: u8) -> Arc<Server> {
-        let mut machines = lock(&self.machines);
+        let mut machines = self.machines.lock();
         machines.last_server += 1;
         let number = machines.last_server;
         let machine = machines.add(format!("server-{number}"), 2, number, &self.network);
@@ -217,7 +218,7 @@ impl Cluster {
 
     /// Starts a process for a user, on a machine of its own.
     pub(crate) fn new_client(&self, name: String) -> Arc<Process> {
-        lock(&self.machines).add_client(name, &self.network)
+        self.machines.lock().add_client(name, &self.network)
     }
 
     /// Kills the process on a machine, and forgets its node or file server. A drive is ejected, and its machine runs on
@@ -227,7 +228,7 @@ impl Cluster {
         machine.eject();
         machine.kill();
         machine.chassis().iter().filter(|chassis| chassis.drives().is_empty()).for_each(|chassis| chassis.kill());
-        let mut machines = lock(&self.machines);
+        let mut machines = self.machines.lock();
         machines.nodes.retain(|node| node.machine.address != machine.address);
         machines.servers.retain(|server| server.machine.address != machine.address);
     }

@@ -4,14 +4,15 @@ use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Deref;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
+use parking_lot::Mutex;
 
 use super::DATA_DIR;
 use super::program::Program;
-use crate::machine::{Machine, lock};
+use crate::machine::Machine;
 use crate::scenario::Scenario;
 use ringmaster_config::{BaseUrl, DirectoryConfig, Member, MemberUrl};
 use ringmaster_directory::Directory;
@@ -75,12 +76,12 @@ impl Node {
     }
 
     pub(crate) fn start(&self) {
-        let (config, secret) = (lock(&self.config).clone(), self.secret.clone());
+        let (config, secret) = (self.config.lock().clone(), self.secret.clone());
         self.launch(|instance| async move {
             install(Path::new(SECRET_FILE), &secret).context("cannot install the secret")?;
             let directory = ringmaster_directory::simulation::start(config, ringmaster_api::ROUTERS).await?;
             let mut stopped = directory.stopped();
-            *lock(&instance.server) = Some(directory);
+            *instance.server.lock() = Some(directory);
             let reason = tokio::select! {
                 reason = stopped.wait_for(Option::is_some) => reason.ok().and_then(|reason| reason.clone()),
                 () = instance.terminate.cancelled() => None,
@@ -88,7 +89,7 @@ impl Node {
             if let Some(reason) = reason {
                 return Err(anyhow!(reason));
             }
-            let directory = lock(&instance.server).take();
+            let directory = instance.server.lock().take();
             directory.expect("it was stored above").shutdown().await;
             Ok(())
         });

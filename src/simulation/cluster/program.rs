@@ -1,10 +1,11 @@
 //! A server program on its machine, as a service manager sees it: started, asked to stop, or exited with a reason.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::machine::{Machine, Process, lock};
+use crate::machine::{Machine, Process};
 
 /// `T` is the handle of the running server.
 pub(crate) struct Program<T> {
@@ -34,7 +35,7 @@ struct Owner<T>(Arc<Instance<T>>);
 
 impl<T> Drop for Owner<T> {
     fn drop(&mut self) {
-        let server = lock(&self.0.server).take();
+        let server = self.0.server.lock().take();
         drop(server);
     }
 }
@@ -51,11 +52,11 @@ impl<T: Send + 'static> Program<T> {
     {
         note!(self.machine.name, "starts");
         let instance = Instance::new();
-        *lock(&self.current) = Arc::clone(&instance);
+        *self.current.lock() = Arc::clone(&instance);
         let (main, owner, machine) = (main(Arc::clone(&instance)), Owner(instance), Arc::clone(&self.machine));
         let process = self.machine.launch();
         let own = Arc::clone(&process);
-        *lock(&self.unexamined) = Some(Arc::clone(&process));
+        *self.unexamined.lock() = Some(Arc::clone(&process));
         process.spawn(async move {
             let result = main.await;
             if own.has_ended() {
@@ -65,7 +66,7 @@ impl<T: Send + 'static> Program<T> {
                 Ok(()) => note!(machine.name, "has stopped"),
                 Err(error) => {
                     note!(machine.name, "exits: {error:#}");
-                    *lock(&owner.0.error) = Some(format!("{error:#}"));
+                    *owner.0.error.lock() = Some(format!("{error:#}"));
                 }
             }
             machine.kill();
@@ -79,21 +80,21 @@ impl<T: Send + 'static> Program<T> {
 
     /// Why the latest process exited by itself, if it did. Only the first call after the exit returns the reason.
     pub(super) fn take_failure(&self) -> Option<String> {
-        lock(&self.unexamined).take_if(|process| process.has_ended())?;
-        lock(&lock(&self.current).error).take()
+        self.unexamined.lock().take_if(|process| process.has_ended())?;
+        lock(&self.current.lock().error).take()
     }
 
     /// Looks at the server if it is up, even while it is paused. Nothing that owns its files may be kept afterwards.
     pub(crate) fn inspect<R>(&self, look: impl FnOnce(&T) -> R) -> Option<R> {
-        let instance = Arc::clone(&lock(&self.current));
-        self.machine.process()?.within(|| lock(&instance.server).as_ref().map(look))
+        let instance = Arc::clone(&self.current.lock());
+        self.machine.process()?.within(|| instance.server.lock().as_ref().map(look))
     }
 
     /// Asks the process to stop, and waits until it has ended.
     pub(crate) async fn terminate(&self) {
         let Some(process) = self.machine.process() else { return };
         note!(self.machine.name, "is asked to stop");
-        lock(&self.current).terminate.cancel();
+        self.current.lock().terminate.cancel();
         process.ended().await;
     }
 }

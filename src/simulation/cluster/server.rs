@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Deref;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use parking_lot::Mutex;
 
 use super::DATA_DIR;
 use super::program::{Instance, Program};
-use crate::machine::{Machine, lock};
+use crate::machine::Machine;
 use crate::scenario::Scenario;
 use crate::world;
 use ringmaster_fileserver::simulation::{self as fileserver, Settings};
@@ -94,12 +95,12 @@ impl Server {
 
     /// The id under which it was last admitted, also while it is down.
     pub(crate) fn id(&self) -> Option<ServerId> {
-        lock(&self.ids).get(&self.machine.address).copied()
+        self.ids.lock().get(&self.machine.address).copied()
     }
 
     /// The `cluster.directory` of its latest start.
     pub(crate) fn started_with(&self) -> Vec<String> {
-        lock(&self.started_with).clone()
+        self.started_with.lock().clone()
     }
 
     /// The bytes and the number of the copies that it believes it holds.
@@ -112,8 +113,8 @@ impl Server {
 
     /// Starts the process of its machine.
     pub(crate) fn start(&self) {
-        let ServerConfig { directory, join_token, pack_below, scrub, zone } = lock(&self.config).clone();
-        lock(&self.started_with).clone_from(&directory);
+        let ServerConfig { directory, join_token, pack_below, scrub, zone } = self.config.lock().clone();
+        self.started_with.lock().clone_from(&directory);
         let (address, drives, ids) = (self.chassis().address, self.chassis().drives(), Arc::clone(&self.ids));
         self.launch(|instance| async move {
             let settings = Settings {
@@ -140,10 +141,10 @@ impl Server {
 
 async fn run_one(settings: Settings, address: IpAddr, instance: &Instance<Running>, ids: &Ids) -> anyhow::Result<()> {
     let server = Arc::new(fileserver::start(settings).await?);
-    *lock(&instance.server) = Some(Running::One(Arc::clone(&server)));
+    *instance.server.lock() = Some(Running::One(Arc::clone(&server)));
     let serving = async {
         let (admitted, _) = server.admitted().await?;
-        lock(ids).insert(address, admitted);
+        ids.lock().insert(address, admitted);
         server.stopped().await
     };
     tokio::select! {
@@ -160,7 +161,7 @@ async fn run_several(
 ) -> anyhow::Result<()> {
     let data_dirs = drives.iter().map(|drive| drive.mounted(DATA_DIR)).collect();
     let disks = Arc::new(fileserver::start_disks(settings, data_dirs).await?);
-    *lock(&instance.server) = Some(Running::Several(Arc::clone(&disks)));
+    *instance.server.lock() = Some(Running::Several(Arc::clone(&disks)));
     let mut servers: Vec<Option<Arc<FileServer>>> = vec![None; drives.len()];
     while instance.terminate.run_until_cancelled(tokio::time::sleep(POLL)).await.is_some() {
         for (drive, server) in drives.iter().zip(&mut servers) {
@@ -172,7 +173,7 @@ async fn run_several(
             }
             *server = server_on(&disks, drive).or(server.take());
             let admitted = server.as_ref().and_then(|server| server.epoch().and(server.server_id()));
-            lock(ids).extend(admitted.map(|id| (drive.address, id)));
+            ids.lock().extend(admitted.map(|id| (drive.address, id)));
         }
     }
     disks.shutdown().await

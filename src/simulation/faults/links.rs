@@ -8,7 +8,7 @@ use fastrand::Rng;
 use super::Faults;
 use super::mix::Kind;
 use crate::cluster::Member;
-use crate::machine::{Machine, lock};
+use crate::machine::Machine;
 use crate::network::Conditions;
 
 impl Faults {
@@ -65,13 +65,13 @@ impl Faults {
             links.extend(links.clone().into_iter().map(|(from, to)| (to, from)));
         }
         for &(from, to) in &links {
-            *lock(&self.blocked).entry((from, to)).or_default() += 1;
+            *self.blocked.lock().entry((from, to)).or_default() += 1;
             self.cluster.network.block(from, to);
         }
         period.await;
         note!("fault", "ends: from {} to {}", Names(from), Names(to));
         for (from, to) in links {
-            if *lock(&self.blocked).entry((from, to)).and_modify(|faults| *faults -= 1).or_default() == 0 {
+            if *self.blocked.lock().entry((from, to)).and_modify(|faults| *faults -= 1).or_default() == 0 {
                 self.cluster.network.unblock(from, to);
             }
         }

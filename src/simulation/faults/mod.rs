@@ -18,12 +18,13 @@ mod supervisor;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use parking_lot::Mutex;
 use tokio::sync::RwLock;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
@@ -35,7 +36,7 @@ pub(crate) use self::mix::EXPECTED;
 use self::mix::{Kind, Mix};
 pub(crate) use self::supervisor::Supervisor;
 use crate::cluster::{Cluster, Member};
-use crate::machine::{Latency, Machine, lock};
+use crate::machine::{Latency, Machine};
 use crate::network::Conditions;
 use crate::scenario::{Size, one_of};
 use crate::world::{self, Group, millis};
@@ -136,7 +137,7 @@ impl Faults {
         active
             .extend(mix.last(&mut random, &self.cluster.scenario).map(|kind| self.inject(kind, random).boxed_local()));
         while active.next().await.is_some() {}
-        lock(&self.incidents).take();
+        self.incidents.lock().take();
     }
 
     /// Returns `None` if the fault found no target, or would have gone beyond the guarantees.
@@ -217,13 +218,13 @@ impl Faults {
 
     /// Makes the member a likely target of the next faults.
     pub(crate) fn focus_on(&self, member: &Member) {
-        *lock(&self.focus) = Some(member.clone());
+        *self.focus.lock() = Some(member.clone());
     }
 
     fn target(&self, random: &mut Rng) -> Option<Member> {
         let preferred = match random.u32(..4) {
             0 => self.cluster.leader().map(Member::Node),
-            1 => lock(&self.focus).clone().filter(|member| !self.cluster.is_retired(member.drive())),
+            1 => self.focus.lock().clone().filter(|member| !self.cluster.is_retired(member.drive())),
             _ => None,
         };
         preferred.or_else(|| random.choice(self.cluster.members()))
@@ -237,7 +238,7 @@ impl Faults {
 
     fn report(&self, incident: Incident) {
         // The operator listens for as long as the sender exists.
-        let _ = lock(&self.incidents).as_ref().map(|incidents| incidents.send(incident));
+        let _ = self.incidents.lock().as_ref().map(|incidents| incidents.send(incident));
     }
 
     async fn endure(&self, random: &mut Rng) {

@@ -9,7 +9,6 @@ use super::Faults;
 use super::mix::Kind;
 use super::supervisor::Hold;
 use crate::cluster::Member;
-use crate::machine::lock;
 use crate::scenario::one_of;
 use crate::world::millis;
 
@@ -71,7 +70,7 @@ impl Faults {
         let (member, pack_below) = (Member::from(&server), one_of(random, [0, 1 << 10, 64 << 10]));
         let off = self.switch_off(&member, random).await?;
         self.begin(Kind::Repacking.name(), format_args!("{} {pack_below}", server.machine.name));
-        lock(&server.config).pack_below = pack_below;
+        server.config.lock().pack_below = pack_below;
         self.restart(&member, off);
         if random.bool() {
             self.interrupt_work(Kind::PowerCutInWork, &member, random).await;

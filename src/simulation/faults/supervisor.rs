@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use crate::cluster::{Cluster, Member};
-use crate::machine::lock;
 use crate::world;
 
 /// Between two looks at all processes, and so the longest delay of a restart.
@@ -141,6 +142,6 @@ impl Supervisor {
     }
 
     fn unit<T>(&self, member: &Member, work: impl FnOnce(&mut Unit) -> T) -> T {
-        work(lock(&self.units).entry(member.machine().address).or_default())
+        work(self.units.lock().entry(member.machine().address).or_default())
     }
 }

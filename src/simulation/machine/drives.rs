@@ -6,13 +6,14 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
-use super::{LAST_POLLED, Machine, Process, Tasks, lock};
+use super::{LAST_POLLED, Machine, Process, Tasks};
 use ringmaster_platform::clock::Clock;
 use ringmaster_platform::host::Host;
 use ringmaster_platform::{fs, network};
@@ -41,7 +42,7 @@ fn in_bay(address: IpAddr, bay: u8) -> IpAddr {
 impl Machine {
     /// Builds in an empty drive, which the next process finds mounted.
     pub(crate) fn add_drive(self: &Arc<Self>) -> Arc<Self> {
-        let number = u8::try_from(lock(&self.drives).len() + 1).expect("a machine has few drives");
+        let number = u8::try_from(self.drives.lock().len() + 1).expect("a machine has few drives");
         let bay = Bay {
             chassis: Arc::downgrade(self),
             mount_point: format!("/disk-{number}").into(),
@@ -49,17 +50,17 @@ impl Machine {
             has_had_fault: AtomicBool::new(false),
             hung: Mutex::default(),
         };
-        let (name, random) = (format!("{}/{number}", self.name), lock(&self.clock.random).fork());
+        let (name, random) = (format!("{}/{number}", self.name), self.clock.random.lock().fork());
         let drive = Self::unshared(name, in_bay(self.address, number), &self.network, random);
         let drive = Arc::new(Self { bay: Some(bay), ..drive });
-        lock(&self.drives).push(Arc::clone(&drive));
+        self.drives.lock().push(Arc::clone(&drive));
         drive
     }
 
     /// The drives that have not been ejected.
     pub(crate) fn drives(&self) -> Vec<Arc<Self>> {
         let is_present = |drive: &&Arc<Self>| drive.bay.as_ref().is_some_and(|bay| !bay.is_ejected.load(Relaxed));
-        lock(&self.drives).iter().filter(is_present).cloned().collect()
+        self.drives.lock().iter().filter(is_present).cloned().collect()
     }
 
     /// The machine that this drive is built into; `None` if this is no drive.
@@ -103,7 +104,7 @@ impl Machine {
     }
 
     pub(crate) fn end_hang(&self) {
-        let waiting = self.bay.as_ref().and_then(|bay| lock(&bay.hung).take());
+        let waiting = self.bay.as_ref().and_then(|bay| bay.hung.lock().take());
         waiting.into_iter().flatten().for_each(Waker::wake);
     }
 }
@@ -120,7 +121,7 @@ impl Part {
         let machine = process.machine.upgrade().expect("the cluster keeps its machines");
         let holds =
             |drive: &&Arc<Machine>| drive.bay.as_ref().is_some_and(|bay| data_dir.starts_with(&bay.mount_point));
-        let drive = lock(&machine.drives).iter().find(holds).cloned().expect("the data directory is on a drive");
+        let drive = machine.drives.lock().iter().find(holds).cloned().expect("the data directory is on a drive");
         Self { process, drive, tasks: Mutex::default() }
     }
 }
@@ -128,15 +129,15 @@ impl Part {
 impl Host for Part {
     fn adopt(&self, task: AbortHandle) {
         self.process.adopt(task.clone());
-        lock(&self.tasks).adopt(task);
+        self.tasks.lock().adopt(task);
     }
 
     fn poll_runnable(&self, context: &mut Context<'_>) -> Poll<()> {
-        if lock(&self.tasks).has_ended {
+        if self.tasks.lock().has_ended {
             return Poll::Pending;
         }
         if let Some(bay) = &self.drive.bay
-            && let Some(waiting) = &mut *lock(&bay.hung)
+            && let Some(waiting) = &mut *bay.hung.lock()
         {
             waiting.push(context.waker().clone());
             return Poll::Pending;
@@ -147,7 +148,7 @@ impl Host for Part {
     }
 
     fn blocking_delays(&self) -> [Duration; 2] {
-        self.process.delays(*lock(&self.drive.latency))
+        self.process.delays(*self.drive.latency.lock())
     }
 
     fn clock(&self) -> Arc<dyn Clock> {
@@ -171,7 +172,7 @@ impl Host for Part {
     }
 
     fn exit(&self) {
-        let tasks = lock(&self.tasks).end();
+        let tasks = self.tasks.lock().end();
         tasks.iter().for_each(AbortHandle::abort);
     }
 }

@@ -5,10 +5,11 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use fastrand::Rng;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -45,7 +46,7 @@ impl Medium {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -88,7 +89,7 @@ impl Station {
     }
 
     fn ports(&self) -> MutexGuard<'_, BTreeMap<u16, mpsc::UnboundedSender<Incoming>>> {
-        self.ports.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ports.lock()
     }
 
     pub(super) fn listen(&self, port: u16) -> mpsc::UnboundedReceiver<Incoming> {

@@ -10,18 +10,19 @@ mod take;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use fastrand::Rng;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use self::take::{FOLDER, Failure, Options};
 use crate::checks;
 use crate::cluster::Cluster;
-use crate::machine::{Machine, lock};
+use crate::machine::Machine;
 use crate::world::{self, Group, millis};
 use ringmaster_backup::{Folder, Index, Named, Seen, verify_index};
 use ringmaster_domain::{ContentId, FileId, Sha256, Table, Version, query, restored};
@@ -131,7 +132,7 @@ impl Backups {
 
     /// On some seeds, takes backups at random moments until the stop signal, and finishes the last one.
     pub(crate) async fn run(&self, stop: CancellationToken) {
-        let (random, scenario) = (&mut lock(&self.random).fork(), &self.cluster.scenario);
+        let (random, scenario) = (&mut self.random.lock().fork(), &self.cluster.scenario);
         if !scenario.has_faults || random.u8(..8) > 0 {
             return;
         }
@@ -145,7 +146,7 @@ impl Backups {
         if tokio::time::timeout(scenario.duration + LIMIT, working).await.is_err() {
             world::fail("administration does not finish: backup", "every attempt has failed");
         }
-        *lock(&self.site) = Some(site);
+        *self.site.lock() = Some(site);
     }
 
     /// Repeats the command until it succeeds, or until a fault excuses its failure.
@@ -188,8 +189,8 @@ impl Backups {
 
     /// On some seeds, stops the cluster and restores the newest backup into a new one.
     pub(crate) async fn verify(&self) {
-        let mut random = lock(&self.random).fork();
-        let site = lock(&self.site).take();
+        let mut random = self.random.lock().fork();
+        let site = self.site.lock().take();
         let Some(site) = site.filter(|site| site.newest.is_some() && self.has_sound_index()) else { return };
         let outcome = async {
             let files = site.files()?;

@@ -12,12 +12,13 @@ mod safe_mode;
 mod servers;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use parking_lot::Mutex;
 use tokio::sync::RwLock;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::sleep;
@@ -26,7 +27,6 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::backup::Backups;
 use crate::cluster::Cluster;
 use crate::faults::{Faults, Incident};
-use crate::machine::lock;
 use crate::scenario::{Disaster, Size, one_of};
 use crate::world::{self, Group, millis};
 use ringmaster_client::{ClientError, Directory as Client};
@@ -149,7 +149,7 @@ impl<'a> Operator<'a> {
             self.safe_mode_is_off().await;
         };
         if tokio::time::timeout(TASK_LIMIT, finishing).await.is_err() {
-            let running = lock(&self.running);
+            let running = self.running.lock();
             let task = running.iter().find(|(_, count)| **count > 0).map_or("restore service", |(name, _)| name);
             world::fail(&format!("administration does not finish: {task}"), format_args!("in progress: {running:?}"));
         }
@@ -233,9 +233,9 @@ impl<'a> Operator<'a> {
     async fn track(&self, task: Task, work: impl Future<Output = Option<()>>) {
         note!("operator", "begins: {}", task.name());
         self.cluster.excuses.begin_faults();
-        *lock(&self.running).entry(task.name()).or_default() += 1;
+        *self.running.lock().entry(task.name()).or_default() += 1;
         let outcome = work.await;
-        *lock(&self.running).entry(task.name()).or_default() -= 1;
+        *self.running.lock().entry(task.name()).or_default() -= 1;
         note!("operator", "{}: {}", if outcome.is_some() { "has finished" } else { "gives up" }, task.name());
         if outcome.is_some() {
             world::count(Group::Administration, task.name());
@@ -248,7 +248,7 @@ impl<'a> Operator<'a> {
         T: Send + 'static,
         F: Future<Output = Result<T, ClientError>> + Send + 'static,
     {
-        let key = format!("operator-{:016x}", lock(&self.random).u64(..));
+        let key = format!("operator-{:016x}", self.random.lock().u64(..));
         loop {
             let (call, key) = (call.clone(), key.clone());
             let error = match self.cluster.as_admin(move |client| call(client.with_key(key))).await {
@@ -286,6 +286,6 @@ impl<'a> Operator<'a> {
     }
 
     fn fork(&self) -> Rng {
-        lock(&self.random).fork()
+        self.random.lock().fork()
     }
 }

@@ -5,7 +5,6 @@ use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::Operator;
-use crate::machine::lock;
 use crate::scenario::one_of;
 use crate::world::{self, millis};
 use ringmaster_protocol::admin::{FullPolicy, FullPolicyChange};
@@ -24,7 +23,7 @@ impl Operator<'_> {
             self.wait(millis(random, 0..=4000)).await;
         }
         let copies = {
-            let mut plan = lock(&self.ring);
+            let mut plan = self.ring.lock();
             let copies = random.u64(1..=plan.servers.clamp(1, MOST_COPIES)) as u32;
             plan.copies = plan.copies.max(copies);
             copies
@@ -33,7 +32,7 @@ impl Operator<'_> {
         change.base.copies = Some(copies);
         change.min_copies = random.bool().then(|| random.u32(1..=copies));
         self.apply(vec![change], random).await;
-        lock(&self.ring).copies = copies;
+        self.ring.lock().copies = copies;
         Some(())
     }
 
@@ -44,7 +43,7 @@ impl Operator<'_> {
         let mut change = FullPolicyChange::default();
         change.base.copies = Some(1);
         self.apply(vec![change], random).await;
-        lock(&self.ring).copies = 1;
+        self.ring.lock().copies = 1;
         Some(())
     }
 

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use fastrand::Rng;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::{Operator, POLL, index_restore, safe_mode};
 use crate::checks::has_wrong_state;
 use crate::cluster::{DATA_DIR, Member, Node, happens_within};
 use crate::faults::Calm;
-use crate::machine::lock;
 use crate::world::{self, millis};
 use ringmaster_consensus::recovery::{self, Recovery};
 use ringmaster_domain::safe_mode::SafeModeReason;
@@ -110,7 +110,7 @@ impl Operator<'_> {
     pub(super) async fn resolve_divergence(&self, node: &Arc<Node>, random: &mut Rng) -> Option<()> {
         let _investigation = self.investigation.read().await;
         let suspects = Mutex::new(BTreeMap::from([(node.id, Arc::clone(node))]));
-        let all_suspects = || lock(&suspects).clone().into_values();
+        let all_suspects = || suspects.lock().clone().into_values();
         let is_left_alone = random.u32(..4) > 0;
         let resolving = async {
             if is_left_alone {
@@ -127,7 +127,7 @@ impl Operator<'_> {
                     if faulty.is_empty() {
                         faulty.push(Arc::clone(node));
                     }
-                    lock(&suspects).extend(faulty.iter().map(|node| (node.id, Arc::clone(node))));
+                    suspects.lock().extend(faulty.iter().map(|node| (node.id, Arc::clone(node))));
                     self.move_states_aside(&faulty).await;
                 }
                 sleep(POLL).await;

@@ -10,7 +10,6 @@ use tokio::time::sleep;
 use super::{Operator, POLL};
 use crate::checks;
 use crate::cluster::{Member, Server};
-use crate::machine::lock;
 use crate::scenario::{Scenario, WEEK};
 use crate::world::{self, millis};
 use ringmaster_protocol::admin::{Drain, JoinTokenAsked, Restart};
@@ -47,11 +46,11 @@ impl Plan {
 impl Operator<'_> {
     pub(super) async fn grow_ring(&self) -> Option<()> {
         {
-            let mut plan = lock(&self.ring);
+            let mut plan = self.ring.lock();
             plan.spare_machines = plan.spare_machines.checked_sub(1)?;
         }
         self.add_server().await;
-        lock(&self.ring).servers += 1;
+        self.ring.lock().servers += 1;
         Some(())
     }
 
@@ -69,14 +68,14 @@ impl Operator<'_> {
     /// Switches a server off as soon as it is reported as drained.
     pub(super) async fn remove_server(&self, random: &mut Rng) -> Option<()> {
         let has_spare = || {
-            let plan = lock(&self.ring);
+            let plan = self.ring.lock();
             plan.servers > plan.copies.into()
         };
         if !has_spare() {
             self.grow_ring().await?;
         }
         let (server, id) = has_spare().then(|| self.choose_for_drain(random))??;
-        lock(&self.ring).servers -= 1;
+        self.ring.lock().servers -= 1;
         let began = world::now();
         while !self.cluster.is_retired(&server.machine) {
             if self.keep_draining(id).await?.drained && !self.cluster.is_retired(&server.machine) {
@@ -92,7 +91,7 @@ impl Operator<'_> {
             }
             if self.may_be_blocked(began) {
                 self.cancel_drain(id).await;
-                lock(&self.ring).servers += 1;
+                self.ring.lock().servers += 1;
                 return None;
             }
             sleep(millis(random, 50..=400)).await;
@@ -114,7 +113,7 @@ impl Operator<'_> {
         let others =
             self.cluster.servers().into_iter().filter(|other| other.chassis().address == first.chassis().address);
         let mut ids = vec![id];
-        ids.extend(others.filter_map(|other| other.id()).filter(|id| lock(&self.ring).draining.insert(*id)));
+        ids.extend(others.filter_map(|other| other.id()).filter(|id| self.ring.lock().draining.insert(*id)));
         for id in &ids {
             self.drain(*id, false).await;
         }
@@ -127,7 +126,7 @@ impl Operator<'_> {
 
     fn choose_for_drain(&self, random: &mut Rng) -> Option<(Arc<Server>, ServerId)> {
         let server = random.choice(self.cluster.servers())?;
-        let id = server.id().filter(|id| lock(&self.ring).draining.insert(*id))?;
+        let id = server.id().filter(|id| self.ring.lock().draining.insert(*id))?;
         self.faults.focus_on(&Member::from(&server));
         self.faults.before_copies_are_dropped(random);
         Some((server, id))
@@ -153,7 +152,7 @@ impl Operator<'_> {
 
     async fn cancel_drain(&self, id: ServerId) {
         self.drain(id, true).await;
-        lock(&self.ring).draining.remove(&id);
+        self.ring.lock().draining.remove(&id);
     }
 
     /// Cancels the drains that a rewind of the index has brought back.

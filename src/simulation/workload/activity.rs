@@ -8,7 +8,6 @@ use super::request::Request;
 use crate::cluster::PASSWORD;
 use crate::history::operation::{Call, Content, ETag, Mode, Outcome, Path, Permission, Reply, Session, Target};
 use crate::history::operation::{Token, User};
-use crate::machine::lock;
 use crate::scenario::one_of;
 use crate::world::millis;
 use ringmaster_protocol::api::Login;
@@ -174,7 +173,7 @@ impl Actor {
         let request = Request::post("/signup", &account).keyed(&mut self.ledger());
         self.insist(&request, u32::MAX).await?.ok()?;
         let login = self.log_in(u32::MAX).await?;
-        lock(&self.stage.logins).push(login.into());
+        self.stage.logins.lock().push(login.into());
         Some(())
     }
 

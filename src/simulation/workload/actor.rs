@@ -2,11 +2,12 @@
 
 use std::fmt::Display;
 use std::io::ErrorKind;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use fastrand::Rng;
 use http::Method;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinHandle;
 
 use super::exchange::{Manner, Response, exchange};
@@ -15,7 +16,7 @@ use super::mix::Mix;
 use super::request::Request;
 use crate::cluster::{Cluster, Node};
 use crate::history::operation::{Call, Moment, Operation, Outcome, Session, User};
-use crate::machine::{Process, lock};
+use crate::machine::Process;
 use crate::world::{self, millis};
 use ringmaster_protocol::problem::{Code, Problem};
 
@@ -69,11 +70,11 @@ impl Actor {
     }
 
     pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        lock(&self.stage.ledger)
+        self.stage.ledger.lock()
     }
 
     pub(super) fn with_tree<T>(&mut self, work: impl FnOnce(&mut TreeLedger, &mut Rng) -> T) -> T {
-        work(&mut lock(&self.stage.ledger).trees[self.owner.0 as usize], &mut self.random)
+        work(&mut self.stage.ledger.lock().trees[self.owner.0 as usize], &mut self.random)
     }
 
     pub(super) fn now(&self) -> Moment {
@@ -91,7 +92,7 @@ impl Actor {
 
     pub(super) fn in_background(&self, work: impl Future<Output = ()> + Send + 'static) {
         let task = self.stage.clients[self.client as usize].spawn(work);
-        lock(&self.stage.background).push(task);
+        self.stage.background.lock().push(task);
     }
 
     /// Whether the index may have been rolled back, or a node may have lost rows.
@@ -162,10 +163,10 @@ impl Actor {
     pub(super) async fn attempt_in(&mut self, manner: Manner, request: &Request) -> Attempt {
         let nodes = if self.nodes.is_empty() { self.stage.cluster.nodes() } else { self.nodes.clone() };
         let Some(node) = self.random.choice(nodes) else { return Attempt::Unavailable };
-        let lasting = lock(&self.stage.logins).get(self.user.0 as usize).cloned();
+        let lasting = self.stage.logins.lock().get(self.user.0 as usize).cloned();
         let login = self.session.as_ref().map(|(_, login)| Arc::clone(login)).or(lasting);
         let (stage, body_sent) = (Arc::clone(&self.stage), Arc::clone(&self.body_sent));
-        let before_last_piece = move || _ = body_sent.set(lock(&stage.ledger).now());
+        let before_last_piece = move || _ = body_sent.set(stage.ledger.lock().now());
         let number = self.ledger().number();
         note!(self.name(), "#{number} to {}: {}", node.machine.name, describe(request, manner));
         let result = exchange(&node.url(), login.as_deref(), request, manner, before_last_piece).await;

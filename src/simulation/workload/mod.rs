@@ -31,12 +31,13 @@ mod request;
 mod resumable;
 mod reuse;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use fastrand::Rng;
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -50,7 +51,6 @@ use self::request::Request;
 use crate::cluster::Cluster;
 use crate::history::operation::{BASE, User};
 use crate::history::{Rules, Verdict};
-use crate::machine::lock;
 use crate::scenario::Disaster;
 use crate::world::{self, Group, millis};
 
@@ -125,15 +125,15 @@ impl Workload {
             let signed_up = workload.stage.clients[0].run(set_up_user(workload.thorough_actor(user))).await;
             signed_up.flatten().with_context(|| format!("cannot set up {user:?}"))?;
         }
-        let kind = Kind::choose(&mut lock(&workload.random));
+        let kind = Kind::choose(&mut workload.random.lock());
         if let Some(kind) = kind {
             let created = workload.stage.clients[0].run(Buckets::create(kind, workload.thorough_actor(User(0)))).await;
-            *lock(&workload.buckets) = Some(created.flatten().context("cannot set up the buckets")?);
+            *workload.buckets.lock() = Some(created.flatten().context("cannot set up the buckets")?);
         }
         // Only patched files are compacted, which replaces blobs that an index backup names.
-        if lock(&workload.random).u8(..4) == 0 || cluster.scenario.disaster == Some(Disaster::IndexRestore) {
+        if workload.random.lock().u8(..4) == 0 || cluster.scenario.disaster == Some(Disaster::IndexRestore) {
             let created = workload.stage.clients[0].run(Mount::create(workload.thorough_actor(User(0)))).await;
-            *lock(&workload.mount) = Some(created.flatten().context("cannot set up the mount")?);
+            *workload.mount.lock() = Some(created.flatten().context("cannot set up the mount")?);
         }
         Ok(workload)
     }
@@ -144,7 +144,7 @@ impl Workload {
         let scenario = &self.stage.cluster.scenario;
         let (begun, most_ms) = (Instant::now(), scenario.duration.as_millis() as u64);
         let bursts = scenario.operations.div_ceil(scenario.clients * MEAN_BURST);
-        let mut starts: Vec<_> = (1..bursts).map(|_| begun + millis(&mut lock(&self.random), 0..=most_ms)).collect();
+        let mut starts: Vec<_> = (1..bursts).map(|_| begun + millis(&mut self.random.lock(), 0..=most_ms)).collect();
         starts.push(begun);
         starts.sort();
         let deadline = world::now() + scenario.duration + OVERTIME;
@@ -152,27 +152,27 @@ impl Workload {
             let actor = Actor { client, deadline, is_thorough: false, ..self.thorough_actor(User(0)) };
             run_client(actor, &starts, &stop)
         });
-        let buckets = lock(&self.buckets).take();
+        let buckets = self.buckets.lock().take();
         if let Some(buckets) = buckets {
             let mut actor = Actor { deadline, ..self.thorough_actor(User(0)) };
             let (work, place) = (buckets.work(actor.fork(), stop.clone()), Arc::clone(&self.buckets));
             actor.in_background(async move {
                 let buckets = work.await;
-                *lock(&place) = Some(buckets);
+                *place.lock() = Some(buckets);
             });
         }
-        let mount = lock(&self.mount).take();
+        let mount = self.mount.lock().take();
         if let Some(mount) = mount {
             let mut actor = Actor { deadline, is_thorough: false, ..self.thorough_actor(User(0)) };
             let (work, place) = (mount.work(actor.fork(), stop.clone()), Arc::clone(&self.mount));
             actor.in_background(async move {
                 let mount = work.await;
-                *lock(&place) = Some(mount);
+                *place.lock() = Some(mount);
             });
         }
         join_all(clients).await;
         loop {
-            let Some(task) = lock(&self.stage.background).pop() else { break };
+            let Some(task) = self.stage.background.lock().pop() else { break };
             _ = task.await;
         }
     }
@@ -184,16 +184,16 @@ impl Workload {
             let mut actor = self.thorough_actor(owner);
             clients[0].run(async move { actor.audit().await }).await;
         }
-        let buckets = lock(&self.buckets).take();
+        let buckets = self.buckets.lock().take();
         if let Some(buckets) = buckets {
             clients[0].run(buckets.audit(self.thorough_actor(User(0)))).await;
         }
-        let mount = lock(&self.mount).take();
+        let mount = self.mount.lock().take();
         if let Some(mount) = mount {
             clients[0].run(mount.audit(self.thorough_actor(User(0)))).await;
         }
         self.check_histories();
-        let deletes_everything = lock(&self.random).u32(..4) == 0;
+        let deletes_everything = self.random.lock().u32(..4) == 0;
         for user in (0..mix.users).map(User) {
             let (mut actor, has_tree) = (self.thorough_actor(user), user.0 < mix.trees);
             let clean_up = async move {
@@ -208,7 +208,7 @@ impl Workload {
 
     fn check_histories(&self) {
         let excuses = &self.stage.cluster.excuses;
-        for TreeLedger { history, .. } in &mut lock(&self.stage.ledger).trees {
+        for TreeLedger { history, .. } in &mut self.stage.ledger.lock().trees {
             for rewind in excuses.rewinds() {
                 history.allow_rollback(rewind.since, rewind.until.unwrap_or_else(world::now));
                 world::count(Group::Check, "history with a rollback");
@@ -235,7 +235,7 @@ impl Workload {
     fn thorough_actor(&self, user: User) -> Actor {
         Actor {
             stage: Arc::clone(&self.stage),
-            random: lock(&self.random).fork(),
+            random: self.random.lock().fork(),
             client: 0,
             user,
             owner: user,

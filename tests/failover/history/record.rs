@@ -3,8 +3,9 @@
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use super::{Moment, Op};
 
@@ -29,7 +30,7 @@ impl Record {
     }
 
     pub(crate) fn add(&self, op: Op) {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = self.written.lock();
         serde_json::to_writer(&mut written.1, &op).expect("the history can be written");
         written.1.write_all(b"\n").expect("the history can be written");
         written.0.push(op);
@@ -37,7 +38,7 @@ impl Record {
 
     /// Everything so far.
     pub(crate) fn ops(&self) -> Vec<Op> {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = self.written.lock();
         written.1.flush().expect("the history can be written");
         written.0.clone()
     }

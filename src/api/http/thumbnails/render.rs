@@ -1,13 +1,13 @@
 //! Decodes one untrusted image and scales it down. Its declared size is checked before any pixel is allocated.
 
 use std::io::Cursor;
-use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use image::codecs::jpeg::JpegEncoder;
 use image::codecs::png::PngEncoder;
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder as _, ImageError, ImageFormat, ImageReader, Limits};
+use parking_lot::Mutex;
 
 use ringmaster_directory::error::ApiError;
 use ringmaster_protocol::problem::Code;
@@ -92,7 +92,7 @@ impl Renderer {
             return Err(Refusal::Corrupt);
         }
         let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
-        let _large = (pixels > LARGE_PIXELS).then(|| self.large.lock().unwrap_or_else(PoisonError::into_inner));
+        let _large = (pixels > LARGE_PIXELS).then(|| self.large.lock());
         let mut image = DynamicImage::from_decoder(decoder)?;
         if width.max(height) > SIDE {
             image = image.thumbnail(SIDE, SIDE);

@@ -1,8 +1,9 @@
 //! Has s3s verify a version 4 signature without parsing or running the request.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use http::{Extensions, HeaderMap, Method, Uri};
+use parking_lot::Mutex;
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::route::S3Route;
 use s3s::service::S3ServiceBuilder;
@@ -23,7 +24,7 @@ pub(in crate::s3) async fn verify(
     service.set_auth(key);
     service.set_route(catcher.clone());
     let refusal = call(service, request).await?;
-    let caught = catcher.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let caught = catcher.0.lock().take();
     Ok(caught.ok_or_else(|| Box::new(refusal)))
 }
 
@@ -44,7 +45,7 @@ impl S3Route for Catcher {
     }
 
     async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((request.input, request.trailing_headers));
+        *self.0.lock() = Some((request.input, request.trailing_headers));
         Ok(S3Response::new(Body::empty()))
     }
 }

@@ -1,10 +1,11 @@
 //! `server.data_dirs`: what is checked before a disk is opened, where its join token comes from, and how the list is reread.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::ensure;
 use futures_util::FutureExt as _;
+use parking_lot::Mutex;
 
 use super::first_use::FirstUse;
 use super::folder::Folder;
@@ -92,7 +93,7 @@ fn list_of(config: &FileServerConfig) -> DiskList {
 
 impl Keeper {
     fn config(&self) -> FileServerConfig {
-        self.config.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.config.lock().clone()
     }
 
     fn reload(&self) -> anyhow::Result<DiskList> {
@@ -107,7 +108,7 @@ impl Keeper {
         ensure!(!config.server.data_dirs.is_empty(), "going back to `server.data_dir` needs a restart");
         let list = list_of(&config);
         tracing::info!(disks = list.folders.len(), "reloaded the list of disks; other keys apply after a restart");
-        *self.config.lock().unwrap_or_else(PoisonError::into_inner) = config;
+        *self.config.lock() = config;
         Ok(list)
     }
 }

@@ -5,12 +5,13 @@
 //! sixty share the head, the encryption and the sync of one.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -185,7 +186,7 @@ impl<T, A> Batches<T, A> {
 
     fn queues(&self) -> MutexGuard<'_, HashMap<ServerAddress, Queue<T, A>>> {
         // Each change is one step.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock()
     }
 
     /// Has something wait for its call, and gives what became of it. `work` makes the calls of a place, in a task of its own:

@@ -2,8 +2,8 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use http::{HeaderName, HeaderValue};
 use http_body::Frame;
+use parking_lot::Mutex;
 use reqwest::Response;
 
 use super::response::unreachable;
@@ -38,12 +39,12 @@ impl Sent {
 
     /// Why the body broke off, once.
     pub(super) fn failure(&self) -> Option<BlobError> {
-        self.0.failure.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.failure.lock().take()
     }
 
     fn fail(&self, error: BlobError) -> io::Error {
         let text = error.to_string();
-        *self.0.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+        *self.0.failure.lock() = Some(error);
         io::Error::other(text)
     }
 
@@ -100,7 +101,7 @@ impl http_body::Body for Frames {
     type Error = io::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).poll_next_unpin(context)
+        self.0.get_mut().poll_next_unpin(context)
     }
 }
 

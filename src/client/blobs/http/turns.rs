@@ -1,8 +1,9 @@
 //! Parts that a disk did not give in time are asked for again, one by one. Each takes a thread there, which users need too.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use ringmaster_types::ServerId;
@@ -21,7 +22,7 @@ impl Turns {
     }
 
     fn of(&self, server_id: ServerId) -> Arc<Semaphore> {
-        let mut servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut servers = self.0.lock();
         servers.retain(|_, turns| Arc::strong_count(turns) > 1);
         Arc::clone(servers.entry(server_id).or_insert_with(|| Arc::new(Semaphore::new(AT_ONCE))))
     }

@@ -4,9 +4,9 @@
 //! and is wrong at no cost. What the whole cluster goes by stands in the replicated records.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -110,7 +110,7 @@ impl ServerWatch {
     }
 
     fn paths(&self) -> MutexGuard<'_, BTreeMap<ServerId, String>> {
-        self.paths.lock().unwrap_or_else(PoisonError::into_inner)
+        self.paths.lock()
     }
 
     /// A probe reached the server.
@@ -242,12 +242,12 @@ impl ServerWatch {
 
     /// A file was refused for want of room.
     pub(crate) fn room_is_wanted(&self) {
-        *self.room_wanted.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.room_wanted.lock() = Some(Instant::now());
     }
 
     /// Whether some file was refused for want of room lately. Whoever it was will try again.
     pub(crate) fn is_room_wanted(&self) -> bool {
-        let at = *self.room_wanted.lock().unwrap_or_else(PoisonError::into_inner);
+        let at = *self.room_wanted.lock();
         at.is_some_and(|at| at.elapsed() < tuned_delay("pressure after a refusal", ROOM_WANTED, 5_000..=20_000))
     }
 
@@ -266,7 +266,7 @@ impl ServerWatch {
 
     /// No code that holds this can panic between two steps of one change.
     fn seen(&self) -> MutexGuard<'_, BTreeMap<ServerId, Sight>> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 }
 

@@ -15,7 +15,7 @@
 //! commits.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ringmaster_domain::placement::{Candidate, InFlight, LevelBy, choose};
 use ringmaster_domain::query::Ring;
@@ -28,6 +28,7 @@ pub(crate) mod space;
 
 use account::Account;
 pub use account::LEASE;
+use parking_lot::{Mutex, MutexGuard};
 
 /// What is counted of a file's size before its bytes come, in bytes. From then on its servers tell of them with their
 /// heartbeats: who announces much and sends nothing takes nobody's room.
@@ -174,8 +175,7 @@ impl Placer {
     }
 
     fn lock(&self) -> MutexGuard<'_, Account> {
-        // No statement under the lock can panic half-way through a change, so even a poisoned account is whole.
-        self.account.lock().unwrap_or_else(PoisonError::into_inner)
+        self.account.lock()
     }
 }
 

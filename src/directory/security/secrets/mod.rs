@@ -12,9 +12,10 @@
 mod message;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 
 use anyhow::Context as _;
+use parking_lot::{Mutex, RwLock};
 
 pub(crate) use self::message::{Passed, SecretsCall, SecretsReply};
 use crate::error::{ApiError, ApiResult};
@@ -75,10 +76,6 @@ pub(crate) struct Secrets {
     waits_for: Mutex<Vec<String>>,
 }
 
-fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Secrets {
     /// # Errors
     /// When the file holds no key ring, or the cryptography fails.
@@ -103,18 +100,18 @@ impl Secrets {
     }
 
     pub(crate) fn kept(&self) -> Arc<Kept> {
-        Arc::clone(&self.kept.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.kept.read())
     }
 
     /// The key from which follows what users have.
     pub(crate) fn data_key(&self) -> ClusterSecret {
-        let data = self.data.read().unwrap_or_else(PoisonError::into_inner);
+        let data = self.data.read();
         data.as_ref().map_or_else(|| self.nobodys.clone(), |data| data.key.clone())
     }
 
     /// Signs what file servers come with to other file servers.
     pub(crate) fn capabilities(&self) -> SigningKey {
-        let data = self.data.read().unwrap_or_else(PoisonError::into_inner);
+        let data = self.data.read();
         data.as_ref().map_or_else(|| signer(&self.nobodys), |data| data.capabilities.clone())
     }
 
@@ -123,7 +120,7 @@ impl Secrets {
     /// # Errors
     /// When the data key is not known: the cluster is new, or its secret is not the one of this node's file.
     pub(crate) fn is_open(&self) -> ApiResult<()> {
-        if self.data.read().unwrap_or_else(PoisonError::into_inner).is_some() {
+        if self.data.read().is_some() {
             return Ok(());
         }
         let detail = "this node does not have the cluster's data key yet, and nothing was changed: try again in a \
@@ -134,7 +131,7 @@ impl Secrets {
     /// Opens the data key as it is stored now.
     pub(crate) fn learn(&self, wrapped: Option<&WrappedKey>) {
         let kept = self.kept();
-        let mut data = self.data.write().unwrap_or_else(PoisonError::into_inner);
+        let mut data = self.data.write();
         let is_same = data.as_ref().map(|data| &data.wrapped) == wrapped;
         if is_same && wrapped.is_none_or(|wrapped| kept.ring.find(wrapped.by).is_some()) {
             return;
@@ -144,7 +141,7 @@ impl Secrets {
             Some(Data { wrapped: wrapped.clone(), capabilities: signer(&key), key })
         });
         let lacked = wrapped.filter(|_| data.is_none()).map(|wrapped| wrapped.by);
-        let told = std::mem::replace(&mut *held(&self.lacks), lacked);
+        let told = std::mem::replace(&mut *self.lacks.lock(), lacked);
         if let Some(secret) = lacked.filter(|_| lacked != told) {
             tracing::error!(
                 %secret,
@@ -157,7 +154,7 @@ impl Secrets {
 
     /// Reads the file again. What cannot be used changes nothing but the log. It blocks.
     pub(crate) fn read_again(&self) {
-        let mut fault = held(&self.fault);
+        let mut fault = self.fault.lock();
         let read = KeyRing::read(&self.file).and_then(|ring| self.take(ring));
         let now = read.err().map(|error| format!("{error:#}"));
         if let Some(error) = now.as_ref().filter(|_| *fault != now) {
@@ -171,7 +168,7 @@ impl Secrets {
     /// # Errors
     /// When the file cannot be written: with the way to do it by hand.
     pub(crate) fn write(&self, ring: KeyRing) -> anyhow::Result<()> {
-        let _alone = held(&self.fault);
+        let _alone = self.fault.lock();
         let is_there = KeyRing::read(&self.file).is_ok_and(|read| is_same(&read, &ring));
         if !is_there {
             ring.write(&self.file).with_context(|| self.by_hand())?;
@@ -217,13 +214,13 @@ impl Secrets {
     }
 
     fn keep(&self, kept: Kept) {
-        *self.kept.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(kept);
+        *self.kept.write() = Arc::new(kept);
     }
 
     /// Takes a new certificate long before the old one ends. A machine that slept does so when it wakes up, since it looks
     /// often.
     pub(crate) fn renew(&self) {
-        let _alone = held(&self.fault);
+        let _alone = self.fault.lock();
         let (kept, now) = (self.kept(), self.clock.agreed_ms());
         // Also where the agreed time went back.
         if now.abs_diff(kept.certified_ms) < LIFETIME_MS / 2 {
@@ -241,16 +238,16 @@ impl Secrets {
 
     /// What a change of the secret waits for.
     pub(crate) fn waits_for(&self) -> Vec<String> {
-        held(&self.waits_for).clone()
+        self.waits_for.lock().clone()
     }
 
     pub(crate) fn note_waits(&self, waits_for: Vec<String>) {
-        *held(&self.waits_for) = waits_for;
+        *self.waits_for.lock() = waits_for;
     }
 
     /// What is wrong with the file of this node.
     fn fault(&self) -> Option<String> {
-        held(&self.fault).clone()
+        self.fault.lock().clone()
     }
 }
 

@@ -4,9 +4,9 @@
 //! fixed rate: a busy program that now and then signs a request wrongly must not run into ever longer waits.
 
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::guesses::Bounded;
@@ -43,7 +43,7 @@ impl SecretGuesses {
         now: Instant,
     ) -> Option<Duration> {
         let pair = (key, address.map(Block::of));
-        let mut pairs = self.cleared_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pairs = self.cleared_at.lock();
         let cleared_at = pairs.get(&pair, Duration::MAX, now).flatten().map_or(now, |at| at.max(now));
         let wait = (cleared_at - now).saturating_sub(self.allowance);
         if wait.is_zero() && is_wrong {

@@ -3,9 +3,9 @@
 //! It stands in this node's memory alone, as wrong passwords do: an address gets the number of each node, and a node that
 //! starts again begins anew. Behind a proxy that is not trusted all strangers are one address.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::guesses::Bounded;
@@ -39,7 +39,7 @@ impl Signups {
     /// When the address has to wait.
     pub(crate) fn begin(&self, address: Option<Block>, now: Instant) -> ApiResult<()> {
         let Some(address) = address else { return Ok(()) };
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         let mut refused = None;
         known.change(&address, WINDOW, now, |window| {
             let begun = window.begun.filter(|begun| now.duration_since(*begun) < WINDOW);

@@ -2,9 +2,9 @@
 //! once.
 
 use std::collections::HashSet;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use ringmaster_domain::{AccessKey, Command, Sha256, command};
@@ -44,7 +44,7 @@ impl Default for Touches {
 impl Touches {
     /// Whether this is the first to tell of it.
     pub(crate) fn begins(&self, in_use: InUse) -> bool {
-        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.0.lock();
         if told.0.elapsed() > PATIENCE {
             *told = (Instant::now(), HashSet::new());
         }

@@ -5,8 +5,8 @@
 //! guesses gets half of the threads' time at the most, and the rest of the node keeps its pace.
 
 use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// What may wait of each kind: about a second's work.
@@ -69,11 +69,11 @@ impl<J> Turns<J> {
             }
             let rest = rests_until.saturating_duration_since(Instant::now());
             if !rest.is_zero() {
-                waiting = self.changed.wait_timeout(waiting, rest).unwrap_or_else(PoisonError::into_inner).0;
+                self.changed.wait_for(&mut waiting, rest);
             } else if let Some(job) = waiting.strangers.pop_front() {
                 return Some((job, Standing::Stranger));
             } else {
-                waiting = self.changed.wait(waiting).unwrap_or_else(PoisonError::into_inner);
+                self.changed.wait(&mut waiting);
             }
         }
     }
@@ -85,7 +85,7 @@ impl<J> Turns<J> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting<J>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 

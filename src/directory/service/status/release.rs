@@ -4,7 +4,6 @@
 //! evidence as an erasure.
 
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
@@ -31,7 +30,7 @@ impl Node {
     pub(super) async fn reported_blockers(&self, empty: Vec<ServerId>) -> ApiResult<BTreeMap<ServerId, &'static str>> {
         let (mut blockers, mut unknown) = (BTreeMap::new(), Vec::new());
         for id in empty {
-            let known = self.recent_blockers.lock().unwrap_or_else(PoisonError::into_inner).get(&id).copied();
+            let known = self.recent_blockers.lock().get(&id).copied();
             if let Some((_, why)) = known.filter(|(since, _)| since.elapsed() < BLOCKER_LIFETIME) {
                 blockers.insert(id, why);
             } else {
@@ -42,7 +41,7 @@ impl Node {
             Ok(found) => found?,
             Err(_) => unknown.into_iter().map(|id| (id, UNCONFIRMED)).collect(),
         };
-        let mut recent = self.recent_blockers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent_blockers.lock();
         recent.retain(|_, (since, _)| since.elapsed() < BLOCKER_LIFETIME);
         for (id, why) in found {
             recent.insert(id, (Instant::now(), why));

@@ -9,10 +9,9 @@
 //! Two nodes may complete one upload with one list at once, and a leader may go in the middle: each command may come twice,
 //! and whoever finds that the upload has come to its end asks what became of it.
 
-use std::sync::Mutex;
-
 use bytes::Bytes;
 use futures_util::Stream;
+use parking_lot::Mutex;
 
 use super::errors::{over_quota, servers_changed, too_large};
 use super::extents::finish_content;

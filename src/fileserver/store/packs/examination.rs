@@ -8,9 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{MutexGuard, PoisonError};
 
 use anyhow::{Context as _, ensure};
+use parking_lot::MutexGuard;
 
 use super::super::recovery::files_of;
 use super::super::{CopyRecord, StoreError, disk};
@@ -48,7 +48,7 @@ pub(super) struct Findings {
 
 impl Packs {
     fn findings(&self) -> MutexGuard<'_, Findings> {
-        self.findings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.findings.lock()
     }
 
     /// The number of segments that are retained, or that have live copies and are missing or too short.

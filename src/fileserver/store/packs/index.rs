@@ -19,7 +19,8 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use self::database::{Access, Caching, Database, DatabaseError};
 pub(in super::super) use self::files::FileRow;
@@ -150,7 +151,7 @@ impl Index {
     pub(super) fn take_in(&self, segments: &Segments, records: &[(Place, Head)]) -> Result<(), StoreError> {
         // The levels are not held meanwhile: who asks how much is here does not wait for the disk.
         self.ask(segments, |db| {
-            let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+            let _writing = self.writing.lock();
             let through = self.levels().through;
             let changed = write(db, through, |segment| self.live(segment), records)?;
             self.levels().change(changed);
@@ -161,7 +162,7 @@ impl Index {
     /// Stores the result of examining a segment. If the write fails, the next start examines it again.
     pub(super) fn set_coverage(&self, segment: u32, coverage: Coverage) {
         self.note(|db| {
-            let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+            let _writing = self.writing.lock();
             let live = Live { coverage: Some(coverage), ..self.live(segment) };
             self.levels().live.insert(segment, live);
             put_segment(db, segment, live)
@@ -235,7 +236,7 @@ impl Index {
     /// Compares the counts with the rows, once after each opening. If they differ, as when one file of the database was replaced
     /// by an older one, the index is rebuilt. Returns whether the counts can be trusted.
     pub(super) fn verify_counts(&self, segments: &Segments) -> Result<bool, StoreError> {
-        let openings = self.open.read().unwrap_or_else(PoisonError::into_inner).openings;
+        let openings = self.open.read().openings;
         if self.verified.load(Ordering::Relaxed) == openings {
             return Ok(true);
         }
@@ -251,13 +252,13 @@ impl Index {
 
     /// Whether it is being made anew.
     pub(super) fn is_lost(&self) -> bool {
-        self.open.read().unwrap_or_else(PoisonError::into_inner).is_lost
+        self.open.read().is_lost
     }
 
     /// Makes it where it is lost, from where another process may have left off; whether it was.
     pub(super) fn make(&self, segments: &Segments) -> Result<bool, StoreError> {
         // Nothing is behind it.
-        let _making = self.making.lock().unwrap_or_else(PoisonError::into_inner);
+        let _making = self.making.lock();
         if !self.is_lost() || self.is_closed() {
             return Ok(false);
         }
@@ -270,13 +271,13 @@ impl Index {
         };
         RarePath::IndexRebuiltInBackground.reached();
         tracing::info!(copies = levels.totals.1, "the index of small copies was rebuilt: they are served again");
-        self.use_it(&mut self.open.write().unwrap_or_else(PoisonError::into_inner), db, levels);
+        self.use_it(&mut self.open.write(), db, levels);
         Ok(true)
     }
 
     fn levels(&self) -> MutexGuard<'_, Levels> {
         // Each change is one step.
-        self.levels.lock().unwrap_or_else(PoisonError::into_inner)
+        self.levels.lock()
     }
 
     /// Asks the database, and once more after it was opened again: RocksDB takes no more writes after one that failed, also
@@ -288,7 +289,7 @@ impl Index {
     ) -> Result<T, StoreError> {
         let mut failed = None;
         loop {
-            let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
+            let open = self.open.read();
             let is_damaged = match open.db.as_deref().map(&ask) {
                 Some(Ok(answer)) => return Ok(answer),
                 Some(Err(error)) if failed.is_some() => return Err(self.error(error)),
@@ -311,7 +312,7 @@ impl Index {
 
     /// Opens it again, unless somebody else has done so after `openings`.
     fn reopen(&self, segments: &Segments, openings: u64, is_damaged: bool) -> Result<(), StoreError> {
-        let mut open = self.open.write().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.write();
         if open.is_closed {
             return Err(self.closed());
         }
@@ -345,14 +346,14 @@ impl Index {
     /// Reopens the database, as a failed write does.
     #[cfg(test)]
     pub(super) fn force_reopen(&self, segments: &Segments) -> Result<(), StoreError> {
-        let openings = self.open.read().unwrap_or_else(PoisonError::into_inner).openings;
+        let openings = self.open.read().openings;
         self.reopen(segments, openings, false)
     }
 
     /// Makes writes fail until the database is reopened, as a failed write does.
     #[cfg(test)]
     pub(super) fn refuse_writes(&self) {
-        let mut open = self.open.write().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.write();
         open.db = None;
         open.db = open_database(&self.dir, Access::ReadOnly).ok();
     }
@@ -386,15 +387,15 @@ impl Index {
 
     /// Lets go of the database, which is nobody's then: whoever asks afterwards gets an error.
     pub(super) fn close(&self) {
-        let mut open = self.open.write().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.write();
         (open.db, open.is_closed) = (None, true);
         drop(open);
         // Whoever makes it anew sees that, and lets go of it.
-        drop(self.making.lock().unwrap_or_else(PoisonError::into_inner));
+        drop(self.making.lock());
     }
 
     fn is_closed(&self) -> bool {
-        self.open.read().unwrap_or_else(PoisonError::into_inner).is_closed
+        self.open.read().is_closed
     }
 
     fn closed(&self) -> StoreError {

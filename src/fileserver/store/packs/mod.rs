@@ -35,9 +35,9 @@ use std::io::ErrorKind;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub(crate) use self::compaction::Swept;
@@ -265,7 +265,7 @@ impl Packs {
     }
 
     fn stuck(&self) -> MutexGuard<'_, BTreeMap<u32, Live>> {
-        self.stuck.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stuck.lock()
     }
 }
 

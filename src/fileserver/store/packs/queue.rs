@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::{io, mem};
 
+use parking_lot::MutexGuard;
 use tokio::time::Instant;
 
 use super::super::StoreError;
@@ -55,7 +56,7 @@ struct Waiting {
 impl Packs {
     fn queue(&self) -> MutexGuard<'_, Queue> {
         // A record is listed after it was written, and what was written and not listed is written over.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 
     /// Writes a record. It counts for nothing before [`Self::settle`].
@@ -93,7 +94,7 @@ impl Packs {
                 return settled.as_ref().map_err(StoreError::again).copied();
             }
             if queue.is_syncing {
-                queue = self.settled.wait(queue).unwrap_or_else(PoisonError::into_inner);
+                self.settled.wait(&mut queue);
                 continue;
             }
             queue.is_syncing = true;

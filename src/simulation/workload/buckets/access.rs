@@ -12,7 +12,6 @@ use super::register::Register;
 use super::requests::{close_signup, prepare, setting, with_content, write};
 use super::s3::{Key, Reply, send};
 use crate::history::operation::{Content, User};
-use crate::machine::lock;
 use crate::scenario::one_of;
 use crate::workload::actor::{Actor, Attempt};
 use crate::workload::audit::BOUND;
@@ -60,7 +59,7 @@ impl Access {
         let mut as_guest = Actor { user: guest, ..actor.fork() };
         as_guest.sign_up().await?;
         GUEST.import(&mut as_guest, false).await?;
-        lock(&actor.stage.logins).push(actor.stage.cluster.admin_token()?.into());
+        actor.stage.logins.lock().push(actor.stage.cluster.admin_token()?.into());
         close_signup(actor).await?;
         let (request, page) = write(actor, PAGE);
         prepare(actor, request).await?;

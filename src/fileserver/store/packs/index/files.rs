@@ -10,7 +10,6 @@
 //! the file is looked into once more.
 
 use std::ops::RangeInclusive;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use super::database::{Caching, Database, DatabaseError};
@@ -103,7 +102,7 @@ impl Index {
     /// Does what nobody needs: unlike others who ask, it does not have the database opened anew where it fails. On a disk that takes
     /// no writes it could then not be read any more.
     pub(super) fn note<T>(&self, note: impl FnOnce(&dyn Database) -> Result<T, DatabaseError>) -> Option<T> {
-        let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
+        let open = self.open.read();
         let noted = note(open.db.as_deref()?);
         noted.inspect_err(|error| tracing::debug!(%error, "an optional update of the index was not stored")).ok()
     }
