@@ -81,7 +81,7 @@ impl<T: Send + 'static> Program<T> {
     /// Why the latest process exited by itself, if it did. Only the first call after the exit returns the reason.
     pub(super) fn take_failure(&self) -> Option<String> {
         self.unexamined.lock().take_if(|process| process.has_ended())?;
-        lock(&self.current.lock().error).take()
+        self.current.lock().error.lock().take()
     }
 
     /// Looks at the server if it is up, even while it is paused. Nothing that owns its files may be kept afterwards.

@@ -115,7 +115,7 @@ fn a_folder_moves_atomically() {
 
 #[test]
 fn a_lock_lasts_for_its_period_and_its_token_not_longer() {
-    let mut prefix = vec![at(2, 3, D.lock(), Outcome::Success(Reply::Fence(1)))];
+    let mut prefix = vec![at(2, 3, lock(D), Outcome::Success(Reply::Fence(1)))];
     let written = |time, target: Target| at(time, time + 1, write(target, 2), file(D_A, 2, 2));
     let accepted = [written(4, with_token(D_A)), written(200, with_token(D_A)), written(200, D_A.into())];
     check(D_A, &prefix, &accepted, &[written(99, D_A.into()), at(4, 5, write(with_token(D_A), 2), LOCKED)]);
@@ -133,7 +133,7 @@ fn a_refusal_may_precede_the_expiry_that_another_file_proves() {
 
 #[test]
 fn the_token_of_an_ended_lock_creates_no_file() {
-    let prefix = [at(2, 3, A.lock(), Outcome::Success(Reply::Fence(1))), at(4, 5, Call::Unlock(Token(1)), DONE)];
+    let prefix = [at(2, 3, lock(A), Outcome::Success(Reply::Fence(1))), at(4, 5, Call::Unlock(Token(1)), DONE)];
     let create = |outcome| [at(6, 7, Call::Write(with_token(B), Mode::Create, Content(2)), outcome)];
     let created = Seen { path: B, id: 8, version: Some((1, Content(2))), locked_by: None };
     check(A, &prefix, &create(LOCKED), &create(Outcome::Success(Reply::Item(created))));
@@ -143,7 +143,7 @@ fn the_token_of_an_ended_lock_creates_no_file() {
 fn a_revoked_share_ends_access_and_locks() {
     let mut prefix = vec![
         at(2, 3, Call::Share(D, User(1), Permission::Write), DONE),
-        by_grantee(at(4, 5, D_A.lock(), Outcome::Success(Reply::Fence(1)))),
+        by_grantee(at(4, 5, lock(D_A), Outcome::Success(Reply::Fence(1)))),
     ];
     let by_owner = at(8, 9, write(D_A, 2), file(D_A, 2, 2));
     let reading = by_grantee(at(8, 9, read(D_A), file(D_A, 1, 1)));

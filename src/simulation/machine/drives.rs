@@ -99,7 +99,7 @@ impl Machine {
 
     /// Blocks all work for a drive, as if each of its threads waited for it. `None` if this is no drive, or it hangs already.
     pub(crate) fn hang(&self) -> Option<()> {
-        let mut hung = lock(&self.bay.as_ref()?.hung);
+        let mut hung = self.bay.as_ref()?.hung.lock();
         hung.is_none().then(|| *hung = Some(Vec::new()))
     }
 
