@@ -24,6 +24,7 @@ mod options;
 mod published;
 mod records;
 pub mod recovery;
+mod role_changes;
 mod runtime;
 #[doc(hidden)]
 pub mod simulation;

@@ -1,6 +1,6 @@
 //! What consensus keeps on disk, as tagged records in a versioned envelope.
 //!
-//! The records are our own rather than openraft's types: openraft is a moving alpha, and a log written today must be
+//! The records are our own rather than openraft's types: those change between versions, and a log written today must be
 //! readable by the version of next year.
 //!
 //! An envelope is one byte of version, four bytes of CRC-32C over key and record, and the record. RocksDB has checksums

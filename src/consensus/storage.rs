@@ -101,6 +101,7 @@ pub(crate) fn open(data_dir: &Path, opening: Opening<'_>) -> anyhow::Result<Open
     // A crash within the installation of a snapshot, or a power cut that took entries which were applied, leaves a state
     // that is ahead of the log. The log is purged up to the state then, and followers that lack those entries need a
     // snapshot that has them. They also need a new one if the last snapshot was lost or replaced by an older one.
+    // openraft would take it too, but only after the purge, when the log no longer backs the unsynced state.
     let (applied, covered) =
         (state.applied().index, snapshots.current().and_then(|snapshot| snapshot.meta.last_log_id));
     let covered = covered.map(|id| id.index);

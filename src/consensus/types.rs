@@ -27,7 +27,9 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = impls::leader_id_adv::LeaderId<u64, u64>;
     type Vote = impls::Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Blob, u64, PeerNode>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, PeerNode>;
+    type Payload = EntryPayload<Blob, Membership>;
     type Entry = openraft::Entry<LeaderId, Self::Payload>;
     type AsyncRuntime = Runtime;
     type Responder<T>

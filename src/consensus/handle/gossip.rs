@@ -10,6 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use super::super::formation::Identity;
 use super::super::hooks::RarePath;
 use super::super::log::KeepLog;
+use super::super::role_changes::ServerMetricsReceiver;
 use super::super::status::{MemberStatus, Metrics, Role, Room, Status};
 use super::super::transport::{Call, decode, encode};
 use super::super::types::LogId;
@@ -212,8 +213,7 @@ fn lag(committed: Option<u64>, applied: Option<u64>) -> u64 {
 }
 
 /// Asks the other members, and keeps this node's status up to date, at once when its role or leader changes.
-pub(super) async fn run(node: Arc<Node>, raft: RaftNode) {
-    let mut server = raft.server_metrics();
+pub(super) async fn run(node: Arc<Node>, raft: RaftNode, mut server: ServerMetricsReceiver) {
     let every = |period| {
         let mut interval = tokio::time::interval(period);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::super::options::Tuning;
 use super::super::published::Published;
+use super::super::role_changes::ServerMetricsReceiver;
 use super::super::transport::Target;
 use super::super::types::TypeConfig;
 use super::RaftNode;
@@ -216,8 +217,8 @@ impl LeaderView {
     }
 
     /// Publishes who leads, for as long as Raft runs.
-    pub(crate) async fn keep(&self, raft: &RaftNode) {
-        let (mut server, mut data) = (raft.server_metrics(), raft.data_metrics());
+    pub(crate) async fn keep(&self, raft: &RaftNode, mut server: ServerMetricsReceiver) {
+        let mut data = raft.data_metrics();
         let mut verdicts = Verdicts::new(Instant::now());
         loop {
             // Taken note of before they are looked at. openraft publishes `data` first.

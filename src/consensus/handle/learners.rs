@@ -6,11 +6,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::membership::{RaftMembership, RaftMembershipEdit};
+use openraft::raft::Precondition;
+use openraft::{ChangeMembers, EntryPayload};
 
 use super::super::hooks::Bug;
 use super::super::membership::{MembershipChange, Obstacle};
+use super::super::types::PeerNode;
 use super::membership::{Task, membership};
 use super::node::Node;
 use super::{RaftNode, transfer};
@@ -21,7 +24,7 @@ const TOLERANT: usize = 3;
 /// The learners that respond to this leader and have caught up, the most advanced first.
 fn ready(node: &Node, raft: &RaftNode) -> Vec<u64> {
     let has_caught_up = |id: &u64| transfer::lacks(raft, *id).is_some_and(|entries| entries <= transfer::CAUGHT_UP);
-    let learners: Vec<u64> = membership(raft).learner_ids().collect();
+    let learners: Vec<u64> = membership(raft).non_write_voter_ids().collect();
     let mut ready: Vec<u64> =
         learners.into_iter().filter(|id| transfer::hears(node, raft, *id) && has_caught_up(id)).collect();
     ready.sort_by_cached_key(|id| transfer::lacks(raft, *id));
@@ -63,8 +66,33 @@ impl Task<'_> {
         }
         // An election may have interrupted an earlier attempt. Its node is then listed as a voter, but the cluster still
         // needs a quorum of the old voters. Adding no id completes that change.
-        let vote = || self.raft.change_membership(ChangeMembers::AddVoterIds(ids.clone()), true);
-        self.commit("promoting the node to a voter", vote).await
+        self.change_voters("promoting the node to a voter", ChangeMembers::AddVoterIds(ids), true).await
+    }
+
+    /// Changes the voters through a joint membership. With `retain`, former voters stay as learners.
+    ///
+    /// openraft alone would add or remove a single voter in one step. A node would then vanish from the membership as soon as
+    /// its removal is proposed, even if that never commits, and only rare changes would exercise the joint path.
+    pub(super) async fn change_voters(
+        &self,
+        what: &str,
+        change: ChangeMembers<u64, PeerNode>,
+        retain: bool,
+    ) -> Result<(), Obstacle> {
+        let write = || async {
+            let stored = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+            let current = stored.membership();
+            // An inherited joint membership only needs the second step, which also reports an invalid change.
+            if current.get_joint_config().len() == 1
+                && let Ok(goal) = change.clone().apply(current, retain)
+                && goal != *current
+            {
+                let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: *stored.log_id() };
+                self.raft.append_membership(current.joint_with(&goal), EntryPayload::Blank, [unchanged]).await?;
+            }
+            self.raft.change_membership(change.clone(), retain).await
+        };
+        self.commit(what, write).await
     }
 
     /// Whether the membership is committed and not joint.

@@ -410,8 +410,7 @@ impl Task<'_> {
             };
         }
         let there = self.node.target(NodeId(id));
-        let gone = || self.raft.change_membership(ChangeMembers::RemoveVoters(BTreeSet::from([id])), false);
-        self.commit("removing the node", gone).await?;
+        self.change_voters("removing the node", ChangeMembers::RemoveVoters(BTreeSet::from([id])), false).await?;
         if let Some(there) = there {
             // It would hear of it within a second, and until then keep its clients waiting for entries that do not come.
             let told = self.node.environment.peers.call(&there, Call::Removed, encode(&()), CALL_TIMEOUT);
@@ -448,7 +447,8 @@ impl Task<'_> {
             match error {
                 ClientWriteError::ChangeMembershipError(
                     ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
-                ) => sleep(PAUSE).await,
+                )
+                | ClientWriteError::PreconditionFailed(_) => sleep(PAUSE).await,
                 ClientWriteError::ChangeMembershipError(error) => return refused(error.to_string()),
                 // Given before anything is written.
                 error @ ClientWriteError::ForwardToLeader(_) => return Err(Obstacle::NotLeader(error.to_string())),

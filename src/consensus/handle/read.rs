@@ -5,8 +5,8 @@
 //! way, those that arrive wait for the next, which serves all of them. A read never joins a round that began before it:
 //! that one may not have seen a write that was acknowledged before the read.
 //!
-//! A lease would save the majority's round trip. It is not used: a node that restarts forgets to whom it had promised
-//! not to vote.
+//! A lease would save the quorum's round trip, but **safety depends on not using one**: a leadership transfer overrides the
+//! lease of any leader (`transport/messages.rs`), and a node of release 0.2.0 or earlier forgets the lease when it restarts.
 
 use std::sync::Arc;
 use std::time::Duration;

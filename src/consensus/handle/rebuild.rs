@@ -2,7 +2,7 @@
 //!
 //! Raft sends a snapshot only to a follower that lacks log entries, and ignores one that is older than the commit index. So
 //! this transfer bypasses Raft. The damaged node names a source in its status report. That node sends the files as Raft
-//! would and ends with [`Finish`]. The receiver applies the later entries of its own log, and switches to the result.
+//! would and ends with a [`WireRebuildRequest`]. The receiver applies the later entries of its own log, and switches to the result.
 //!
 //! A node that is outvoted or corrupt keeps replicating and voting meanwhile, so the cluster keeps its quorum. A node that starts
 //! without a usable state waits for the snapshot before it starts Raft.
@@ -14,8 +14,8 @@ use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use openraft::storage::RaftLogStorage;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::apply::apply_to;
@@ -25,6 +25,7 @@ use super::super::records::AppliedRecord;
 use super::super::snapshot::{self, Destination, Offer, Piece, Pieces, Snapshot, SnapshotFiles};
 use super::super::state::Pace;
 use super::super::status::StepDownReason;
+use super::super::transport::messages::WireRebuildRequest;
 use super::super::transport::{Arrived, Call, Inbound, SNAPSHOT_FILES_AT_ONCE, Target, decode, encode};
 use super::super::types::{LogId, SnapshotMeta};
 use super::node::Node;
@@ -42,13 +43,6 @@ const PAUSE: Duration = Duration::from_millis(200);
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a node whose configuration lists no other member waits for one. Members call once a second.
 const ALONE: Duration = Duration::from_secs(5);
-
-/// The body of the last call of a transfer. Raft's own has no field `rebuild`.
-#[derive(Serialize, Deserialize)]
-struct Finish {
-    name: String,
-    rebuild: SnapshotMeta,
-}
 
 /// Answers the calls of a rebuild, and passes all others on.
 pub(super) struct RebuildGate<G> {
@@ -86,7 +80,7 @@ impl<G: Inbound> Inbound for RebuildGate<G> {
             Call::SnapshotPiece if before_raft => Box::pin(receive(node, move |node| {
                 node.storage.receiver.write(from.0, &decode(&arrived.body).map_err(anyhow::Error::msg)?)
             })),
-            Call::SnapshotFinish => match decode::<Finish>(&arrived.body) {
+            Call::SnapshotFinish => match decode::<WireRebuildRequest>(&arrived.body) {
                 Ok(finish) => Box::pin(async move {
                     node.finish_rebuild(from, finish).await.map(|()| encode(&())).map_err(|error| format!("{error:#}"))
                 }),
@@ -198,9 +192,9 @@ impl Node {
         self.comparison().1.rebuild.source == Some(node.0)
     }
 
-    async fn finish_rebuild(self: &Arc<Self>, from: NodeId, finish: Finish) -> anyhow::Result<()> {
+    async fn finish_rebuild(self: &Arc<Self>, from: NodeId, finish: WireRebuildRequest) -> anyhow::Result<()> {
         ensure!(self.is_source(from), "node {} has asked another node for a snapshot", self.id());
-        let Finish { name, rebuild: meta } = finish;
+        let (name, meta) = (finish.name, SnapshotMeta::from(finish.rebuild));
         let last = meta.last_log_id.context("the snapshot is empty")?;
         ensure!(Some(last.index) >= self.storage.log.purged_index(), "the snapshot is older than the Raft log");
         if self.raft.get().is_some() {
@@ -307,7 +301,7 @@ impl Sender<'_> {
             sleep(PAUSE).await;
         };
         let limit = snapshot::install_timeout(&taken.snapshot, &node.environment.tasks).await;
-        let finish = encode(&Finish { name, rebuild: taken.meta });
+        let finish = encode(&WireRebuildRequest { name, rebuild: taken.meta.into() });
         node.environment.peers.call(&self.target, Call::SnapshotFinish, finish, limit).await?;
         Ok(())
     }

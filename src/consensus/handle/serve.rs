@@ -5,15 +5,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::{AppendEntriesRequest, AppendError};
 
 use super::super::acknowledged::Acknowledged;
 use super::super::damage;
 use super::super::formation::{self, Form, Hello};
 use super::super::snapshot::Snapshot;
-use super::super::transport::{Arrived, Call, Finish, Inbound, Introduction, decode, encode};
+use super::super::transport::messages::{
+    WireAppendRequest, WireAppendResponse, WireSnapshotRequest, WireSnapshotResponse, WireTransferError,
+    WireTransferRequest, WireVoteRequest, WireVoteResponse,
+};
+use super::super::transport::{Arrived, Call, Inbound, Introduction, decode, encode};
 use super::super::types::{Blob, TypeConfig, Vote};
 use super::leaders::Leader;
 use super::node::Node;
@@ -145,23 +148,31 @@ async fn serve_member(node: Arc<Node>, raft: &RaftNode, arrived: Arrived) -> Res
     }
     match arrived.call {
         Call::Append | Call::Heartbeat => {
-            let request: AppendRequest = decode(&body)?;
+            let request: AppendRequest = decode::<WireAppendRequest>(&body)?.into();
             node.stands_for(from, &request.vote);
             node.check_entries(&request)?;
-            let answer = raft.append_entries(request).await.map_err(|error| error.to_string())?;
-            if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+            let result = raft.append_entries(request).await.map_err(|error| error.to_string())?;
+            if !matches!(result, Err(AppendError::HigherVote(_))) {
                 node.leaders.hear_leader();
             }
-            Ok(encode(&answer))
+            Ok(encode(&WireAppendResponse::from(result)))
         }
-        Call::Vote => {
-            let request: VoteRequest<TypeConfig> = decode(&body)?;
-            node.stands_for(from, &request.vote);
-            let answer = raft.vote(request).await.map_err(|error| error.to_string())?;
-            Ok(encode(&answer))
+        Call::Vote | Call::PreVote => {
+            let own_vote = raft.server_metrics().borrow_watched().vote;
+            let request = decode::<WireVoteRequest>(&body)?.into_request(own_vote);
+            let response = if arrived.call == Call::Vote {
+                node.stands_for(from, &request.vote);
+                raft.vote(request).await
+            } else {
+                raft.pre_vote(request).await
+            };
+            Ok(encode(&WireVoteResponse::from(response.map_err(|error| error.to_string())?)))
         }
-        Call::PreVote => reply(&body, |request| raft.pre_vote(request)).await,
-        Call::Transfer => reply(&body, |request| raft.handle_transfer_leader(request)).await,
+        Call::Transfer => {
+            let request = decode::<WireTransferRequest>(&body)?.into();
+            let response = raft.handle_transfer_leader(request).await.map_err(|error| error.to_string())?;
+            Ok(encode(&response.map_err(WireTransferError::from)))
+        }
         Call::ReadIndex => {
             if node.leaders.leader() != Leader::Here {
                 return Err(format!("node {} is not the leader", node.id()));
@@ -222,27 +233,16 @@ async fn serve_member(node: Arc<Node>, raft: &RaftNode, arrived: Arrived) -> Res
     }
 }
 
-async fn reply<'a, Q, A, E, F>(body: &[u8], serve: impl FnOnce(Q) -> F) -> Result<Bytes, String>
-where
-    Q: DeserializeOwned,
-    A: Serialize,
-    E: std::fmt::Display,
-    F: Future<Output = Result<A, E>> + 'a,
-{
-    let answer = serve(decode(body)?).await.map_err(|error| error.to_string())?;
-    Ok(encode(&answer))
-}
-
 async fn finish_snapshot(node: Arc<Node>, raft: &RaftNode, from: NodeId, body: &[u8]) -> Result<Bytes, String> {
-    let finish: Finish = decode(body)?;
+    let finish: WireSnapshotRequest = decode(body)?;
     let (taking, name) = (Arc::clone(&node), finish.name);
     let complete = move || taking.storage.receiver.finish(from.0, &name).map_err(|error| taking.refuses(&error));
     let files = blocking(&node, complete).await?;
-    let snapshot = Snapshot { meta: finish.meta, snapshot: files };
+    let snapshot = Snapshot { meta: finish.meta.into(), snapshot: files };
     let verified = node.blocking(move |node| node.verify_incoming(from, &snapshot).map(|()| snapshot)).await;
     let snapshot = verified.map_err(|error| format!("{error:#}"))?;
-    let answer = raft.install_full_snapshot(finish.vote, snapshot).await.map_err(|error| error.to_string())?;
-    Ok(encode(&answer))
+    let response = raft.install_full_snapshot(finish.vote.into(), snapshot).await.map_err(|error| error.to_string())?;
+    Ok(encode(&WireSnapshotResponse { vote: response.vote.into() }))
 }
 
 async fn blocking<T: Send + 'static>(

@@ -17,6 +17,7 @@ use super::super::environment::Environment;
 use super::super::formation::{Formed, Forming, Identity, OwnIdentity, PAUSE, Survey};
 use super::super::machine::Machine;
 use super::super::options::{Settings, Setup, Tuning};
+use super::super::role_changes;
 use super::super::snapshot::Pieces;
 use super::super::status::{PeerService, Role, Status};
 use super::super::stopper::Stopper;
@@ -201,12 +202,14 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
     }
     say(&node, None);
     let tasks = node.environment.tasks.clone();
-    let (watcher, watched) = (Arc::clone(&node), raft.clone());
-    tasks.spawn_watchdog(async move { watcher.leaders.keep(&watched).await });
+    let (changes, filter_task) = role_changes::filter(raft.server_metrics());
+    tasks.spawn(filter_task);
+    let (watcher, watched, watched_changes) = (Arc::clone(&node), raft.clone(), changes.clone());
+    tasks.spawn_watchdog(async move { watcher.leaders.keep(&watched, watched_changes).await });
     tasks.spawn(leadership::keep(Arc::clone(&node), raft.clone()));
     tasks.spawn(batches::submit_all(Arc::clone(&node), raft.clone(), queues.proposals));
     tasks.spawn(read::run_rounds(Arc::clone(&node), raft.clone(), queues.reads));
-    gossip::run(node, raft).await;
+    gossip::run(node, raft, changes).await;
     Ok(())
 }
 
@@ -345,8 +348,10 @@ fn config(tuning: &Tuning, cluster_name: &str) -> anyhow::Result<Config> {
         // A leader that hears no majority falls silent for a while, again and again, so that nodes which hear it and which
         // it does not hear stop waiting for it. A cut in one direction would otherwise keep a useless leader in place.
         quorum_loss_probe_interval: Some(ms(tuning.election_max) * 2),
-        // A restarted leader is elected like anybody else.
+        // By default a restarted leader campaigns at once and without a pre-vote, which would depose its successor.
         enable_leader_restore: Some(false),
+        // Safety depends on this setting. A follower that has lost entries has also lost votes, so it must stop (`rollback.rs`).
+        allow_log_reversion: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(tuning.snapshot_after),
         // See `log/length.rs`.
         max_in_snapshot_log_to_keep: u64::MAX,
@@ -354,7 +359,7 @@ fn config(tuning: &Tuning, cluster_name: &str) -> anyhow::Result<Config> {
         broadcast_submitted_on_append: Some(true),
         api_channel_size: Some(4096),
         // The default starts at 200 ms, which a restarted follower would wait before it is served.
-        backoff: "50ms 100ms 200ms ...500ms".into(),
+        backoff: Some("50ms 100ms 200ms ...500ms".into()),
         ..Config::default()
     };
     config.validate().context("the Raft settings are invalid")

@@ -1,4 +1,4 @@
-//! Checks the rule at the head of `transport/pipeline.rs` against openraft: a read counts only once a quorum has responded
+//! Checks that openraft attributes pipelined responses correctly: a read counts only once a quorum has responded
 //! to a call that was made after the read began (Raft dissertation 6.4).
 
 use std::net::SocketAddr;

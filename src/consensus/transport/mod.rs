@@ -12,6 +12,7 @@ mod channel;
 pub(crate) mod client;
 mod distances;
 mod frames;
+pub(crate) mod messages;
 mod network;
 mod pacing;
 mod pipeline;
@@ -29,7 +30,7 @@ use std::time::Duration;
 
 pub(crate) use self::addresses::{AddressBook, KnownAddresses};
 pub(crate) use self::distances::Distances;
-pub(crate) use self::network::{Finish, Introduction, Network, Sending, SnapshotGuard};
+pub(crate) use self::network::{Introduction, Network, Sending, SnapshotGuard};
 pub(crate) use self::pacing::Pacing;
 pub use self::server::{AnswerBody, MemberCalls};
 use ringmaster_domain::{ClusterId, NodeId};

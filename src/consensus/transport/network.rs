@@ -12,20 +12,24 @@ use futures_util::{FutureExt, Stream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::{Mutex, MutexGuard};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::super::acknowledged::{Acknowledged, Recollections};
 use super::super::log::LogStore;
 use super::super::snapshot::{Destination, Offer, Piece, Pieces, Snapshot, SnapshotFiles, install_timeout, send};
 use super::super::tasks::Tasks;
-use super::super::types::{PeerNode, SnapshotMeta, TypeConfig, Vote};
+use super::super::types::{PeerNode, TypeConfig, Vote};
+use super::messages::{
+    WireAppendRequest, WireAppendResponse, WireSnapshotRequest, WireSnapshotResponse, WireTransferRequest,
+    WireTransferResponse, WireVoteRequest, WireVoteResponse,
+};
 use super::pipeline::{self, Answers};
 use super::turns::{Turn, Turns};
 use super::{Call, CallError, Distances, KnownAddresses, Pacing, Peers, Target, decode, encode};
@@ -97,6 +101,20 @@ impl Sending {
     }
 }
 
+/// Ends a transfer in [`Sending`] when dropped. openraft drops the sending future if the leader loses its quorum, and a
+/// transfer that stayed listed would keep deferring new snapshots.
+struct SnapshotSendGuard<'a> {
+    sending: &'a Sending,
+    node: NodeId,
+    arrived: bool,
+}
+
+impl Drop for SnapshotSendGuard<'_> {
+    fn drop(&mut self) {
+        self.sending.end(self.node, self.arrived);
+    }
+}
+
 /// This node, which hears what another one remembers of it before the two count on each other.
 pub(crate) trait Introduction: Send + Sync + 'static {
     fn is_introduced(&self, to: NodeId) -> bool;
@@ -144,14 +162,6 @@ pub(crate) struct Client {
     distances: Arc<Distances>,
     log: LogStore,
     snapshot_pieces: Pieces,
-}
-
-/// The end of a transfer.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Finish {
-    pub name: String,
-    pub vote: Vote,
-    pub meta: SnapshotMeta,
 }
 
 impl Network {
@@ -220,12 +230,10 @@ impl Client {
     }
 
     /// An append, or a heartbeat of which there is one `every` so often.
-    async fn append(
-        &self,
-        rpc: AppendEntriesRequest<C>,
-        every: Duration,
-    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
-        let answer = match &self.turn {
+    async fn append(&self, rpc: AppendEntriesRequest<C>, every: Duration) -> Result<AppendResult<C>, RPCError<C>> {
+        let (vote, prev, last) = (rpc.vote, rpc.prev_log_id, rpc.last_log_id());
+        let rpc = WireAppendRequest::from(rpc);
+        let response: WireAppendResponse = match &self.turn {
             Some(turn) => {
                 let beat = async {
                     let begun = Instant::now();
@@ -236,13 +244,21 @@ impl Client {
             }
             None => self.call(Call::Append, &rpc, APPEND_TIMEOUT).await?,
         };
-        let sent = || rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
-        match &answer {
-            AppendEntriesResponse::Success => self.acknowledged(&rpc.vote, sent().map(|id| id.index)),
-            AppendEntriesResponse::PartialSuccess(upto) => self.acknowledged(&rpc.vote, upto.map(|id| id.index)),
-            AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => {}
+        let result = response.into_result(prev, last).map_err(network_error)?;
+        if result.is_ok() {
+            self.acknowledged(&vote, last.map(|id| id.index));
         }
-        Ok(answer)
+        Ok(result)
+    }
+
+    async fn request_vote(
+        &self,
+        call: Call,
+        request: VoteRequest<C>,
+        timeout: Duration,
+    ) -> Result<VoteResponse<C>, RPCError<C>> {
+        let response: WireVoteResponse = self.call(call, &WireVoteRequest::from(request), timeout).await?;
+        Ok(response.into())
     }
 }
 
@@ -257,7 +273,7 @@ impl RaftNetworkV2<C> for Client {
         &mut self,
         rpc: AppendEntriesRequest<C>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+    ) -> Result<AppendResult<C>, RPCError<C>> {
         self.append(rpc, option.hard_ttl()).await
     }
 
@@ -270,23 +286,24 @@ impl RaftNetworkV2<C> for Client {
         S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
     {
         let (this, every) = (&*self, option.hard_ttl());
-        let pace = move |requests| Arc::clone(&this.pacing).of(this.target.id, requests);
+        let requests = Arc::clone(&this.pacing).of(this.target.id, input);
         let is_far = move || this.turn.is_none() && this.distances.is_far(this.target.id);
         let next = move |last| is_far().then(|| this.log.grows_beyond(last).boxed());
-        let answers = pipeline::answers(input, pace, next, move |rpc| this.append(rpc, every));
+        let answers = pipeline::answers(requests, next, move |rpc| this.append(rpc, every));
         Box::pin(std::future::ready(Ok(answers)))
     }
 
     async fn vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        let answer: VoteResponse<C> = self.call(Call::Vote, &rpc, option.hard_ttl()).await?;
-        if answer.vote_granted {
-            self.acknowledged(&rpc.vote, None);
+        let vote = rpc.vote;
+        let response = self.request_vote(Call::Vote, rpc, option.hard_ttl()).await?;
+        if response.vote_granted {
+            self.acknowledged(&vote, None);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     async fn pre_vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.call(Call::PreVote, &rpc, option.hard_ttl()).await
+        self.request_vote(Call::PreVote, rpc, option.hard_ttl()).await
     }
 
     async fn transfer_leader(
@@ -294,7 +311,9 @@ impl RaftNetworkV2<C> for Client {
         request: TransferLeaderRequest<C>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
-        self.call(Call::Transfer, &request, option.hard_ttl()).await
+        let request = WireTransferRequest::from(request);
+        let response: WireTransferResponse = self.call(Call::Transfer, &request, option.hard_ttl()).await?;
+        Ok(response.map_err(Into::into))
     }
 
     async fn full_snapshot(
@@ -304,12 +323,14 @@ impl RaftNetworkV2<C> for Client {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
+        let mut guard = SnapshotSendGuard { sending: &self.sending, node: self.target.id, arrived: false };
         let sent = tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = self.send_snapshot(vote, snapshot) => sent,
         };
-        self.sending.end(self.target.id, sent.is_ok());
+        guard.arrived = sent.is_ok();
+        drop(guard);
         sent
     }
 }
@@ -323,12 +344,14 @@ impl Client {
         let name =
             sent.await.map_err(|error| StreamingError::Unreachable(Unreachable::from_string(format!("{error:#}"))))?;
         let timeout = install_timeout(&snapshot.snapshot, &self.tasks).await;
-        let finish = Finish { name, vote, meta: snapshot.meta };
-        let answer: SnapshotResponse<C> = self.call(Call::SnapshotFinish, &finish, timeout).await?;
-        if answer.vote == finish.vote {
-            self.acknowledged(&finish.vote, finish.meta.last_log_id.map(|id| id.index));
+        let last = snapshot.meta.last_log_id;
+        let request = WireSnapshotRequest { name, vote: vote.into(), meta: snapshot.meta.into() };
+        let response: WireSnapshotResponse = self.call(Call::SnapshotFinish, &request, timeout).await?;
+        let follower_vote = Vote::from(response.vote);
+        if follower_vote == vote {
+            self.acknowledged(&vote, last.map(|id| id.index));
         }
-        Ok(answer)
+        Ok(SnapshotResponse::new(follower_vote))
     }
 
     fn acknowledged(&self, vote: &Vote, index: Option<u64>) {

@@ -23,7 +23,6 @@ pub(super) struct Batch {
 impl Batch {
     /// Passes each outcome to `take`, in the order of completion. The seeds that ran are consecutive.
     pub(super) fn run(&self, mut take: impl FnMut(Outcome)) -> anyhow::Result<()> {
-        child::prepare();
         let (begun, mut children, mut started, mut is_stopped) = (Instant::now(), Vec::new(), 0, false);
         loop {
             while children.len() < self.jobs && started < self.seeds && !is_stopped && begun.elapsed() < self.duration {

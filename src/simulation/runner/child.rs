@@ -25,11 +25,6 @@ pub(super) struct Child {
     outcome: PipeReader,
 }
 
-/// Builds the tables of openraft's histograms, which take 25 ms, once for all children.
-pub(super) fn prepare() {
-    drop(base2histogram::Histogram::<()>::new());
-}
-
 /// The calling process must have only one thread.
 pub(super) fn start(seed: u64, variation: &Variation) -> anyhow::Result<Child> {
     let (outcome, mut pipe) = io::pipe().context("cannot create a pipe")?;
