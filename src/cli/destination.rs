@@ -15,6 +15,7 @@ use super::output::Output;
 use super::replacement::{Access, Replacement, exists, sync_folder};
 use ringmaster_domain::WallTime;
 use ringmaster_platform::local::{self, Kind};
+use ringmaster_platform::task::spawn_blocking;
 
 /// Who chose the name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +52,7 @@ impl Destination {
     /// `replace` says whether the target may exist. For the reader of a pipe it waits.
     pub(super) async fn open(target: &Path, replace: bool, named: Named) -> Result<(Self, tokio::fs::File), CliError> {
         let target = target.to_owned();
-        let opening = tokio::task::spawn_blocking(move || Self::open_now(target, replace, named));
+        let opening = spawn_blocking(move || Self::open_now(target, replace, named));
         let opened = opening.await.map_err(|error| CliError::refused(error.to_string()))??;
         Ok((opened.0, tokio::fs::File::from_std(opened.1)))
     }
@@ -115,7 +116,7 @@ impl Destination {
             let target = self.target.display();
             Output::note(format_args!("note: other hard links to {target} ({others}) keep the old content"));
         }
-        let syncing = tokio::task::spawn_blocking(move || sync_folder(&folder));
+        let syncing = spawn_blocking(move || sync_folder(&folder));
         syncing.await.map_err(|error| CliError::refused(error.to_string()))?
     }
 }

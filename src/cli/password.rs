@@ -9,6 +9,7 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use super::error::CliError;
 use super::output::Output;
+use ringmaster_platform::task::spawn_blocking;
 
 const PASSWORD_VARIABLE: &str = "RINGMASTER_PASSWORD";
 const OLD_PASSWORD_VARIABLE: &str = "RINGMASTER_OLD_PASSWORD";
@@ -43,11 +44,7 @@ impl PasswordArgs {
             return Ok(password);
         }
         let reading =
-            tokio::task::spawn_blocking(
-                move || {
-                    if self.password_stdin { first_line(io::stdin().lock()) } else { ask(twice) }
-                },
-            );
+            spawn_blocking(move || if self.password_stdin { first_line(io::stdin().lock()) } else { ask(twice) });
         reading.await.expect("reading a password does not panic, and nobody aborts it")
     }
 
@@ -56,14 +53,14 @@ impl PasswordArgs {
         if let Ok(password) = std::env::var(OLD_PASSWORD_VARIABLE) {
             return Ok(password);
         }
-        let reading = tokio::task::spawn_blocking(|| ask_as("Current password", false, "set RINGMASTER_OLD_PASSWORD"));
+        let reading = spawn_blocking(|| ask_as("Current password", false, "set RINGMASTER_OLD_PASSWORD"));
         reading.await.expect("reading a password does not panic, and nobody aborts it")
     }
 }
 
 /// One that is given to something else than an account: the environment has those of accounts.
 pub(super) async fn new_password(what: &'static str) -> Result<String, CliError> {
-    let reading = tokio::task::spawn_blocking(move || ask_as(what, true, "use --password=PASSWORD"));
+    let reading = spawn_blocking(move || ask_as(what, true, "use --password=PASSWORD"));
     reading.await.expect("reading a password does not panic, and nobody aborts it")
 }
 

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use futures_util::stream;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, LOCATION};
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -101,68 +102,76 @@ impl Wire {
 
     /// One attempt at one node, with its redirects followed: the head of a 2xx answer. `breaks` attempts broke off
     /// before. Takes as long as `limit`, or for an upload as long as it moves.
-    pub(super) async fn attempt(
-        &self,
-        node: &Chosen,
-        request: &Request,
+    #[inline(never)]
+    pub(super) fn attempt<'a>(
+        &'a self,
+        node: &'a Chosen,
+        request: &'a Request,
         limit: Duration,
         breaks: u32,
-    ) -> Result<Response, Failure> {
-        self.verify(node, limit).await?;
-        let mut url = request.url_at(&node.url);
-        let mut ticket = false;
-        for _ in 0..=MAX_REDIRECTS {
-            let mut headers = request.headers.clone();
-            if !request.anonymous
-                && !ticket
-                && let Some(token) = &self.token
-            {
-                headers.insert(AUTHORIZATION, token.clone());
-            }
-            if matches!(request.body, RequestBody::Source(_)) && !node.leads && !ticket {
-                // A node that does not lead then does the upload itself, and the body is not sent twice.
-                headers.insert(HeaderName::from_static(api::ROUTING), HeaderValue::from_static("forward"));
-            }
-            let response = match &request.body {
-                RequestBody::Source(upload) => {
-                    let transfer = Arc::new(Transfer::default());
-                    let sent = || transfer.sent.load(Ordering::Relaxed);
-                    let sending = self.send_upload(url.clone(), request, headers, (upload, &transfer), breaks);
-                    self.while_it_lives(&url, upload.source.length() > CHEAP_BODY, sent, sending).await?
+    ) -> BoxFuture<'a, Result<Response, Failure>> {
+        Box::pin(async move {
+            self.verify(node, limit).await?;
+            let mut url = request.url_at(&node.url);
+            let mut ticket = false;
+            for _ in 0..=MAX_REDIRECTS {
+                let mut headers = request.headers.clone();
+                if !request.anonymous
+                    && !ticket
+                    && let Some(token) = &self.token
+                {
+                    headers.insert(AUTHORIZATION, token.clone());
                 }
-                _ => {
-                    let sending = self.send_small(url.clone(), request, headers, limit);
-                    self.while_it_lives(&url, false, || 0, sending).await?
+                if matches!(request.body, RequestBody::Source(_)) && !node.leads && !ticket {
+                    // A node that does not lead then does the upload itself, and the body is not sent twice.
+                    headers.insert(HeaderName::from_static(api::ROUTING), HeaderValue::from_static("forward"));
                 }
-            };
-            if !matches!(response.status().as_u16(), 307 | 308) {
-                return if response.status().is_success() {
-                    Ok(response)
-                } else {
-                    Err(said_no(&node.url, response, limit).await)
+                let response = match &request.body {
+                    RequestBody::Source(upload) => {
+                        let transfer = Arc::new(Transfer::default());
+                        let sent = || transfer.sent.load(Ordering::Relaxed);
+                        let sending = self.send_upload(url.clone(), request, headers, (upload, &transfer), breaks);
+                        self.while_it_lives(&url, upload.source.length() > CHEAP_BODY, sent, sending).await?
+                    }
+                    _ => {
+                        let sending = self.send_small(url.clone(), request, headers, limit);
+                        self.while_it_lives(&url, false, || 0, sending).await?
+                    }
                 };
+                if !matches!(response.status().as_u16(), 307 | 308) {
+                    return if response.status().is_success() {
+                        Ok(response)
+                    } else {
+                        Err(said_no(&node.url, response, limit).await)
+                    };
+                }
+                self.nodes.forget_leader();
+                let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
+                let next =
+                    location.and_then(|location| url.join(location).ok()).filter(|next| self.nodes.may_call(next));
+                let Some(next) = next else {
+                    return Err(Failure::Final(ClientError::untrusted(format!(
+                        "{} redirects to an invalid address: check that it is a Ringmaster directory node",
+                        node.url
+                    ))));
+                };
+                // A ticket and a file's bytes need the same protection as the token.
+                let Some(target) = self.nodes.at(&next) else {
+                    return Err(Failure::Final(ClientError::untrusted(format!(
+                        "{} redirects to an unknown node, so the request was not sent there: specify the URLs of all nodes",
+                        node.url
+                    ))));
+                };
+                self.verify(&target, limit).await?;
+                ticket = next.query_pairs().any(|(name, _)| name == "ticket");
+                url = next;
             }
-            self.nodes.forget_leader();
-            let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
-            let next = location.and_then(|location| url.join(location).ok()).filter(|next| self.nodes.may_call(next));
-            let Some(next) = next else {
-                return Err(Failure::Final(ClientError::untrusted(format!(
-                    "{} redirects to an invalid address: check that it is a Ringmaster directory node",
-                    node.url
-                ))));
-            };
-            // A ticket and a file's bytes need the same protection as the token.
-            let Some(target) = self.nodes.at(&next) else {
-                return Err(Failure::Final(ClientError::untrusted(format!(
-                    "{} redirects to an unknown node, so the request was not sent there: specify the URLs of all nodes",
-                    node.url
-                ))));
-            };
-            self.verify(&target, limit).await?;
-            ticket = next.query_pairs().any(|(name, _)| name == "ticket");
-            url = next;
-        }
-        Err(Failure::NotNow { cause: format!("{} redirects too many times", node.url), code: None, retry_after: None })
+            Err(Failure::NotNow {
+                cause: format!("{} redirects too many times", node.url),
+                code: None,
+                retry_after: None,
+            })
+        })
     }
 
     async fn send_small(

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
-use tokio::task::JoinHandle;
 
 use super::directory::Directory;
 use super::error::ClientError;
@@ -15,6 +14,7 @@ use super::request::{Request, Upload};
 use super::retry::{Attempts, Failure};
 use super::source::Source;
 use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::task::BlockingTask;
 use ringmaster_platform::{fs, task};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::{admin, restore};
@@ -159,7 +159,7 @@ struct Landing<'a> {
     path: &'a Path,
     file: Arc<fs::File>,
     /// The write of the previous chunk, which runs while the next one arrives.
-    writing: Option<JoinHandle<io::Result<()>>>,
+    writing: Option<BlockingTask<io::Result<()>>>,
     hash: Hasher,
     size: u64,
 }

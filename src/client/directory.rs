@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use futures_util::future::BoxFuture;
 use http::HeaderValue;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -140,22 +141,25 @@ impl Directory {
     }
 
     /// Makes a call: attempts until one brings an answer, or none can.
-    pub(super) async fn call(&self, request: &Request) -> Result<Answer, ClientError> {
-        let mut attempts = self.wire.attempts(&self.clock, request.key.clone());
-        loop {
-            let node = self.node_for(request, attempts.remaining()).await;
-            let began = Instant::now();
-            let limit = attempts.limit();
-            let attempt = self.whole_attempt(&node, request, limit, attempts.broken()).await;
-            let failure = match self.wire.noted(&node, attempt) {
-                Ok(answer) => return Ok(answer),
-                Err(failure) => failure,
-            };
-            if matches!(request.body, RequestBody::Source(_)) {
-                attempts.extend(began.elapsed());
+    #[inline(never)]
+    pub(super) fn call<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Answer, ClientError>> {
+        Box::pin(async move {
+            let mut attempts = self.wire.attempts(&self.clock, request.key.clone());
+            loop {
+                let node = self.node_for(request, attempts.remaining()).await;
+                let began = Instant::now();
+                let limit = attempts.limit();
+                let attempt = self.whole_attempt(&node, request, limit, attempts.broken()).await;
+                let failure = match self.wire.noted(&node, attempt) {
+                    Ok(answer) => return Ok(answer),
+                    Err(failure) => failure,
+                };
+                if matches!(request.body, RequestBody::Source(_)) {
+                    attempts.extend(began.elapsed());
+                }
+                attempts.after(failure).await?;
             }
-            attempts.after(failure).await?;
-        }
+        })
     }
 
     pub(super) async fn call_json<T: DeserializeOwned>(&self, request: &Request) -> Result<T, ClientError> {

@@ -79,6 +79,10 @@ impl Request {
         body: &impl Serialize,
     ) -> Result<Self, ClientError> {
         let json = serde_json::to_vec(body).expect("the wire types have string keys only and no failing serializer");
+        Self::post_json(path.into(), key, json)
+    }
+
+    fn post_json(path: Cow<'static, str>, key: String, json: Vec<u8>) -> Result<Self, ClientError> {
         if json.len() > api::MAX_JSON_BYTES {
             return Err(ClientError::usage("the request is too large: JSON bodies are limited to 1 MiB"));
         }

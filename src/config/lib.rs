@@ -10,6 +10,7 @@ mod checks;
 mod edge;
 mod home;
 mod keys;
+mod load;
 mod member_url;
 mod oidc;
 mod s3;
@@ -19,7 +20,7 @@ mod values;
 mod webhooks;
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
@@ -363,23 +364,6 @@ pub struct Test {
 }
 
 impl DirectoryConfig {
-    /// Reads and checks the configuration of a directory node. `env` are variables of the environment (see
-    /// [`environment`]), of which only those with [`ENV_PREFIX`] are looked at; `flags` are `key=value`.
-    ///
-    /// # Errors
-    /// Everything that is wrong, see [`ConfigError`].
-    pub fn load(
-        path: &Path,
-        env: impl IntoIterator<Item = (String, String)>,
-        flags: &[String],
-    ) -> Result<Self, ConfigError> {
-        let mut config: Self = sources::load(Role::Directory, path, env, flags)?;
-        let own = BaseUrl::of(config.node.listen, config.tls().is_some());
-        config.node.advertise.get_or_insert(own);
-        checks::directory(&config)?;
-        Ok(config)
-    }
-
     /// The policy that a cluster starts with.
     pub fn bootstrap_policy(&self) -> Policy {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
@@ -475,20 +459,4 @@ pub struct Scrub {
     /// Bytes per second.
     #[serde(deserialize_with = "values::size")]
     pub max_rate: u64,
-}
-
-impl FileServerConfig {
-    /// Reads and checks the configuration of a file server; see [`DirectoryConfig::load`].
-    ///
-    /// # Errors
-    /// Everything that is wrong, see [`ConfigError`].
-    pub fn load(
-        path: &Path,
-        env: impl IntoIterator<Item = (String, String)>,
-        flags: &[String],
-    ) -> Result<Self, ConfigError> {
-        let config: Self = sources::load(Role::FileServer, path, env, flags)?;
-        checks::file_server(&config)?;
-        Ok(config)
-    }
 }

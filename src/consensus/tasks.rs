@@ -49,12 +49,9 @@ impl Tasks {
     fn spawn_blocking_on<T: Send + 'static>(
         &self,
         runtime: fn(&Threads) -> &Handle,
-        work: Box<dyn FnOnce() -> T + Send>,
-    ) -> JoinHandle<T> {
-        match &self.0.threads {
-            Some(threads) => runtime(threads).spawn_blocking(work),
-            None => task::spawn_blocking(work),
-        }
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> task::BlockingTask<T> {
+        task::spawn_blocking_on(self.0.threads.as_ref().map(runtime), work)
     }
 
     /// Runs a task among Raft's own, where openraft's timers and the connections to the other nodes are.
@@ -100,12 +97,12 @@ impl Tasks {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Ended> {
-        self.spawn_blocking_on(|threads| &threads.raft, Box::new(work)).await.map_err(|_| Ended::Meanwhile)
+        self.spawn_blocking_on(|threads| &threads.raft, work).await.map_err(|_| Ended::Meanwhile)
     }
 
     /// Starts blocking work of the layer above, on a pool that Raft does not use.
-    pub(crate) fn query<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-        self.spawn_blocking_on(|threads| &threads.service, Box::new(work))
+    pub(crate) fn query<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> task::BlockingTask<T> {
+        self.spawn_blocking_on(|threads| &threads.service, work)
     }
 
     /// Drops Raft's tasks where they wait next, as a crash would, and blocks until they are gone. In a simulated process

@@ -17,11 +17,11 @@ fn tick() -> Duration {
 pub(super) async fn run(store: Arc<Store>) {
     let mut ticks = tokio::time::interval(tick());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut probe: Option<tokio::task::JoinHandle<()>> = None;
+    let mut probe: Option<task::BlockingTask<()>> = None;
     loop {
         ticks.tick().await;
         store.notice_a_hang();
-        if probe.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) && store.is_probe_due() {
+        if probe.as_ref().is_none_or(task::BlockingTask::is_finished) && store.is_probe_due() {
             let store = Arc::clone(&store);
             probe = Some(task::spawn_blocking(move || store.probe()));
         }

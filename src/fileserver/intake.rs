@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::buffer::{Buffer, POOLED_BYTES};
@@ -17,6 +16,7 @@ use super::store::{NewCopy, Store, StoreError, Stored, Writer};
 use super::transfer::{IntakeError, blocking, in_pool, joined};
 use crate::hooks::{RarePath, tuned_count};
 use ringmaster_platform::fs::DIRECT_ALIGNMENT;
+use ringmaster_platform::task::BlockingTask;
 use ringmaster_protocol::blob::Digests;
 use ringmaster_types::Sha256;
 
@@ -120,7 +120,7 @@ struct Output {
     is_hashing: bool,
     /// `None` while a piece is being written, and before the copy has begun.
     writer: Option<Writer>,
-    writing: Option<JoinHandle<Result<Writer, StoreError>>>,
+    writing: Option<BlockingTask<Result<Writer, StoreError>>>,
 }
 
 impl Output {

@@ -168,129 +168,140 @@ struct Process {
     verifies_unclean_stop: bool,
 }
 
-async fn launch(
+#[inline(never)]
+fn launch(
     settings: Settings,
     socket: Socket,
     monitoring: Option<Monitoring>,
     process: Process,
-) -> anyhow::Result<FileServer> {
-    let Process { fence, siblings, verifies_unclean_stop } = process;
-    let Settings {
-        port,
-        data_dir,
-        advertise,
-        zone,
-        machine,
-        directory,
-        join_token,
-        clock,
-        capacity,
-        pack_below,
-        scrub,
-        limits,
-    } = settings;
-    if directory.is_empty() {
-        bail!("no directory node is configured: set `cluster.directory` to the URL of at least one");
-    }
-    let fence = fence.renewed(&data_dir);
-    let advertise = advertise.trim_end_matches('/').to_owned();
-    let metrics = Arc::new(Metrics::default());
-    let positions = Arc::new(log_position::PositionFile::new(&data_dir, metrics.damaged_positions.clone()));
-    let opening = {
-        let (clock, data_dir, fence) = (clock.clone(), data_dir.clone(), fence.clone());
-        let metrics = Arc::clone(&metrics);
-        move || -> anyhow::Result<(Identity, Joining, Arc<Store>, Scrubber)> {
-            let mut identity = Identity::open(&data_dir, &clock)?;
-            Store::room_to_start(&data_dir)?;
-            fence.hand_over(|| identity.distrust())?;
-            if verifies_unclean_stop && identity.was_interrupted() {
-                identity.distrust()?;
-            }
-            let joining = Joining::open(&data_dir, identity.uuid(), identity.bound().is_some(), join_token, &clock)?;
-            identity.migrate(|dir| Ok(Store::migrate_layout(dir)?))?;
-            let store = Store::open_behind(fence, &data_dir, Room { capacity, pack_below }, clock.clone())
-                .with_context(|| format!("cannot open the blob store in {}", data_dir.display()))?;
-            let scrubber = Scrubber::open(&data_dir, Arc::clone(&store), metrics, clock, scrub);
-            Ok((identity, joining, store, scrubber))
+) -> BoxFuture<'static, anyhow::Result<FileServer>> {
+    Box::pin(async move {
+        let Process { fence, siblings, verifies_unclean_stop } = process;
+        let Settings {
+            port,
+            data_dir,
+            advertise,
+            zone,
+            machine,
+            directory,
+            join_token,
+            clock,
+            capacity,
+            pack_below,
+            scrub,
+            limits,
+        } = settings;
+        if directory.is_empty() {
+            bail!("no directory node is configured: set `cluster.directory` to the URL of at least one");
         }
-    };
-    let (identity, joining, store, scrubber) = task::spawn_blocking(opening).await??;
-    let uuid = identity.uuid();
-    let joining = Arc::new(joining);
-    let identity = Arc::new(Mutex::new(identity));
-    let generation = GenerationGuard::new(&identity, Arc::clone(&store));
-    let calls = Calls::new(joining.credentials.clone()).on_machine(machine).on_disk(&data_dir);
-    let calls = calls.guarded_by(Arc::clone(&generation));
-    let identity = (identity, joining.readmission(uuid));
-    let known = (calls.clone(), clock.clone());
-    let member = (advertise.clone(), zone);
-    let (membership, view) =
-        Membership::new(identity, Arc::clone(&store), Arc::clone(&metrics), known, member, &directory)?;
-    let cluster_id = {
-        let view = view.clone();
-        move || view.borrow().bound.map(|(cluster_id, _)| cluster_id)
-    };
-    let inventory = Inventory::new(
-        Arc::clone(&store),
-        Arc::clone(&metrics),
-        clock.clone(),
-        Reporter::new("the inventory", calls.clone(), view.clone()),
-        CrashVerification::new(Arc::clone(&store), membership.identity()),
-    );
-    let damage = report_damage(
-        Arc::clone(&store),
-        Arc::clone(&metrics),
-        clock.clone(),
-        Reporter::new("a damage report", calls.clone(), view.clone()),
-    );
-    let watching = disk_watch::run(Arc::clone(&store));
-    let clearing = compaction::run(Arc::clone(&store));
-    let reporting = async move {
-        tokio::join!(inventory.run(), damage, watching, clearing);
-    };
-    let connections = Counts::default();
-    let context = Arc::new(http::Context {
-        store: Arc::clone(&store),
-        view: view.clone(),
-        peers: HttpBlobs::new(joining.credentials.clone(), None, cluster_id, clock.clone()),
-        prober: membership.prober(),
-        joining: joining.clone(),
-        generation,
-        clock,
-        scrub: scrubber.demand(),
-        positions,
-        checks: Semaphore::new(http::MAX_CHECKS),
-        advertise,
-        pause: limits.pause,
-        registry: metrics.registry(&store, &connections),
-        metrics,
-    });
-    let gate = Gate::new("blobs", limits, connections.clone());
-    let stop = CancellationToken::new();
-    let monitored_at = match monitoring {
-        Some(monitoring) => monitor(monitoring, &context, connections, stop.clone())?,
-        None => SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)),
-    };
-    let (report, outcome) = watch::channel(None);
-    siblings.add(&joining);
-    let certified = Arc::clone(&joining).run(uuid, calls, view.clone(), siblings);
-    let background = Background {
-        joining,
-        fence,
-        certified: Box::pin(certified),
-        membership,
-        scrubber,
-        reporting: Box::pin(reporting),
-    };
-    task::spawn(supervise((socket, gate), Arc::clone(&context), background, Arc::clone(&store), stop.clone(), report));
-    Ok(FileServer {
-        view,
-        stop,
-        outcome,
-        monitored_at,
-        store: Arc::downgrade(&store),
-        uuid,
-        context: Arc::downgrade(&context),
+        let fence = fence.renewed(&data_dir);
+        let advertise = advertise.trim_end_matches('/').to_owned();
+        let metrics = Arc::new(Metrics::default());
+        let positions = Arc::new(log_position::PositionFile::new(&data_dir, metrics.damaged_positions.clone()));
+        let opening = {
+            let (clock, data_dir, fence) = (clock.clone(), data_dir.clone(), fence.clone());
+            let metrics = Arc::clone(&metrics);
+            move || -> anyhow::Result<(Identity, Joining, Arc<Store>, Scrubber)> {
+                let mut identity = Identity::open(&data_dir, &clock)?;
+                Store::room_to_start(&data_dir)?;
+                fence.hand_over(|| identity.distrust())?;
+                if verifies_unclean_stop && identity.was_interrupted() {
+                    identity.distrust()?;
+                }
+                let joining =
+                    Joining::open(&data_dir, identity.uuid(), identity.bound().is_some(), join_token, &clock)?;
+                identity.migrate(|dir| Ok(Store::migrate_layout(dir)?))?;
+                let store = Store::open_behind(fence, &data_dir, Room { capacity, pack_below }, clock.clone())
+                    .with_context(|| format!("cannot open the blob store in {}", data_dir.display()))?;
+                let scrubber = Scrubber::open(&data_dir, Arc::clone(&store), metrics, clock, scrub);
+                Ok((identity, joining, store, scrubber))
+            }
+        };
+        let (identity, joining, store, scrubber) = task::spawn_blocking(opening).await??;
+        let uuid = identity.uuid();
+        let joining = Arc::new(joining);
+        let identity = Arc::new(Mutex::new(identity));
+        let generation = GenerationGuard::new(&identity, Arc::clone(&store));
+        let calls = Calls::new(joining.credentials.clone()).on_machine(machine).on_disk(&data_dir);
+        let calls = calls.guarded_by(Arc::clone(&generation));
+        let identity = (identity, joining.readmission(uuid));
+        let known = (calls.clone(), clock.clone());
+        let member = (advertise.clone(), zone);
+        let (membership, view) =
+            Membership::new(identity, Arc::clone(&store), Arc::clone(&metrics), known, member, &directory)?;
+        let cluster_id = {
+            let view = view.clone();
+            move || view.borrow().bound.map(|(cluster_id, _)| cluster_id)
+        };
+        let inventory = Inventory::new(
+            Arc::clone(&store),
+            Arc::clone(&metrics),
+            clock.clone(),
+            Reporter::new("the inventory", calls.clone(), view.clone()),
+            CrashVerification::new(Arc::clone(&store), membership.identity()),
+        );
+        let damage = report_damage(
+            Arc::clone(&store),
+            Arc::clone(&metrics),
+            clock.clone(),
+            Reporter::new("a damage report", calls.clone(), view.clone()),
+        );
+        let watching = disk_watch::run(Arc::clone(&store));
+        let clearing = compaction::run(Arc::clone(&store));
+        let reporting = async move {
+            tokio::join!(inventory.run(), damage, watching, clearing);
+        };
+        let connections = Counts::default();
+        let context = Arc::new(http::Context {
+            store: Arc::clone(&store),
+            view: view.clone(),
+            peers: HttpBlobs::new(joining.credentials.clone(), None, cluster_id, clock.clone()),
+            prober: membership.prober(),
+            joining: joining.clone(),
+            generation,
+            clock,
+            scrub: scrubber.demand(),
+            positions,
+            checks: Semaphore::new(http::MAX_CHECKS),
+            advertise,
+            pause: limits.pause,
+            registry: metrics.registry(&store, &connections),
+            metrics,
+        });
+        let gate = Gate::new("blobs", limits, connections.clone());
+        let stop = CancellationToken::new();
+        let monitored_at = match monitoring {
+            Some(monitoring) => monitor(monitoring, &context, connections, stop.clone())?,
+            None => SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)),
+        };
+        let (report, outcome) = watch::channel(None);
+        siblings.add(&joining);
+        let certified = Arc::clone(&joining).run(uuid, calls, view.clone(), siblings);
+        let background = Background {
+            joining,
+            fence,
+            certified: Box::pin(certified),
+            membership,
+            scrubber,
+            reporting: Box::pin(reporting),
+        };
+        task::spawn(supervise(
+            (socket, gate),
+            Arc::clone(&context),
+            background,
+            Arc::clone(&store),
+            stop.clone(),
+            report,
+        ));
+        Ok(FileServer {
+            view,
+            stop,
+            outcome,
+            monitored_at,
+            store: Arc::downgrade(&store),
+            uuid,
+            context: Arc::downgrade(&context),
+        })
     })
 }
 

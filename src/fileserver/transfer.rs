@@ -15,10 +15,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::{JoinHandle, block_in_place};
+use tokio::task::block_in_place;
 
 use super::store::{Block, CopyRecord, Reader, Store, StoreError};
-use ringmaster_platform::task;
+use ringmaster_platform::task::{self, BlockingTask};
 use ringmaster_types::{BlobId, Sha256};
 
 /// See [`blocking_here`]. Far fewer than the pool has, which a directory node in the same process shares.
@@ -87,7 +87,7 @@ impl Opened {
     pub(super) fn into_stream(self) -> impl Stream<Item = Result<Bytes, IntakeError>> + Send + 'static {
         enum State {
             Send(Block, Reader),
-            Read(Box<dyn FnOnce() -> JoinHandle<(Block, Reader)> + Send>),
+            Read(Box<dyn FnOnce() -> BlockingTask<(Block, Reader)> + Send>),
             Fail(StoreError),
             End,
         }
@@ -123,7 +123,7 @@ impl Opened {
     }
 }
 
-fn read_on(mut reader: Reader) -> JoinHandle<(Block, Reader)> {
+fn read_on(mut reader: Reader) -> BlockingTask<(Block, Reader)> {
     in_pool(move || (reader.next_block(), reader))
 }
 
@@ -146,7 +146,7 @@ impl Drop for Busy {
     }
 }
 
-pub(super) fn in_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+pub(super) fn in_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> BlockingTask<T> {
     let (busy, _) = Busy::begin();
     task::spawn_blocking(move || {
         let _busy = busy;
@@ -200,7 +200,7 @@ pub(super) async fn ask<T: Send + 'static>(
     None
 }
 
-pub(super) async fn joined<T>(task: JoinHandle<T>) -> Result<T, IntakeError> {
+pub(super) async fn joined<T: 'static>(task: BlockingTask<T>) -> Result<T, IntakeError> {
     task.await.map_err(|error| IntakeError::Interrupted(error.to_string()))
 }
 

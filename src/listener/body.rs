@@ -158,22 +158,22 @@ impl Drop for Arriving {
 
 /// The body of an answer. Its end, or the connection's, is the end of the request.
 pub(super) struct Leaving<B> {
-    body: Pin<Box<B>>,
+    body: B,
     in_hand: Option<InFlightRequest>,
 }
 
 impl<B: Body> Leaving<B> {
     pub(super) fn new(body: B, in_hand: InFlightRequest) -> Self {
-        Self { body: Box::pin(body), in_hand: Some(in_hand) }
+        Self { body, in_hand: Some(in_hand) }
     }
 }
 
-impl<B: Body<Data = Bytes>> Body for Leaving<B> {
+impl<B: Body<Data = Bytes> + Unpin> Body for Leaving<B> {
     type Data = Bytes;
     type Error = B::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
-        let polled = self.body.as_mut().poll_frame(cx);
+        let polled = Pin::new(&mut self.body).poll_frame(cx);
         if matches!(polled, Poll::Ready(None)) {
             self.in_hand = None;
         }

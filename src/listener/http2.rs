@@ -6,7 +6,6 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::error::Error;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -14,10 +13,10 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Request, Response};
+use http::Request;
 use http_body::{Body, Frame, SizeHint};
 use hyper::server::conn::http2;
-use hyper::service::{Service, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -27,6 +26,7 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use super::MOST_AT_ONCE;
 use super::admission::Lease;
 use super::body::{Arriving, Leaving};
+use super::handler::RequestHandler;
 use super::pace::Paced;
 
 /// Requests in hand on one connection. A browser opens some tens.
@@ -138,14 +138,12 @@ impl<B> Drop for Taken<B> {
 }
 
 /// Serves the requests of one connection to its end.
-pub(super) async fn hold<T, S, B>(stream: T, lease: &Lease, service: S, stop: CancellationToken)
-where
-    T: AsyncRead + AsyncWrite + Unpin + Send,
-    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Send + Sync + 'static,
-    S::Future: Send + 'static,
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn Error + Send + Sync>>,
-{
+pub(super) async fn hold(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send,
+    lease: &Lease,
+    service: RequestHandler,
+    stop: CancellationToken,
+) {
     let io = TokioIo::new(Paced::of_many(stream, lease.clone()));
     let desk = Arc::new(Desk::default());
     let service = service_fn(|request: Request<hyper::body::Incoming>| {
@@ -153,7 +151,7 @@ where
         let ends = CancellationToken::new();
         let mut request = request.map(|body| Arriving::new(body, lease.clone(), arriving).telling(ends.clone()));
         lease.sign(&mut request, alone);
-        let answer = service.call(request);
+        let answer = service(request);
         let mut work = Work { desk: Arc::clone(&desk), done: false };
         async move {
             let response = answer.await?;

@@ -13,6 +13,7 @@ mod admission;
 mod body;
 pub mod descriptors;
 mod fragment;
+mod handler;
 mod http2;
 mod limits;
 mod metrics;
@@ -35,6 +36,7 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{Request, Response};
 use http_body::Body;
 use hyper::server::conn::http1;
@@ -50,6 +52,7 @@ use self::admission::Held;
 pub use self::admission::{Block, Crowded, Lease, Who};
 pub use self::body::Arriving;
 use self::body::Leaving;
+use self::handler::RequestHandler;
 pub use self::limits::Limits;
 pub use self::limits::Purpose;
 pub use self::metrics::Counts;
@@ -87,39 +90,53 @@ pub async fn serve_on<S, B>(
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
-    let connections = TaskTracker::new();
-    let abort = CancellationToken::new();
-    let _abort_when_dropped = abort.clone().drop_guard();
-    match socket.0 {
-        Bound::Tcp(mut source) => {
-            while let Some(accepted) = unless(&stop, source.accept()).await {
-                let Some((stream, held)) = let_in(&gate, accepted).await else { continue };
-                let (service, stop, abort, tls) = (service.clone(), stop.clone(), abort.clone(), tls.clone());
-                task::spawn(connections.track_future(async move {
-                    let connection = pin!(greet(stream, held.lease(), tls, service, stop));
-                    until_cut(held.lease(), &abort, connection).await;
-                }));
+    serve_boxed(socket, gate, tls, handler::boxed(service), stop, grace).await;
+}
+
+#[inline(never)]
+fn serve_boxed(
+    socket: Socket,
+    gate: Gate,
+    tls: Option<Tls>,
+    service: RequestHandler,
+    stop: CancellationToken,
+    grace: Duration,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let connections = TaskTracker::new();
+        let abort = CancellationToken::new();
+        let _abort_when_dropped = abort.clone().drop_guard();
+        match socket.0 {
+            Bound::Tcp(mut source) => {
+                while let Some(accepted) = unless(&stop, source.accept()).await {
+                    let Some((stream, held)) = let_in(&gate, accepted).await else { continue };
+                    let (service, stop, abort, tls) = (service.clone(), stop.clone(), abort.clone(), tls.clone());
+                    task::spawn(connections.track_future(async move {
+                        let connection = pin!(greet(stream, held.lease(), tls, service, stop));
+                        until_cut(held.lease(), &abort, connection).await;
+                    }));
+                }
             }
-        }
-        Bound::Simulated { mut requests, .. } if IS_POSSIBLE => {
-            while let Some(Some(incoming)) = unless(&stop, requests.recv()).await {
-                let Some(held) = gate.admit(incoming.from) else { continue };
-                let (service, abort, tls) = (service.clone(), abort.clone(), tls.clone());
-                task::spawn(connections.track_future(async move {
-                    let connection = pin!(simulated::hold(incoming, held.lease(), tls, service));
-                    until_cut(held.lease(), &abort, connection).await;
-                }));
+            Bound::Simulated { mut requests, .. } if IS_POSSIBLE => {
+                while let Some(Some(incoming)) = unless(&stop, requests.recv()).await {
+                    let Some(held) = gate.admit(incoming.from) else { continue };
+                    let (service, abort, tls) = (service.clone(), abort.clone(), tls.clone());
+                    task::spawn(connections.track_future(async move {
+                        let connection = pin!(simulated::hold(incoming, held.lease(), tls, service));
+                        until_cut(held.lease(), &abort, connection).await;
+                    }));
+                }
             }
+            Bound::Simulated { .. } => {}
         }
-        Bound::Simulated { .. } => {}
-    }
-    connections.close();
-    if tokio::time::timeout(grace, connections.wait()).await.is_err() {
-        tracing::warn!(listener = gate.name(), "aborting requests that did not finish before the shutdown timeout");
-        abort.cancel();
-        // One that waits for a disk in its own task does not hear of it.
-        _ = tokio::time::timeout(CUT_OFF, connections.wait()).await;
-    }
+        connections.close();
+        if tokio::time::timeout(grace, connections.wait()).await.is_err() {
+            tracing::warn!(listener = gate.name(), "aborting requests that did not finish before the shutdown timeout");
+            abort.cancel();
+            // One that waits for a disk in its own task does not hear of it.
+            _ = tokio::time::timeout(CUT_OFF, connections.wait()).await;
+        }
+    })
 }
 
 /// `None` once `stop` is cancelled, even if `work` is ready.
@@ -155,13 +172,7 @@ async fn let_in(gate: &Gate, accepted: io::Result<(TcpStream, SocketAddr)>) -> O
 }
 
 /// Serves one connection, from its handshake on.
-async fn greet<S, B>(stream: TcpStream, lease: &Lease, tls: Option<Tls>, service: S, stop: CancellationToken)
-where
-    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Send + Sync + 'static,
-    S::Future: Send + 'static,
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn Error + Send + Sync>>,
-{
+async fn greet(stream: TcpStream, lease: &Lease, tls: Option<Tls>, service: RequestHandler, stop: CancellationToken) {
     match tls {
         None => hold(stream, None, lease, service, stop).await,
         // A simulated process has no TCP socket.
@@ -184,14 +195,13 @@ where
 }
 
 /// Serves the requests of one connection to its end. Each has what was [`Proven`] among its extensions.
-async fn hold<T, S, B>(stream: T, proven: Option<Proven>, lease: &Lease, service: S, stop: CancellationToken)
-where
-    T: AsyncRead + AsyncWrite + Unpin + Send,
-    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Send + Sync + 'static,
-    S::Future: Send + 'static,
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn Error + Send + Sync>>,
-{
+async fn hold(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send,
+    proven: Option<Proven>,
+    lease: &Lease,
+    service: RequestHandler,
+    stop: CancellationToken,
+) {
     let io = TokioIo::new(Paced::new(stream, lease.clone()));
     let service = service_fn(|request: Request<hyper::body::Incoming>| {
         let (arriving, leaving, alone) = lease.begin();
@@ -200,7 +210,7 @@ where
         if let Some(proven) = &proven {
             request.extensions_mut().insert(proven.clone());
         }
-        let answer = service.call(request);
+        let answer = service(request);
         async move { answer.await.map(|response| response.map(|body| Leaving::new(body, leaving))) }
     });
     let mut builder = http1::Builder::new();

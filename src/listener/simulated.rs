@@ -1,25 +1,16 @@
 //! Serves a connection of the simulated network, which carries one request, as hyper would serve a real one.
 
-use std::convert::Infallible;
-use std::error::Error;
-
-use bytes::Bytes;
-use http::{Method, Request, Response, StatusCode, header};
+use http::{Method, Response, StatusCode, header};
 use http_body::Body;
-use hyper::service::Service;
 
 use super::admission::{Lease, Who};
 use super::body::{Arriving, Leaving};
+use super::handler::RequestHandler;
 use super::tls::{Kind, Tls};
 use ringmaster_platform::network::{self, Incoming};
 use ringmaster_trust::simulated::{self, Received, Rejection};
 
-pub(super) async fn hold<S, B>(incoming: Incoming, lease: &Lease, tls: Option<Tls>, service: S)
-where
-    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible>,
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn Error + Send + Sync>>,
-{
+pub(super) async fn hold(incoming: Incoming, lease: &Lease, tls: Option<Tls>, service: RequestHandler) {
     let Incoming { mut request, mut respond, .. } = incoming;
     if let Some(Tls(Kind::Simulated { credentials, allows_strangers })) = tls {
         match simulated::accept(&mut request, &credentials, allows_strangers) {
@@ -39,7 +30,7 @@ where
     lease.sign(&mut request, alone);
     let (mut head, body) = tokio::select! {
         biased;
-        Ok(response) = service.call(request) => response.into_parts(),
+        Ok(response) = service(request) => response.into_parts(),
         () = respond.closed() => return,
     };
     head.extensions.clear();

@@ -9,8 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use fuser::{INodeNo, Notifier};
 use parking_lot::Mutex;
-use ringmaster_platform::task;
-use tokio::task::JoinHandle;
+use ringmaster_platform::task::{self, BlockingTask};
 use tokio::time::Instant;
 
 use crate::attributes::TTL;
@@ -83,7 +82,7 @@ impl Notices {
         }
     }
 
-    pub(crate) fn invalidate(&self, items: impl IntoIterator<Item = Cached> + Send + 'static) -> JoinHandle<()> {
+    pub(crate) fn invalidate(&self, items: impl IntoIterator<Item = Cached> + Send + 'static) -> BlockingTask<()> {
         let (notifier, dropped) = (self.notifier.get().cloned(), self.dropped.clone());
         task::spawn_blocking(move || {
             if let Some(notifier) = notifier {

@@ -5,6 +5,7 @@
 
 pub mod clock;
 pub mod crc;
+pub mod erased;
 pub mod hashing;
 pub mod host;
 pub mod local;

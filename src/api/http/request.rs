@@ -8,6 +8,7 @@ use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 
 use super::App;
@@ -61,19 +62,39 @@ impl<T: DeserializeOwned> FromRequest<ApiState> for StrangersJson<T> {
 }
 
 async fn read_json<T: DeserializeOwned>(node: &App, request: Request, most: usize) -> ApiResult<T> {
-    let (accepted, uri) = (request.extensions().get::<Accepted>().copied(), request.uri().clone());
-    let digests = Digests::of(request.headers());
-    let body = read_bounded(node, request, most).await?;
-    let bytes = body.bytes();
-    digests?.verify(bytes)?;
-    let text: &[u8] = if bytes.iter().all(u8::is_ascii_whitespace) { b"{}" } else { bytes };
-    let parsed = serde_json::from_slice(text).map_err(|error| {
-        ApiError::invalid(format!("the body is not valid JSON for this endpoint ({error}): send a JSON object"))
-    })?;
-    if let Some(accepted) = accepted {
-        accepted.check_json(uri.query().unwrap_or(""), text)?;
+    JsonBody::receive(node, request, most).await?.parse()
+}
+
+/// A received request body whose digests are verified. Receiving is separate from parsing so that it is not generic.
+struct JsonBody {
+    body: Unfinished,
+    accepted: Option<Accepted>,
+    uri: axum::http::Uri,
+}
+
+impl JsonBody {
+    #[inline(never)]
+    fn receive(node: &App, request: Request, max_bytes: usize) -> BoxFuture<'_, ApiResult<Self>> {
+        Box::pin(async move {
+            let (accepted, uri) = (request.extensions().get::<Accepted>().copied(), request.uri().clone());
+            let digests = Digests::of(request.headers());
+            let body = read_bounded(node, request, max_bytes).await?;
+            digests?.verify(body.bytes())?;
+            Ok(Self { body, accepted, uri })
+        })
     }
-    Ok(parsed)
+
+    fn parse<T: DeserializeOwned>(&self) -> ApiResult<T> {
+        let bytes = self.body.bytes();
+        let text: &[u8] = if bytes.trim_ascii().is_empty() { b"{}" } else { bytes };
+        let parsed = serde_json::from_slice(text).map_err(|error| {
+            ApiError::invalid(format!("the body is not valid JSON for this endpoint ({error}): send a JSON object"))
+        })?;
+        if let Some(accepted) = self.accepted {
+            accepted.check_json(self.uri.query().unwrap_or(""), text)?;
+        }
+        Ok(parsed)
+    }
 }
 
 pub(crate) async fn read_bounded(node: &App, request: Request, most: usize) -> ApiResult<Unfinished> {

@@ -7,7 +7,7 @@ mod cache;
 mod render;
 
 use std::collections::HashMap;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -161,7 +161,7 @@ impl Thumbnails {
         let task = task::spawn_blocking(move || {
             let _decoder = decoder;
             let renderer = &shared.renderer;
-            let rendered = catch_unwind(|| renderer.render(&bytes)).unwrap_or(Err(Refusal::Corrupt));
+            let rendered = catch_unwind(AssertUnwindSafe(|| renderer.render(&bytes))).unwrap_or(Err(Refusal::Corrupt));
             shared.cache.lock().insert(source.key, rendered.clone());
             rendered
         });

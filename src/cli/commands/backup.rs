@@ -15,6 +15,7 @@ use ringmaster_backup::{Fetched, FileFault, Folder, Index, MissingData, NamedExt
 use ringmaster_client::Directory;
 use ringmaster_domain::safe_mode;
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::task::spawn_blocking;
 use ringmaster_protocol::admin::Hold;
 use ringmaster_protocol::problem::Code;
 
@@ -325,7 +326,7 @@ async fn keep(directory: &Directory, hold: &Hold, ttl: Duration) -> CliError {
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
 ) -> Result<T, CliError> {
-    match tokio::task::spawn_blocking(work).await {
+    match spawn_blocking(work).await {
         Ok(done) => Ok(done?),
         Err(error) => Err(CliError::refused(error.to_string())),
     }

@@ -26,6 +26,7 @@ use folder::{Folder, Slot};
 use ringmaster_backup::file_sha256;
 use ringmaster_client::{ClientError, Directory};
 use ringmaster_platform::local::{self, Kind as LocalKind};
+use ringmaster_platform::task::spawn_blocking;
 use ringmaster_protocol::api::{Kind, Stat};
 use ringmaster_protocol::fs::Posix;
 
@@ -311,7 +312,7 @@ pub(super) fn make_directory(local: &Path) -> Result<(), CliError> {
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, CliError> + Send + 'static,
 ) -> Result<T, CliError> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = spawn_blocking(work).await;
     done.unwrap_or_else(|error| Err(CliError::refused(error.to_string())))
 }
 

@@ -28,6 +28,7 @@ use ringmaster_backup::{
 };
 use ringmaster_client::{Directory, Source};
 use ringmaster_domain::{ContentId, Sha256, Table, query, restored};
+use ringmaster_platform::task::spawn_blocking;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::restore::{Came, Done, Row, Rows, State, Status};
@@ -357,7 +358,7 @@ async fn send_rows(directory: &Directory, index: &Arc<Index>, left: &Arc<LeftOut
     let (sender, mut batches) = tokio::sync::mpsc::channel::<anyhow::Result<Vec<Row>>>(2);
     let (reading, left) = (index.clone(), left.clone());
     let taken_at = query::cluster_time(&**index).map_err(anyhow::Error::from)?.0;
-    let counting = tokio::task::spawn_blocking(move || {
+    let counting = spawn_blocking(move || {
         let send = &mut |batch| Ok(sender.blocking_send(Ok(batch))?);
         let counted =
             read_nodes(&reading, &left, send).and_then(|nodes| Ok((nodes, read_rows(&reading, &left, send)?)));

@@ -7,6 +7,7 @@ use crate::session::Session;
 use crate::table::{Table, or_dash};
 use ringmaster_client::{Directory, Page};
 use ringmaster_domain::FilePath;
+use ringmaster_platform::task::spawn_blocking;
 use ringmaster_protocol::versions::{Emptied, RestoreTrashed, Trash};
 
 /// List, restore or permanently delete files in the trash
@@ -186,7 +187,7 @@ pub(super) async fn confirm(question: String) -> Result<(), CliError> {
         return Err(CliError::usage("cannot ask for confirmation without a terminal").hint("use --yes to confirm"));
     }
     Output::note(question.trim_end());
-    let reading = tokio::task::spawn_blocking(|| {
+    let reading = spawn_blocking(|| {
         let mut line = String::new();
         stdin().lock().read_line(&mut line).map(|_| line)
     });

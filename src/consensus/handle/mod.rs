@@ -2,7 +2,6 @@
 
 mod address;
 mod batches;
-mod blocking;
 mod cancellation;
 mod changes;
 mod comparison;
@@ -21,6 +20,7 @@ mod membership;
 mod node;
 mod peer_status;
 mod propose;
+mod queries;
 mod read;
 mod read_rounds;
 mod rebuild;
@@ -58,7 +58,7 @@ use super::state::StateDb;
 use super::status::{AskError, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck, Status};
 use super::tasks::Tasks;
 use super::types::TypeConfig;
-use ringmaster_domain::{ClusterId, ClusterTime, CommandResult, Fault, NodeId, Proposal, ReadStore};
+use ringmaster_domain::{ClusterId, ClusterTime, CommandResult, Fault, NodeId, Proposal};
 use ringmaster_rocks::Backlog;
 use ringmaster_telemetry::Histogram;
 
@@ -159,145 +159,6 @@ impl Handle {
     /// The results of the most recent full check. Proposing `CheckState` starts a new one.
     pub fn replica_check(&self) -> ReplicaCheck {
         self.node.replica_check()
-    }
-
-    /// A linearizable read on this node: what it sees includes all that was acknowledged anywhere before the call. The
-    /// query runs on one consistent state, on a thread for blocking work.
-    ///
-    /// # Errors
-    /// `NoLeader` after `Tuning::read_deadline`, or soon where this node has known no leader for longer than an election
-    /// takes; the query's own fault.
-    pub async fn read<T: Send + 'static>(
-        &self,
-        query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> Result<T, ReadError> {
-        self.read_as(QueryKind::Point, query).await
-    }
-
-    /// As [`Self::read`], for a query of another kind.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub fn read_as<T: Send + 'static>(
-        &self,
-        kind: QueryKind,
-        query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> BoxFuture<'_, Result<T, ReadError>> {
-        async move {
-            self.catch_up().await?;
-            self.read_local_as(kind, query).await
-        }
-        .boxed()
-    }
-
-    /// Answers a query by what this node has applied, at once, if all that it needs is in memory: to begin with what is
-    /// probably so while [`Self::read_since`] finds out whether it is.
-    pub fn glance<T>(&self, query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault>) -> Option<(T, Seen)> {
-        // Asked for first: the query sees this state or a later one.
-        let seen = Seen(self.node.storage.state.applied().index);
-        Some((self.at_once(|db| query(&db.view_cached()))?, seen))
-    }
-
-    /// As [`Self::read`]; nothing where the state that was `seen` had all that was acknowledged anywhere before this call.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub fn read_since<T: Send + 'static>(
-        &self,
-        seen: Seen,
-        query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> BoxFuture<'_, Result<Option<T>, ReadError>> {
-        async move {
-            let index = self.catch_up().await?;
-            if seen.0 >= Some(index) && !self.node.storage.state.is_damaged() {
-                return Ok(None);
-            }
-            self.read_local(query).await.map(Some)
-        }
-        .boxed()
-    }
-
-    /// A read of whatever this node has applied.
-    ///
-    /// # Errors
-    /// The query's own fault.
-    pub async fn read_local<T: Send + 'static>(
-        &self,
-        query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> Result<T, ReadError> {
-        self.read_local_as(QueryKind::Point, query).await
-    }
-
-    /// As [`Self::read_local`], but its rows may be of different moments: for a single row, and for what `apply` judges again. It
-    /// takes no snapshot, and finds most rows where `apply` keeps them.
-    ///
-    /// # Errors
-    /// The query's own fault.
-    pub async fn read_hint<T: Send + 'static>(
-        &self,
-        query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> Result<T, ReadError> {
-        match self.at_once(|db| query.clone()(&db.changing())) {
-            Some(answer) => Ok(answer),
-            None => self.read_local(query).await,
-        }
-    }
-
-    /// Answers a query on the thread that asks, as long as all that it needs is in memory: to have another thread do it takes
-    /// several times as long as to do it. Nothing where it is not, and where the query fails.
-    fn at_once<T>(&self, query: impl FnOnce(&StateDb) -> Result<T, Fault>) -> Option<T> {
-        let db = self.sound_state().ok()?;
-        let answer = query(&db).ok();
-        if Arc::strong_count(&db) == 1 {
-            // A snapshot has taken its place meanwhile, and to close it takes its time.
-            drop(self.node.environment.tasks.query(move || drop(db)));
-        }
-        answer
-    }
-
-    /// As [`Self::read_local`], for a query of another kind. Dropping the future stops the query at its next read.
-    ///
-    /// # Errors
-    /// The query's own fault.
-    pub fn read_local_as<T: Send + 'static>(
-        &self,
-        kind: QueryKind,
-        query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> BoxFuture<'_, Result<T, ReadError>> {
-        async move {
-            if kind == QueryKind::Point
-                && let Some(answer) = self.at_once(|db| query.clone()(&db.view_cached()))
-            {
-                return Ok(answer);
-            }
-            let result = self.run_blocking(kind, Box::new(move |store| Ok(Box::new(query(store)?)))).await?;
-            Ok(*result.downcast::<T>().expect("the query returned this type"))
-        }
-        .boxed()
-    }
-
-    /// As [`Self::read`], for a query that may take long, such as one that streams the whole state to somebody: it
-    /// takes no place from the others, so the caller bounds how many there are. It is told the index of the last log
-    /// entry in the state that it sees.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub async fn read_whole<T: Send + 'static>(
-        &self,
-        query: impl FnOnce(&dyn ReadStore, u64) -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, ReadError> {
-        self.catch_up().await?;
-        let db = self.sound_state()?;
-        let run = move || {
-            // It comes to each row once, and must not drive out what others read again and again.
-            let view = db.view_once();
-            let index = StateDb::applied_index(&view)?;
-            query(&view, index.unwrap_or(0))
-        };
-        match self.node.environment.tasks.query(run).await {
-            Ok(answer) => Ok(answer?),
-            Err(error) => Err(ReadError::Stopped(format!("the query did not complete: {error}"))),
-        }
     }
 
     pub fn status(&self) -> Status {

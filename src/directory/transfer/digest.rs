@@ -8,13 +8,12 @@ use parking_lot::{Mutex, MutexGuard};
 use sha2::Digest as _;
 use sha2::digest::common::hazmat::{SerializableState, SerializedState};
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 
 use crate::hooks::tuned_count;
 use ringmaster_domain::Sha256;
 use ringmaster_platform::crc::BlobCrc;
 use ringmaster_platform::hashing::{Hasher, Md5Hasher, update_together};
-use ringmaster_platform::task;
+use ringmaster_platform::task::{self, BlockingTask};
 
 /// The largest piece that is handed on, in bytes. The time that a file server is given to take one piece decides which
 /// rate is too slow, so it should be small; each costs a wake-up of a task per server, so it should not be tiny.
@@ -37,7 +36,7 @@ const WAITING_PIECES: usize = 512;
 pub(crate) struct Digest {
     shared: Arc<Shared>,
     /// The latest job.
-    job: Option<JoinHandle<()>>,
+    job: Option<BlockingTask<()>>,
     /// Of the bytes as they entered the queue.
     crc: BlobCrc,
 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
+use futures_util::future::BoxFuture;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -55,36 +56,39 @@ pub async fn start_disks(options: Options, list: DiskList, custodian: Arc<dyn Cu
 }
 
 impl Disks {
-    pub(super) async fn launch(
+    #[inline(never)]
+    pub(super) fn launch(
         settings: Settings,
         socket: Socket,
         monitoring: Option<Monitoring>,
         list: DiskList,
         custodian: Arc<dyn Custodian>,
-    ) -> anyhow::Result<Self> {
-        let connections = Counts::default();
-        let gate = Gate::new("disks", settings.limits.clone(), connections.clone());
-        let (table, mut seen) = watch::channel(Table::default());
-        let shared = Arc::new(Shared { settings, custodian, siblings: Arc::default(), table });
-        let this = Self { shared, stop: CancellationToken::new() };
-        let routes: Routes = {
-            let table = seen.clone();
-            Arc::new(move |name| table.borrow().route(name))
-        };
-        task::spawn(switch(socket, gate, routes, this.stop.clone()));
-        if let Some(monitoring) = monitoring {
-            let (measured, asked, counts) = (seen.clone(), seen.clone(), connections.clone());
-            let page: Page = Box::new(move || Box::pin(page::page(measured.clone(), counts.clone())));
-            let monitoring = monitoring.with_readiness(move || asked.borrow().not_ready());
-            task::spawn(monitoring.serve(connections, page, this.stop.clone()));
-        }
-        this.set(list);
-        let is_open = |table: &Table| table.listed().any(|entry| entry.open.is_some());
-        let table =
-            seen.wait_for(|table| is_open(table) || table.listed().all(|entry| entry.failure.is_some())).await?;
-        let failures: Vec<&str> = table.listed().filter_map(|entry| entry.failure.as_deref()).collect();
-        ensure!(is_open(&table), "no disk can be used:\n  {}", failures.join("\n  "));
-        Ok(this)
+    ) -> BoxFuture<'static, anyhow::Result<Self>> {
+        Box::pin(async move {
+            let connections = Counts::default();
+            let gate = Gate::new("disks", settings.limits.clone(), connections.clone());
+            let (table, mut seen) = watch::channel(Table::default());
+            let shared = Arc::new(Shared { settings, custodian, siblings: Arc::default(), table });
+            let this = Self { shared, stop: CancellationToken::new() };
+            let routes: Routes = {
+                let table = seen.clone();
+                Arc::new(move |name| table.borrow().route(name))
+            };
+            task::spawn(switch(socket, gate, routes, this.stop.clone()));
+            if let Some(monitoring) = monitoring {
+                let (measured, asked, counts) = (seen.clone(), seen.clone(), connections.clone());
+                let page: Page = Box::new(move || Box::pin(page::page(measured.clone(), counts.clone())));
+                let monitoring = monitoring.with_readiness(move || asked.borrow().not_ready());
+                task::spawn(monitoring.serve(connections, page, this.stop.clone()));
+            }
+            this.set(list);
+            let is_open = |table: &Table| table.listed().any(|entry| entry.open.is_some());
+            let table =
+                seen.wait_for(|table| is_open(table) || table.listed().all(|entry| entry.failure.is_some())).await?;
+            let failures: Vec<&str> = table.listed().filter_map(|entry| entry.failure.as_deref()).collect();
+            ensure!(is_open(&table), "no disk can be used:\n  {}", failures.join("\n  "));
+            Ok(this)
+        })
     }
 
     /// Opens the disks that are new in `list`, closes those that it no longer has, and retries the failed ones at once. It does

@@ -66,7 +66,7 @@ async fn start(limits: Limits) -> Server {
             let _ = request.into_body().collect().await;
         }
         let length = if path == "/much" { 64 << 20 } else { 2 };
-        Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(vec![b'x'; length]))))
+        Ok::<_, Infallible>(http::Response::new(Full::new(Bytes::from(vec![b'x'; length]))))
     });
     let gate = Gate::new("test", limits, counts.clone());
     let config = pair.config;

@@ -3,50 +3,30 @@
 
 #![allow(clippy::disallowed_methods, reason = "this module replaces them")]
 
+mod blocking;
 mod isolation;
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+pub use self::blocking::{BlockingTask, spawn_blocking, spawn_blocking_on};
 pub use self::isolation::isolated;
 use crate::host::{self, Host};
 use ringmaster_types::simulation::IS_POSSIBLE;
 
-/// As [`tokio::spawn`].
-#[inline]
-#[track_caller]
+/// Like [`tokio::spawn`]. The task is boxed, because tokio compiles its task machinery once for each type of task.
 pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    spawn_boxed(Box::pin(task))
+}
+
+fn spawn_boxed<T: Send + 'static>(task: BoxedTask<T>) -> JoinHandle<T> {
     if IS_POSSIBLE && let Some(host) = host::current() {
-        return spawn_in(host, Box::pin(task));
+        return spawn_in(host, task);
     }
     tokio::spawn(task)
-}
-
-/// As [`tokio::task::spawn_blocking`].
-#[inline]
-#[track_caller]
-pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    if IS_POSSIBLE && let Some(host) = host::current() {
-        let [before, after] = host.blocking_delays();
-        let task = async move {
-            delay(before).await;
-            let result = work();
-            delay(after).await;
-            result
-        };
-        return spawn_in(host, Box::pin(task));
-    }
-    tokio::task::spawn_blocking(work)
-}
-
-async fn delay(time: Duration) {
-    if !time.is_zero() {
-        tokio::time::sleep(time).await;
-    }
 }
 
 /// Starts a task in a simulated process.

@@ -116,6 +116,9 @@ impl Server {
         let ServerConfig { directory, join_token, pack_below, scrub, zone } = self.config.lock().clone();
         self.started_with.lock().clone_from(&directory);
         let (address, drives, ids) = (self.chassis().address, self.chassis().drives(), Arc::clone(&self.ids));
+        if drives.len() > 1 {
+            world::count(world::Group::Scenario, "file server started with several disks");
+        }
         self.launch(|instance| async move {
             let settings = Settings {
                 port: PORT,

@@ -63,6 +63,11 @@ impl Writer {
         let at = self.bytes.len();
         self.bytes.push(0);
         write(self);
+        self.fill_in_length(at);
+    }
+
+    /// Replaces the placeholder byte at `at` with the number of bytes that follow it.
+    fn fill_in_length(&mut self, at: usize) {
         let length = self.bytes.len() - at - 1;
         match u8::try_from(length) {
             Ok(length) if length < 0x80 => self.bytes[at] = length,

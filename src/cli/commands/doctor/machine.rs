@@ -13,6 +13,7 @@ use super::servers::{Node, Servers};
 use crate::listening;
 use crate::table::human_size;
 use ringmaster_platform::clock::SharedClock;
+use ringmaster_platform::task::spawn_blocking;
 use ringmaster_trust::{CertificateFaults, Pair};
 
 const GIB: u64 = 1 << 30;
@@ -156,7 +157,7 @@ fn disk(folder: &Path, reserve: impl Fn(u64) -> u64, fix: &str, report: &mut Rep
 
 async fn sync(folder: &Path, election_min: Duration, report: &mut Report) {
     let (shown, existing) = (folder.display(), nearest_existing(folder).to_owned());
-    let measuring = tokio::task::spawn_blocking(move || median_sync(&existing));
+    let measuring = spawn_blocking(move || median_sync(&existing));
     let measured = match tokio::time::timeout(SYNC_TIMEOUT, measuring).await {
         Ok(joined) => joined.unwrap_or_else(|error| Err(error.into())),
         Err(_) => Err(ErrorKind::TimedOut.into()),

@@ -19,9 +19,9 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use tokio::io::AsyncWrite;
 use tokio::sync::{Notify, watch};
-use tokio::task::{JoinHandle, spawn_blocking};
 
 use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::task::{BlockingTask, spawn_blocking};
 
 /// The default size of an extent, so that the streams read from different file servers. Partial files depend on this and on
 /// [`STREAMS`]: a change needs a new [`LAYOUT`].
@@ -153,7 +153,7 @@ pub(super) async fn digest(file: &Arc<File>, size: u64, mut complete: watch::Rec
 pub(super) struct RangeWriter {
     file: Arc<File>,
     left: Range<u64>,
-    writing: Option<JoinHandle<io::Result<()>>>,
+    writing: Option<BlockingTask<io::Result<()>>>,
     /// Notified of the first bytes.
     begun: Option<Arc<Notify>>,
 }

@@ -1,5 +1,5 @@
+use std::sync::Barrier;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Barrier, Condvar};
 use std::time::Duration;
 
 use proptest::prelude::*;
@@ -223,19 +223,19 @@ fn concurrent_writers_spread() {
                     }
                     random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
                     let reading = placer.reading();
-                    let seen = rows.lock().expect("no writer panics").clone();
+                    let seen = rows.lock().clone();
                     pause(random >> 56);
                     let targets =
                         reading.saw(&seen, LevelBy::Files).lease(&wish(u128::from(file))).expect("servers are up");
                     pause(random >> 55 & 0xff);
-                    commit(&mut rows.lock().expect("no writer panics"), &targets);
+                    commit(&mut rows.lock(), &targets);
                     pause(random >> 54 & 0xff);
                     assert!(placer.release(BlobId(u128::from(file))));
                 }
             });
         }
     });
-    let rows = rows.into_inner().expect("no writer panicked");
+    let rows = rows.into_inner();
     let spread = |count: fn(&Server) -> u64| {
         let counts: Vec<_> = rows.servers.iter().map(count).collect();
         let (most, least) = (counts.iter().max().expect("four"), counts.iter().min().expect("four"));
@@ -249,9 +249,9 @@ fn concurrent_writers_spread() {
 
 /// Gives other threads their turn, for about so many microseconds.
 fn pause(micros: u64) {
-    let (lock, never) = (Mutex::new(()), Condvar::new());
-    let guard = lock.lock().expect("just made");
-    let _ = never.wait_timeout(guard, Duration::from_micros(micros)).expect("just made");
+    let (lock, never) = (Mutex::new(()), parking_lot::Condvar::new());
+    let mut guard = lock.lock();
+    never.wait_for(&mut guard, Duration::from_micros(micros));
 }
 
 #[derive(Clone, Debug)]

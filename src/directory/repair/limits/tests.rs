@@ -132,7 +132,7 @@ async fn the_fewest_copies_come_first_and_then_the_smallest() {
         let (limits, order) = (limits.clone(), Arc::clone(&order));
         ringmaster_platform::task::spawn(async move {
             let place = limits.place(Urgency { is_move, counted, size }, &[ServerId(1)]).await;
-            order.lock().expect("no panic").push((is_move, counted, size));
+            order.lock().push((is_move, counted, size));
             drop(place);
         })
     });
@@ -143,7 +143,7 @@ async fn the_fewest_copies_come_first_and_then_the_smallest() {
     }
     let mut wanted = asked;
     wanted.sort_unstable();
-    assert_eq!(*order.lock().expect("no panic"), wanted);
+    assert_eq!(*order.lock(), wanted);
 }
 
 #[tokio::test(start_paused = true)]
@@ -184,12 +184,12 @@ async fn throughput(limits: &Limits, urgency: Urgency, takes: Duration) -> (usiz
     let worker = async |_| loop {
         let pair = [1, 2].map(ServerId);
         let _place = limits.place_in_batch(urgency, &pair).await;
-        begins.lock().expect("no panic").push(Instant::now());
+        begins.lock().push(Instant::now());
         tokio::time::sleep(takes).await;
     };
     let workers = futures_util::future::join_all((0..300).map(worker));
     let _: Result<Vec<()>, _> = tokio::time::timeout(Duration::from_millis(9_990), workers).await;
-    let begins = begins.into_inner().expect("no panic");
+    let begins = begins.into_inner();
     let at_once = begins.chunk_by(|one, next| one == next).map(<[Instant]>::len).max().unwrap_or(0);
     (at_once, begins.len())
 }

@@ -61,7 +61,7 @@ impl Caller {
     async fn with_code(
         &self,
         username: String,
-        make: impl FnOnce(UserId, String, Sha256) -> Command,
+        make: impl FnOnce(UserId, String, Sha256) -> Command + Send,
     ) -> ApiResult<OneTimeCode> {
         known_length(&username)?;
         let (node, admin, name) = (self.node(), self.admin().await?, self.name());

@@ -18,7 +18,7 @@ impl Caller {
     /// One linearizable read for an admin.
     pub(crate) async fn read_as_admin<T: Send + 'static>(
         &self,
-        ask: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
+        ask: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + Sync + 'static,
     ) -> ApiResult<T> {
         let read = self.read(move |store, session| session.admin.then(|| ask(store)).transpose());
         read.await?.ok_or_else(no_admin)
@@ -27,7 +27,7 @@ impl Caller {
     /// The same for what reads thousands of rows.
     pub(crate) async fn read_many_as_admin<T: Send + 'static>(
         &self,
-        ask: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
+        ask: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + Sync + 'static,
     ) -> ApiResult<T> {
         let read = self.read_many(move |store, session| session.admin.then(|| ask(store)).transpose());
         read.await?.ok_or_else(no_admin)
@@ -35,7 +35,7 @@ impl Caller {
 
     /// A change of an admin, who may send it again, as this node may: by its name it takes effect once, so that a late
     /// repetition undoes nothing that came after it.
-    pub(crate) async fn change_as_admin(&self, make: impl FnOnce(UserId) -> Command) -> ApiResult<Outcome> {
+    pub(crate) async fn change_as_admin(&self, make: impl FnOnce(UserId) -> Command + Send) -> ApiResult<Outcome> {
         let admin = self.admin().await?;
         self.change_of(admin, make(admin)).await
     }

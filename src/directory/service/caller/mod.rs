@@ -9,6 +9,7 @@ mod attempt;
 mod operation;
 mod permits;
 mod proof;
+mod reads;
 mod signing;
 
 pub(crate) use actor::Actor;
@@ -18,9 +19,6 @@ pub use proof::{Proof, SecretKey};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-
 use super::logins::InUse;
 use super::shedding::{Claim, InFlightRequest};
 use crate::error::{ApiError, ApiResult};
@@ -29,12 +27,9 @@ use attempt::SecretAttempt;
 use permits::Permitted;
 pub(super) use proof::Known;
 use proof::{By, Now};
-use ringmaster_consensus::{QueryKind, Seen};
-use ringmaster_domain::query::{self, Session, StandingKey};
+use ringmaster_domain::query::{Session, StandingKey};
 use ringmaster_domain::terms::LockProof;
-use ringmaster_domain::{
-    ClientInfo, ClientRequest, Fault, NOT_BY_KEY, ReadStore, Rejection, Scoped, UserId, WallTime, restored,
-};
+use ringmaster_domain::{ClientInfo, UserId, restored};
 use ringmaster_listener::{Crowded, Lease, Who};
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
@@ -130,132 +125,6 @@ impl Caller {
 
     pub(crate) const fn connection(&self) -> &Connection {
         &self.by
-    }
-
-    /// One linearizable read: checks the proof, then runs `ask` for its user on the same state, within the bounds of the key
-    /// where a program asks.
-    pub(crate) async fn read<T: Send + 'static>(
-        &self,
-        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> ApiResult<T> {
-        self.read_kind(QueryKind::Point, ask).await
-    }
-
-    /// The same for what reads thousands of rows, and so must not keep those waiting who ask for little.
-    pub(crate) async fn read_many<T: Send + 'static>(
-        &self,
-        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> ApiResult<T> {
-        self.read_kind(QueryKind::Listing, ask).await
-    }
-
-    /// The same for what is a user's alone, and no program's.
-    pub(crate) async fn read_in_person<T: Send + 'static>(
-        &self,
-        ask: impl FnOnce(&dyn ReadStore, &Session) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> ApiResult<T> {
-        let read = self.read(move |store, who| match &who.by {
-            By::Login(session) => ask(store, session).map(Some),
-            By::Program(_) | By::Anonymous => Ok(None),
-        });
-        read.await?.ok_or_else(|| ApiError::new(Code::Forbidden, NOT_BY_KEY))
-    }
-
-    /// Boxed, as is what changes something: all calls of all doors await one of the two, and the compiler would go through
-    /// all that is below them once for each.
-    fn read_kind<T: Send + 'static>(
-        &self,
-        kind: QueryKind,
-        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> BoxFuture<'_, ApiResult<T>> {
-        self.read_unboxed(kind, ask).boxed()
-    }
-
-    async fn read_unboxed<T: Send + 'static>(
-        &self,
-        kind: QueryKind,
-        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> ApiResult<T> {
-        let now = self.now();
-        let (answer, who) = self.node.handle().read_as(kind, self.proving(now, ask)).await??;
-        let _ = self.known().set(who.actor());
-        self.touch(&who, now);
-        Ok(answer)
-    }
-
-    /// Asks what this node has applied, as a hint, which costs no round among the nodes; where that says no, the state of now: a
-    /// node that lags behind refuses nobody. Whoever acts upon a yes has it judged again in the entry of the change, and so is
-    /// the login, which goes along with the actor.
-    pub(crate) async fn look<T: Send + 'static>(
-        &self,
-        ask: impl Fn(&dyn ReadStore, &Known) -> Result<Result<T, Rejection>, Fault> + Clone + Send + 'static,
-    ) -> ApiResult<(Actor, Result<T, Rejection>)> {
-        let now = self.now();
-        let here = self.node.handle().read_hint(self.proving(now, ask.clone())).await;
-        if let Ok(Ok((Ok(answer), who))) = here {
-            self.touch(&who, now);
-            return Ok((who.actor(), Ok(answer)));
-        }
-        self.read(move |store, who| Ok((who.actor(), ask(store, who)?))).await
-    }
-
-    /// Asks the state that this node has applied, at once, for what may be begun while [`Self::read_since`] finds out whether
-    /// that is still so. Nothing where it is not in memory, and where this node would refuse.
-    pub(crate) fn glance<T>(
-        &self,
-        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<Result<T, Rejection>, Fault> + Clone + Send + 'static,
-    ) -> Option<(T, Seen)> {
-        let now = self.now();
-        let (found, seen) = self.node.handle().glance(self.proving(now, ask))?;
-        let (answer, who) = found.ok()?;
-        self.touch(&who, now);
-        Some((answer.ok()?, seen))
-    }
-
-    /// As [`Self::read`]; nothing where the state that was `seen` was that of now.
-    pub(crate) async fn read_since<T: Send + 'static>(
-        &self,
-        seen: Seen,
-        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> ApiResult<Option<T>> {
-        let read = self.node.handle().read_since(seen, self.proving(self.now(), ask)).await?;
-        let Some(read) = read else { return Ok(None) };
-        let (answer, who) = read?;
-        let _ = self.known().set(who.actor());
-        Ok(Some(answer))
-    }
-
-    /// Checks the proof, and asks for its user on the same state.
-    fn proving<T>(
-        &self,
-        now: Now,
-        ask: impl FnOnce(&dyn ReadStore, &Known) -> Result<T, Fault> + Clone + Send + 'static,
-    ) -> impl FnOnce(&dyn ReadStore) -> Result<ApiResult<(T, Known)>, Fault> + Clone + Send + 'static {
-        let (node, proof, by) = (self.node.clone(), self.proof.clone(), self.by.clone());
-        let permit = self.permitted.get().map(|permitted| permitted.permit.clone());
-        let attempt = self.attempt.clone();
-        move |store| {
-            if let Err(closed) = node.secrets.is_open() {
-                return Ok(Err(closed));
-            }
-            let known = match attempt.check(&node, &proof, by.address, store, now)? {
-                Ok(known) => known,
-                Err(throttled) => return Ok(Err(throttled)),
-            };
-            let who = match known {
-                Some(who) => who.under(store, permit, now)?.map_err(ApiError::from),
-                None if query::is_restoring(store)? => Err(restoring()),
-                None => Err(not_proven(proof.key().is_some())),
-            };
-            let mut who = match who.and_then(|who| place(&by, &who).map(|()| who)) {
-                Ok(who) => who,
-                Err(refused) => return Ok(Err(refused)),
-            };
-            who.client.clone_from(&by.client);
-            let client = by.client.as_deref().map(|client| ClientRequest::new(client, WallTime(now.wall_ms)));
-            let answer = ask(&Scoped::for_request(store, who.scope(), client.as_ref()), &who)?;
-            Ok(Ok((answer, who)))
-        }
     }
 
     /// Has the cluster know that a session or a key is in use. Nobody waits for it, and where it fails the next request tries

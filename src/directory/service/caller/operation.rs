@@ -1,5 +1,7 @@
 //! The names under which changes take effect once.
 
+use futures_util::future::BoxFuture;
+
 use super::{Caller, Connection};
 use crate::error::{ApiError, ApiResult};
 use crate::node::Node;
@@ -70,14 +72,27 @@ impl Caller {
     }
 
     /// Makes the change that `make` gives for the caller, once.
-    pub(crate) async fn change(&self, make: impl FnOnce(UserId) -> Command) -> ApiResult<Outcome> {
-        let actor = match self.known().get() {
-            Some(actor) => actor.clone(),
-            None => self.look(|_, _| Ok(Ok(()))).await?.0,
-        };
-        let command = make(actor.user);
-        let operation = self.name().operation(&self.node, actor.user, &Asked::change(command.clone()));
-        self.node.propose(actor.proposal(Some(operation), command)).await
+    pub(crate) fn change<'a>(
+        &'a self,
+        make: impl FnOnce(UserId) -> Command + Send + 'a,
+    ) -> BoxFuture<'a, ApiResult<Outcome>> {
+        self.change_erased(Box::new(make))
+    }
+
+    #[inline(never)]
+    fn change_erased<'a>(
+        &'a self,
+        make: Box<dyn FnOnce(UserId) -> Command + Send + 'a>,
+    ) -> BoxFuture<'a, ApiResult<Outcome>> {
+        Box::pin(async move {
+            let actor = match self.known().get() {
+                Some(actor) => actor.clone(),
+                None => self.look(|_, _| Ok(Ok(()))).await?.0,
+            };
+            let command = make(actor.user);
+            let operation = self.name().operation(&self.node, actor.user, &Asked::change(command.clone()));
+            self.node.propose(actor.proposal(Some(operation), command)).await
+        })
     }
 
     /// The same for a user who was asked for already.
@@ -98,7 +113,7 @@ impl Caller {
     }
 
     /// As [`Self::change`], for what answers with an entry.
-    pub(crate) async fn change_entry(&self, make: impl FnOnce(UserId) -> Command) -> ApiResult<Stat> {
+    pub(crate) async fn change_entry(&self, make: impl FnOnce(UserId) -> Command + Send) -> ApiResult<Stat> {
         entry(self.change(make).await?)
     }
 }

@@ -109,7 +109,7 @@ impl Index {
 
     /// Nothing also where it would have to wait, or fails.
     pub(super) fn get_cached(&self, blob_id: BlobId) -> Option<Row> {
-        let open = self.open.try_read().ok()?;
+        let open = self.open.try_read()?;
         decode(&open.db.as_ref()?.get_cached(&blob_id.0.to_be_bytes())?)
     }
 
@@ -214,7 +214,7 @@ impl Index {
 
     /// Nothing while it is not open.
     pub(super) fn backlog(&self) -> Option<ringmaster_rocks::Backlog> {
-        let open = self.open.try_read().ok()?;
+        let open = self.open.try_read()?;
         Some(open.db.as_ref()?.backlog())
     }
 
