@@ -30,7 +30,23 @@ if [ -n "${RINGMASTER_BIN:-}" ]; then
     RINGMASTER_BIN=$(realpath -m -- "$RINGMASTER_BIN")
     export RINGMASTER_BIN
 fi
-RINGMASTER=${RINGMASTER_BIN:-$CARGO_TARGET_DIR/release/ringmaster}
+# use_profile PROFILE: selects the Cargo profile that `build` uses, and with it $RINGMASTER.
+use_profile() {
+    BUILD_PROFILE=$1
+    RINGMASTER=${RINGMASTER_BIN:-$CARGO_TARGET_DIR/$BUILD_PROFILE/ringmaster}
+}
+use_profile release
+
+# The local cluster runs the profile that builds fastest, unless RINGMASTER_PROFILE names another. A working copy that has only
+# a release binary uses that one.
+use_local_cluster_profile() {
+    local default=quick
+    [[ -x $CARGO_TARGET_DIR/quick/ringmaster || ! -x $CARGO_TARGET_DIR/release/ringmaster ]] || default=release
+    case ${RINGMASTER_PROFILE:=$default} in
+    quick | release) use_profile "$RINGMASTER_PROFILE" ;;
+    *) die "RINGMASTER_PROFILE is '$RINGMASTER_PROFILE'" "use quick or release" ;;
+    esac
+}
 
 # The tool cache, which scripts/prerequisites fills. Its folder `bin` has a link to each tool.
 TOOLS=${XDG_CACHE_HOME:-$HOME/.cache}/ringmaster/tools
@@ -72,7 +88,20 @@ use_tools() { export PATH=$TOOLS/bin:$PATH; }
 # Whether this user has the FUSE device and its helper. A container may still forbid mounting.
 has_fuse() { [[ -c /dev/fuse && -w /dev/fuse ]] && command -v fusermount3 >/dev/null; }
 
-# Builds the release binary, $RINGMASTER.
+# use_rocksdb PROFILE: compiles RocksDB if necessary, and passes it to Cargo in the environment, which also works when
+# the user has a Cargo configuration of their own.
+use_rocksdb() {
+    local library mode=--quick
+    if [ "$1" != quick ]; then
+        mode=--print
+        "$ROOT/scripts/rocksdb" || exit
+    fi
+    [ -z "${ROCKSDB_LIB_DIR:-}" ] || return 0
+    library=$("$ROOT/scripts/rocksdb" "$mode") || exit
+    [ -z "$library" ] || export ROCKSDB_LIB_DIR=$library ROCKSDB_STATIC=1
+}
+
+# Builds $RINGMASTER.
 build() {
     if [ -n "${RINGMASTER_BIN:-}" ]; then
         [[ -f $RINGMASTER && -x $RINGMASTER ]] ||
@@ -80,9 +109,9 @@ build() {
         note "using $RINGMASTER (RINGMASTER_BIN)"
         return
     fi
-    "$ROOT/scripts/rocksdb"
-    command_line "cargo build --release --locked"
-    (cd "$ROOT" && cargo build --release --locked) ||
+    use_rocksdb "$BUILD_PROFILE"
+    command_line "cargo build --profile $BUILD_PROFILE --locked"
+    (cd "$ROOT" && cargo build --profile "$BUILD_PROFILE" --locked) ||
         die "the build failed" "see the compiler's output above; scripts/prerequisites installs the build dependencies"
 }
 
