@@ -6,6 +6,8 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use sha2::Digest as _;
 use sha2::digest::common::hazmat::SerializableState as _;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
 
 use crate::admin::{out, prepared_command};
 use crate::backup::quick;
@@ -39,6 +41,27 @@ impl Upload {
     fn request(&self, method: Method, node: usize) -> RequestBuilder {
         let request = self.cluster.http.request(method, format!("{}{}", self.cluster.url(node), self.location));
         request.bearer_auth(&self.cluster.admin.token).header("Tus-Resumable", "1.0.0")
+    }
+
+    /// Sends the head of a `PATCH` to the first node, and returns the connection for its body.
+    async fn open_patch(&self, offset: usize, length: usize) -> TcpStream {
+        let (url, location, token) = (self.cluster.url(0), &self.location, &self.cluster.admin.token);
+        let host = url.trim_start_matches("http://");
+        let head = format!(
+            "PATCH {location} HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {token}\r\nTus-Resumable: 1.0.0\r\n\
+             Content-Type: application/offset+octet-stream\r\nUpload-Offset: {offset}\r\n\
+             Content-Length: {length}\r\n\r\n"
+        );
+        let mut connection = TcpStream::connect(host).await.expect("a connection");
+        connection.write_all(head.as_bytes()).await.expect("sent");
+        connection
+    }
+
+    async fn wait_for_offset(&self, offset: usize) {
+        until("the data is committed", async || {
+            self.cluster.get(0, "/uploads").await.1["uploads"][0]["offset"].as_u64() >= Some(offset as u64)
+        })
+        .await;
     }
 
     /// The status, and the code of a refusal.
@@ -138,4 +161,26 @@ async fn a_parallel_download_continues_when_its_file_is_replaced_or_deleted() {
         assert!(get.wait().expect("it ends").success() && changed.status.success(), "{name}: {changed:?}");
         assert!(std::fs::read(target).expect("downloaded") == bytes, "{name}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resumed_upload_keeps_its_data_when_the_client_pauses_or_disconnects() {
+    let (upload, bytes) = (Upload::begin(1, 4 * EXTENT).await, noise(5, 4 * EXTENT));
+    let mut connection = upload.open_patch(0, bytes.len()).await;
+    connection.write_all(&bytes[..EXTENT]).await.expect("sent");
+    upload.wait_for_offset(EXTENT).await;
+
+    // These bytes are too few for an extent.
+    let offset = EXTENT + 7;
+    connection.write_all(&bytes[EXTENT..offset]).await.expect("sent");
+    drop(connection);
+    upload.wait_for_offset(offset).await;
+
+    // A disconnect after a complete body cancels the request, possibly during the commit of its first extent.
+    let mut connection = upload.open_patch(offset, 3 * EXTENT - offset).await;
+    connection.write_all(&bytes[offset..3 * EXTENT]).await.expect("sent");
+    drop(connection);
+    upload.wait_for_offset(2 * EXTENT).await;
+    let listed = &upload.cluster.get(0, "/uploads").await.1["uploads"][0];
+    assert_eq!(listed["sha256"], json!(sha256(&bytes[..listed["stored"].as_u64().expect("a size") as usize])));
 }

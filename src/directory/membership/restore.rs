@@ -1,15 +1,13 @@
 //! A new cluster is made from a backup. What may come, and when, is `apply`'s to say; here bytes find their file servers, by the
 //! same way as in a write.
 
-use std::fmt::Display;
-
-use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::future::BoxFuture;
 
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
 use crate::service::caller::Actor;
 use crate::transfer::store_file::{Incoming, Last, StoreFile, too_large};
+use crate::transfer::upload::UploadBody;
 use ringmaster_domain::terms::{MAX_RESTORED, Purpose, RestoredRow};
 use ringmaster_domain::{ClusterTime, ContentId, ReadStore, Sha256, command, query, restored};
 use ringmaster_protocol::restore::{Came, DataKey, Done, State, Status};
@@ -113,26 +111,29 @@ pub struct RestoredContent {
 ///
 /// # Errors
 /// When the bytes are not those of the row, or the row none of a backup.
-pub async fn restore_content<S, E>(node: &App, content: RestoredContent, body: &mut S) -> ApiResult<()>
-where
-    S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-    E: Display + Send,
-{
-    let RestoredContent { backup, content_id, row, length } = content;
-    let (size, digest) =
-        restored::content(&row).map_err(|fault| ApiError::invalid("the row cannot be read").because(fault))?;
-    if length.is_some_and(|length| length != size) {
-        return Err(ApiError::invalid("the body length does not match the row: verify the backup"));
-    }
-    let max_bytes = node.settings.max_file_bytes;
-    if size > max_bytes {
-        return Err(too_large(max_bytes));
-    }
-    // What names it says of what type it is.
-    let (length, content_type) = (Some(size), String::new());
-    let incoming = Incoming { length, at_most: length, max_bytes, content_type, digest, verify: None };
-    let purpose = Purpose::Restore { backup, row };
-    // The command takes effect once by itself, so it needs no name. Nobody owns it.
-    let storing = StoreFile { node, actor: Actor::NODE, purpose, content_id: Some(content_id) };
-    storing.run(incoming, body, |_, _| Last::default()).await.map(drop)
+#[inline(never)]
+pub fn restore_content<'a>(
+    node: &'a App,
+    content: RestoredContent,
+    body: UploadBody<'a>,
+) -> BoxFuture<'a, ApiResult<()>> {
+    Box::pin(async move {
+        let RestoredContent { backup, content_id, row, length } = content;
+        let (size, digest) =
+            restored::content(&row).map_err(|fault| ApiError::invalid("the row cannot be read").because(fault))?;
+        if length.is_some_and(|length| length != size) {
+            return Err(ApiError::invalid("the body length does not match the row: verify the backup"));
+        }
+        let max_bytes = node.settings.max_file_bytes;
+        if size > max_bytes {
+            return Err(too_large(max_bytes));
+        }
+        // What names it says of what type it is.
+        let (length, content_type) = (Some(size), String::new());
+        let incoming = Incoming { length, at_most: length, max_bytes, content_type, digest, verify: None };
+        let purpose = Purpose::Restore { backup, row };
+        // The command takes effect once by itself, so it needs no name. Nobody owns it.
+        let storing = StoreFile { node, actor: Actor::NODE, purpose, content_id: Some(content_id) };
+        storing.run(incoming, body, &|_, _| Last::default()).await.map(drop)
+    })
 }

@@ -3,13 +3,8 @@
 //! The blob keeps its id, so backups and returning disks still match it. Any number of copies is recorded, even below
 //! `min_copies`, because one is better than none; repair makes the rest.
 
-use std::fmt::Display;
-
-use bytes::Bytes;
-use futures_util::Stream;
-
 use super::store_file::upload_error;
-use super::upload::{Upload, send};
+use super::upload::{Upload, UploadBody, send};
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
 use ringmaster_client::blobs::{BlobError, ServerAddress, StoredCopy};
@@ -31,11 +26,7 @@ enum ExistingCopy {
 
 /// Stores `body` if it has the extent's size and digest, and records the copies. Copies that are not recorded in the end are
 /// left for a retry or the inventory to adopt.
-pub(crate) async fn refill<S, E>(node: &App, at: ExtentAt, extent: &Extent, body: &mut S) -> ApiResult<()>
-where
-    S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-    E: Display + Send,
-{
+pub(crate) async fn refill(node: &App, at: ExtentAt, extent: &Extent, body: UploadBody<'_>) -> ApiResult<()> {
     let Extent { blob_id, size, sha256, .. } = *extent;
     let began = node.handle().cluster_time();
     let (candidates, _lease) = match node.place(blob_id, size, Vec::new()).await {

@@ -16,12 +16,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::try_join;
-use futures_util::{FutureExt, Stream, StreamExt};
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 
 use super::digest::HashState;
 use super::stretch::Stretches;
-use super::upload::UploadError;
+use super::upload::{UploadBody, UploadError};
 use crate::error::{ApiError, ApiResult};
 use crate::hooks::tuned;
 use crate::node::App;
@@ -38,15 +38,16 @@ mod copies;
 mod errors;
 mod extents;
 mod parts;
+mod pipeline;
 mod resumed;
 
 pub use ahead::ExtentAhead;
 pub(crate) use ahead::receive_ahead;
-use blob::Unstored;
 pub(crate) use blob::{BlobWriter, Order};
 pub(crate) use errors::{over_quota, too_large, upload_error};
 pub(crate) use extents::{Begin, Sending};
 pub(crate) use parts::{NewPart, StoredPart, complete_parts, put_part};
+use pipeline::{ExtentSource, SentExtent, append_extents};
 pub(crate) use resumed::{finish_empty, receive};
 
 /// How long an upload that this node receives as one body waits for its next extent: no client that is still there is slower
@@ -71,6 +72,10 @@ pub(crate) struct Incoming {
 pub(crate) type Verify = Arc<dyn Fn(Sha256, Md5) -> bool + Send + Sync>;
 
 impl Incoming {
+    fn interrupted(&self, cause: String) -> ApiError {
+        upload_error(UploadError::ClientBroke(cause), self.max_bytes)
+    }
+
     /// Compares the digests of the complete body with those that its client has declared.
     fn check(&self, sha256: Sha256, md5: Option<Md5Hasher>) -> ApiResult<()> {
         let md5 = md5.map(|md5| Md5(u128::from_be_bytes(md5.finish())));
@@ -99,16 +104,12 @@ pub(crate) struct StoreFile<'a> {
 
 impl StoreFile<'_> {
     /// Stores the bytes of `body` and commits them, with what `last` says for their size and digest.
-    pub(crate) async fn run<S, E>(
+    pub(crate) async fn run(
         &self,
         incoming: Incoming,
-        body: &mut S,
-        last: impl Fn(u64, &Sha256) -> Last + Send,
-    ) -> ApiResult<Outcome>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: std::fmt::Display + Send,
-    {
+        mut body: UploadBody<'_>,
+        last: &(dyn Fn(u64, &Sha256) -> Last + Sync),
+    ) -> ApiResult<Outcome> {
         let Incoming { length, max_bytes, .. } = incoming;
         if length.is_some_and(|length| length > max_bytes) {
             return Err(too_large(max_bytes));
@@ -121,58 +122,39 @@ impl StoreFile<'_> {
             sending = Some(self.begin(&incoming).await?);
         }
         // A restore that was broken off goes on.
-        let mut done = sending.as_ref().map_or(0, Sending::offset);
-        let mut body = Stretches::new(Bytes::new(), body);
-        skip(&mut body, done).await.map_err(|error| upload_error(error, max_bytes))?;
+        let done = sending.as_ref().map_or(0, Sending::offset);
+        let mut body = Stretches::new(Bytes::new(), &mut body);
+        body.begin(done);
+        while let Some(frame) = body.next().await {
+            frame.map_err(|cause| incoming.interrupted(cause))?;
+        }
         if let Some(sending) = &sending
             && length == Some(done)
         {
             incoming.check(sending.digest()?, None)?;
             return self.finish(sending, last).await;
         }
-        let mut whole =
-            sending.as_ref().map(|sending| sending.hash().clone()).or_else(|| (!small).then(HashState::start));
-        let mut md5 = incoming.verify.is_some().then(Md5Hasher::new);
-        let mut previous = None;
-        let unstored = loop {
-            body.begin(extent_bytes);
-            let order = Order {
-                length: length.map(|length| length.saturating_sub(done).min(extent_bytes)),
-                at_most: incoming.at_most.map(|most| most.saturating_sub(done).min(extent_bytes)),
-                max_bytes: max_bytes.saturating_sub(done),
-                limit: max_bytes,
-                digest: None,
-                whole,
-            };
-            let next = writer.send(order, md5, &mut body);
-            let mut unstored = match previous.take().zip(sending.as_mut()) {
-                None => next.await?,
-                // The previous extent is synced and committed while this one arrives. Its commit is not cancelled if this one fails.
-                Some((previous, sending)) => {
-                    let added = Box::pin(add(writer, sending, previous));
-                    try_join(added, next.map(Ok::<_, ApiError>)).await?.1?
-                }
-            };
-            done += unstored.sent.size;
-            (whole, md5) = (unstored.sent.hashed.whole.clone(), unstored.sent.hashed.md5.take());
-            let broke = |cause: String| upload_error(UploadError::ClientBroke(cause), max_bytes);
-            if !body.has_more().await.map_err(|error| broke(error.to_string()))? {
-                break unstored;
-            }
-            if length == Some(done) {
-                return Err(broke("it is longer than its Content-Length".to_owned()));
-            }
-            if sending.is_none() {
-                sending = Some(self.begin(&incoming).await?);
-            }
-            previous = Some(unstored);
+        let hash = sending.as_ref().map(|sending| sending.hash().clone()).or_else(|| (!small).then(HashState::start));
+        let md5 = incoming.verify.is_some().then(Md5Hasher::new);
+        let mut source = FileExtentSource {
+            writer,
+            incoming: &incoming,
+            body,
+            extent_bytes,
+            offset: done,
+            hash,
+            md5,
+            has_more: true,
         };
-        incoming.check(whole.and_then(|whole| whole.digest()).unwrap_or(unstored.sent.hashed.sha256), md5)?;
-        if let Some(sending) = &mut sending {
-            Box::pin(add(writer, sending, unstored)).await?;
-            return self.finish(sending, last).await;
+        let first = source.send().await?;
+        if source.has_more && sending.is_none() {
+            sending = Some(self.begin(&incoming).await?);
         }
-        let brought = writer.store(unstored).await?;
+        if let Some(sending) = sending {
+            let sending = Box::pin(append_extents(self.node, sending, first, &mut source)).await?;
+            return self.finish(&sending, last).await;
+        }
+        let brought = writer.store(first.blob).await?;
         let Last { operation, attributes } = last(brought.blob.size, &brought.blob.sha256);
         writer
             .commit(brought, |blob, receipts| {
@@ -189,7 +171,7 @@ impl StoreFile<'_> {
             .await
     }
 
-    async fn finish(&self, sending: &Sending, last: impl Fn(u64, &Sha256) -> Last + Send) -> ApiResult<Outcome> {
+    async fn finish(&self, sending: &Sending, last: &(dyn Fn(u64, &Sha256) -> Last + Sync)) -> ApiResult<Outcome> {
         let last = last(sending.offset(), &sending.digest()?);
         sending.finish(Some(self.purpose.clone()), last).await
     }
@@ -220,9 +202,55 @@ impl StoreFile<'_> {
     }
 }
 
-/// Stores an extent and commits it.
-async fn add(writer: BlobWriter<'_>, sending: &mut Sending, extent: Unstored) -> ApiResult<()> {
-    sending.add(writer.store(extent).await?, Vec::new()).await
+/// The extents of a file that arrives in one request.
+struct FileExtentSource<'a, 'body> {
+    writer: BlobWriter<'a>,
+    incoming: &'a Incoming,
+    body: Stretches<'a, UploadBody<'body>>,
+    extent_bytes: u64,
+    /// Where the next extent starts.
+    offset: u64,
+    /// The state of the file's SHA-256 at `offset`. `None` if the file is known to fit into one extent.
+    hash: Option<HashState>,
+    md5: Option<Md5Hasher>,
+    has_more: bool,
+}
+
+impl FileExtentSource<'_, '_> {
+    /// Sends the next extent. The last one is returned only if the file matches its declared digests.
+    async fn send(&mut self) -> ApiResult<SentExtent> {
+        let Incoming { length, at_most, max_bytes, .. } = *self.incoming;
+        self.body.begin(self.extent_bytes);
+        let order = Order {
+            length: length.map(|length| length.saturating_sub(self.offset).min(self.extent_bytes)),
+            at_most: at_most.map(|most| most.saturating_sub(self.offset).min(self.extent_bytes)),
+            max_bytes: max_bytes.saturating_sub(self.offset),
+            limit: max_bytes,
+            digest: None,
+            whole: self.hash.take(),
+        };
+        let mut blob = self.writer.send(order, self.md5.take(), &mut self.body).await?;
+        self.offset += blob.sent.size;
+        (self.hash, self.md5) = (blob.sent.hashed.whole.clone(), blob.sent.hashed.md5.take());
+        self.has_more = self.body.has_more().await.map_err(|cause| self.incoming.interrupted(cause))?;
+        if !self.has_more {
+            let sha256 = self.hash.as_ref().and_then(HashState::digest).unwrap_or(blob.sent.hashed.sha256);
+            self.incoming.check(sha256, self.md5.take())?;
+        } else if length == Some(self.offset) {
+            return Err(self.incoming.interrupted("it is longer than its Content-Length".to_owned()));
+        }
+        Ok(SentExtent { blob, tail: Vec::new() })
+    }
+}
+
+impl ExtentSource for FileExtentSource<'_, '_> {
+    fn send_next(&mut self) -> BoxFuture<'_, ApiResult<Option<SentExtent>>> {
+        Box::pin(async move { if self.has_more { self.send().await.map(Some) } else { Ok(None) } })
+    }
+
+    fn is_resumable(&self) -> bool {
+        false
+    }
 }
 
 /// The command by which a content of one extent becomes what it is for.
@@ -245,17 +273,4 @@ pub(crate) fn change_command(
         }
         Purpose::Part { upload_id, number } => Command::PutPart(command::PutPart { user, upload_id, number, content }),
     }
-}
-
-/// Passes by the first bytes of a body.
-async fn skip<S, E>(body: &mut Stretches<'_, S>, bytes: u64) -> Result<(), UploadError>
-where
-    S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-    E: std::fmt::Display + Send,
-{
-    body.begin(bytes);
-    while let Some(frame) = body.next().await {
-        frame.map_err(|error| UploadError::ClientBroke(error.to_string()))?;
-    }
-    Ok(())
 }

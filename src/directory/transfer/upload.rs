@@ -38,6 +38,10 @@ pub use restore::{Restored, discard, restore_copies};
 use checked::Checked;
 use lanes::Lanes;
 
+/// The body of an upload. An error says why it was interrupted. The stream's type is erased so that the upload path is
+/// compiled only once.
+pub type UploadBody<'a> = &'a mut (dyn Stream<Item = Result<Bytes, String>> + Unpin + Send + 'a);
+
 /// A body to be stored.
 #[derive(Clone, Debug)]
 pub struct Upload {

@@ -1,6 +1,5 @@
 //! The work on one patched file, in bounded steps.
 
-use std::convert::Infallible;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -256,7 +255,7 @@ impl Subject<'_> {
         );
         let replaced: Vec<Slice> = window.iter().filter_map(|slice| slice.within(range.clone())).collect();
         let (replaces, offset, size) = (slices_digest(&replaced), range.start, range.end - range.start);
-        let pieces: Vec<_> = self.read(range).await?.into_iter().map(Ok::<_, Infallible>).collect();
+        let pieces: Vec<_> = self.read(range).await?.into_iter().map(Ok::<_, String>).collect();
         let length = Some(size);
         let order = Order { length, at_most: length, max_bytes: size, limit: size, digest: None, whole: None };
         let writer = BlobWriter { node: self.node };

@@ -1,13 +1,15 @@
 //! Uploads through a link. The state machine chooses the name and enforces the limits on files and bytes; this module bounds
 //! concurrency, and keeps errors from telling the visitor anything about the directory or its owner.
 
-use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _};
+use std::task::Poll;
+
+use futures_util::{StreamExt as _, stream};
 
 use super::links::{Link, no_link};
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use crate::service::files::{Length, Storing, Target, path_ref};
+use crate::transfer::upload::UploadBody;
 use ringmaster_domain::Sha256;
 use ringmaster_protocol::problem::Code;
 
@@ -26,10 +28,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the link is no upload link or still needs its password, when a limit is reached, and as for [`Self::store`].
-    pub async fn upload_by_link<S>(&self, link: &Link, upload: LinkUpload<'_>, body: &mut S) -> ApiResult<u64>
-    where
-        S: Stream<Item = Result<Bytes, String>> + Unpin + Send,
-    {
+    pub async fn upload_by_link(&self, link: &Link, upload: LinkUpload<'_>, body: UploadBody<'_>) -> ApiResult<u64> {
         if link.uploads.is_none() {
             return Err(ApiError::new(Code::Forbidden, "this link does not accept uploads"));
         }
@@ -45,11 +44,14 @@ impl Caller {
         let storing = Storing { target: Target::New(at), length, digest: upload.digest };
         let mut received = 0_u64;
         let stored = {
-            let mut counted = body.map(|frame: Result<Bytes, String>| {
-                received += frame.as_ref().map_or(0, |bytes| bytes.len() as u64);
+            let mut counted = stream::poll_fn(|cx| {
+                let frame = body.poll_next_unpin(cx);
+                if let Poll::Ready(Some(Ok(bytes))) = &frame {
+                    received += bytes.len() as u64;
+                }
                 frame
             });
-            self.store(storing, MEDIA_TYPE.to_owned(), &mut counted).await
+            self.store(storing, MEDIA_TYPE.to_owned().into(), &mut counted).await
         };
         match stored {
             Ok(stat) => Ok(stat.content.map_or(0, |content| content.size)),

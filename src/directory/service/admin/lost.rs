@@ -1,14 +1,13 @@
 //! Lists, refills and writes off data that has no usable copy.
 
 use std::collections::BTreeSet;
-use std::fmt::Display;
 
-use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::future::BoxFuture;
 
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use crate::transfer::refill::refill;
+use crate::transfer::upload::UploadBody;
 use ringmaster_domain::query::{self, Loss, LossScan};
 use ringmaster_domain::rows::{Extent, Server};
 use ringmaster_domain::{ExtentAt, FileId, Outcome, RejectionKind, Schema, ServerId, command};
@@ -75,28 +74,32 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is no admin, the bytes are not the extent's, or no file server accepts them.
-    pub async fn refill<S, E>(&self, at: ExtentAt, length: Option<u64>, body: &mut S) -> ApiResult<()>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        let silent = self.silent_servers().await?;
-        let reading = self.read_as_admin(move |store| {
-            let extent = query::lost_extent(&Loss::assuming_down(store, &silent)?, at)?;
-            Ok(extent.map(|extent| (undecided(&extent, &silent), extent)))
-        });
-        let extent = match reading.await? {
-            None => return Ok(()),
-            Some((Some(reason), _)) => return Err(ApiError::new(Code::NoFileServer, reason)),
-            Some((None, extent)) => extent,
-        };
-        if length.is_some_and(|length| length != extent.size) {
-            let detail = format!("the extent has {} bytes: send exactly those", extent.size);
-            return Err(ApiError::new(Code::ChecksumMismatch, detail));
-        }
-        refill(self.node(), at, &extent, body).await?;
-        tracing::info!(blob_id = %extent.blob_id, size = extent.size, "an admin refilled a lost extent");
-        Ok(())
+    #[inline(never)]
+    pub fn refill<'a>(
+        &'a self,
+        at: ExtentAt,
+        length: Option<u64>,
+        body: UploadBody<'a>,
+    ) -> BoxFuture<'a, ApiResult<()>> {
+        Box::pin(async move {
+            let silent = self.silent_servers().await?;
+            let reading = self.read_as_admin(move |store| {
+                let extent = query::lost_extent(&Loss::assuming_down(store, &silent)?, at)?;
+                Ok(extent.map(|extent| (undecided(&extent, &silent), extent)))
+            });
+            let extent = match reading.await? {
+                None => return Ok(()),
+                Some((Some(reason), _)) => return Err(ApiError::new(Code::NoFileServer, reason)),
+                Some((None, extent)) => extent,
+            };
+            if length.is_some_and(|length| length != extent.size) {
+                let detail = format!("the extent has {} bytes: send exactly those", extent.size);
+                return Err(ApiError::new(Code::ChecksumMismatch, detail));
+            }
+            refill(self.node(), at, &extent, body).await?;
+            tracing::info!(blob_id = %extent.blob_id, size = extent.size, "an admin refilled a lost extent");
+            Ok(())
+        })
     }
 
     /// # Errors

@@ -1,8 +1,9 @@
 //! Entries by id and name with their POSIX attributes, as a mount uses them. All of it is refused at schema 1.
 
-use std::convert::Infallible;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream;
 
 use super::one_blob::Announced;
@@ -68,23 +69,26 @@ impl Caller {
     ///
     /// # Errors
     /// When the name is taken, or the caller may not write to the directory.
-    pub async fn create_inode(&self, new: NewInode) -> ApiResult<ChangedInode> {
-        let NewInode { at, kind, rdev, set, target, content_type, writer } = new;
-        let length = target.as_ref().map_or(0, |target| target.len() as u64);
-        let is_valid = |target: &String| (1..=MAX_LINK_BYTES).contains(&length) && !target.contains('\0');
-        if (kind == InodeKind::Symlink) != target.is_some() || !target.as_ref().is_none_or(is_valid) {
-            return Err(ApiError::invalid(
-                "a symbolic link needs a target of 1 to 4,095 bytes without NUL, and other kinds take no target",
-            ));
-        }
-        self.require_inodes().await?;
-        let make = |user, data| {
-            let (at, content_type) = (at.clone(), content_type.clone());
-            Ok(command::MakeInode { user, at, kind, rdev, set, data, content_type, writer }.into())
-        };
-        let mut body = stream::iter(target.map(|target| Ok::<_, Infallible>(Bytes::from(target))));
-        let announced = Announced { length: Some(length), digest: None };
-        changed(self.change_with_blob(announced, &mut body, |_, _| Ok(Ok(())), make).await?)
+    #[inline(never)]
+    pub fn create_inode(&self, new: NewInode) -> BoxFuture<'_, ApiResult<ChangedInode>> {
+        Box::pin(async move {
+            let NewInode { at, kind, rdev, set, target, content_type, writer } = new;
+            let length = target.as_ref().map_or(0, |target| target.len() as u64);
+            let is_valid = |target: &String| (1..=MAX_LINK_BYTES).contains(&length) && !target.contains('\0');
+            if (kind == InodeKind::Symlink) != target.is_some() || !target.as_ref().is_none_or(is_valid) {
+                return Err(ApiError::invalid(
+                    "a symbolic link needs a target of 1 to 4,095 bytes without NUL, and other kinds take no target",
+                ));
+            }
+            self.require_inodes().await?;
+            let make = |user, data| {
+                let (at, content_type) = (at.clone(), content_type.clone());
+                Ok(command::MakeInode { user, at, kind, rdev, set, data, content_type, writer }.into())
+            };
+            let mut body = stream::iter(target.map(|target| Ok::<_, String>(Bytes::from(target))));
+            let announced = Announced { length: Some(length), digest: None };
+            changed(self.change_with_blob(announced, &mut body, Arc::new(|_, _| Ok(Ok(()))), &make).await?)
+        })
     }
 
     /// # Errors

@@ -4,7 +4,6 @@
 //! any node can tell a token again, while nobody who reads the store can make one. The seed is derived from the operation's
 //! name, so that a repeated `lock` is answered with the same token.
 
-use std::convert::Infallible;
 use std::fmt;
 
 use bytes::Bytes;
@@ -133,7 +132,7 @@ impl Caller {
         let user = self.user().await?;
         let seed = LockSeed(self.node().clock.random_u128());
         let target = Target::Locked(at, locking.by(self, user, seed));
-        let nothing = &mut stream::empty::<Result<Bytes, Infallible>>();
+        let nothing = &mut stream::empty::<Result<Bytes, String>>();
         let made =
             self.store(Storing { target, length: Length::Known(0), digest: None }, Described::default(), nothing);
         let lock =

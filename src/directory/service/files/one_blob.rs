@@ -1,16 +1,13 @@
 //! A change whose command carries its body as one blob: a patch, or the target of a symbolic link.
 
-use std::fmt::Display;
-
-use bytes::Bytes;
-use futures_util::Stream;
+use std::sync::Arc;
 
 use super::store::{NOWHERE, kept_changing};
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::{Actor, Caller, Known};
 use crate::transfer::retry::hash_only;
 use crate::transfer::store_file::{BlobWriter, Order, upload_error};
-use crate::transfer::upload::UploadError;
+use crate::transfer::upload::{UploadBody, UploadError};
 use ringmaster_domain::posix::MAX_PATCH_BYTES;
 use ringmaster_domain::terms::{NewExtent, Receipt};
 use ringmaster_domain::{Asked, BlobId, Command, Outcome, Proposal, ReadStore, RejectionKind, Sha256, UserId, query};
@@ -19,6 +16,9 @@ use ringmaster_protocol::problem::Code;
 /// A body up to this size is stored without a precheck, which costs a round among the nodes if this node has not yet
 /// applied the creation of the file.
 const UNCHECKED_BYTES: u64 = 256 << 10;
+
+/// Checks whether a user's change would be refused, before its body is read.
+type BlobPrecheck = dyn Fn(&dyn ReadStore, UserId) -> query::Asked<()> + Send + Sync;
 
 /// What a client declares about a body.
 #[derive(Clone, Copy, Debug)]
@@ -29,17 +29,13 @@ pub struct Announced {
 
 impl Caller {
     /// Stores `body` and commits the command that `make` builds around it, once. An empty body makes no blob.
-    pub(super) async fn change_with_blob<S, E>(
+    pub(super) async fn change_with_blob(
         &self,
         announced: Announced,
-        body: &mut S,
-        precheck: impl Fn(&dyn ReadStore, UserId) -> query::Asked<()> + Clone + Send + 'static,
-        make: impl Fn(UserId, Option<NewExtent>) -> ApiResult<Command> + Send + Sync,
-    ) -> ApiResult<Outcome>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
+        body: UploadBody<'_>,
+        precheck: Arc<BlobPrecheck>,
+        make: &(dyn Fn(UserId, Option<NewExtent>) -> ApiResult<Command> + Sync),
+    ) -> ApiResult<Outcome> {
         let (node, Announced { length, digest }) = (self.node(), announced);
         let key = self.change_name().map(|_| self.name().id);
         let is_retry = move |store: &dyn ReadStore, who: &Known| match &key {

@@ -1,10 +1,8 @@
 //! Files that come in numbered parts, in any order, at any node.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 
-use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::future::BoxFuture;
 
 use super::described::Described;
 use super::look::Paging;
@@ -13,6 +11,7 @@ use super::uploads::{IDLE_MS, begun};
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::{Caller, KeySpace};
 use crate::transfer::store_file::{self, Last, StoredPart, complete_parts, put_part};
+use crate::transfer::upload::UploadBody;
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{self, PartPage, PartsStat, PieceStat};
 use ringmaster_domain::response::Stat;
@@ -58,20 +57,25 @@ impl Caller {
     ///
     /// # Errors
     /// When there is no such upload, it takes no parts any more, or the bytes are none that were announced.
-    pub async fn put_part<S, E>(&self, part: NewPart, described: Described, body: &mut S) -> ApiResult<StoredPart>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        let (node, NewPart { upload_id, number, length, digest }) = (self.node(), part);
-        let comes = length.unwrap_or(0);
-        let look = self.read(move |store, who| query::precheck_part(store, who.user, upload_id, number, comes));
-        let room = look.await??;
-        if let Some(nodes) = node.handle().full_nodes() {
-            return Err(ApiError::directory_full(&nodes));
-        }
-        let part = store_file::NewPart { upload_id, number, length, digest, room, verify: described.verify.clone() };
-        put_part(node, self.actor().await?, part, || described.attributes(), body).await
+    #[inline(never)]
+    pub fn put_part<'a>(
+        &'a self,
+        part: NewPart,
+        described: Described,
+        body: UploadBody<'a>,
+    ) -> BoxFuture<'a, ApiResult<StoredPart>> {
+        Box::pin(async move {
+            let (node, NewPart { upload_id, number, length, digest }) = (self.node(), part);
+            let comes = length.unwrap_or(0);
+            let look = self.read(move |store, who| query::precheck_part(store, who.user, upload_id, number, comes));
+            let room = look.await??;
+            if let Some(nodes) = node.handle().full_nodes() {
+                return Err(ApiError::directory_full(&nodes));
+            }
+            let part =
+                store_file::NewPart { upload_id, number, length, digest, room, verify: described.verify.clone() };
+            put_part(node, self.actor().await?, part, || described.attributes(), body).await
+        })
     }
 
     /// An upload, without its parts.
@@ -140,22 +144,25 @@ impl Caller {
     ///
     /// # Errors
     /// Whatever is refused keeps the parts: another list may do before the first was taken, and the same one afterwards.
-    pub async fn complete_parts(
+    #[inline(never)]
+    pub fn complete_parts(
         &self,
         upload_id: ContentId,
         list: Vec<(u32, PartDigest)>,
         attributes: Option<Attributes>,
         target: Option<Target>,
-    ) -> ApiResult<Stat> {
-        let actor = self.actor().await?;
-        let (attributes, purpose) =
-            (attributes.and_then(Attributes::kept), target.map(|target| target.purpose(self.shown_locks())));
-        let last = || {
-            // The commit takes effect once by itself. It needs an operation only for lock tokens, and to say that new
-            // parent folders stay.
-            let last = self.finishing(&self.fresh_name(), actor.user, upload_id, None);
-            Last { operation: last.operation.filter(|it| it.keeps_parents || !it.shown.is_empty()), ..last }
-        };
-        complete_parts(self.node(), actor.clone(), upload_id, list, attributes, purpose, &last).await
+    ) -> BoxFuture<'_, ApiResult<Stat>> {
+        Box::pin(async move {
+            let actor = self.actor().await?;
+            let (attributes, purpose) =
+                (attributes.and_then(Attributes::kept), target.map(|target| target.purpose(self.shown_locks())));
+            let last = || {
+                // The commit takes effect once by itself. It needs an operation only for lock tokens, and to say that new
+                // parent folders stay.
+                let last = self.finishing(&self.fresh_name(), actor.user, upload_id, None);
+                Last { operation: last.operation.filter(|it| it.keeps_parents || !it.shown.is_empty()), ..last }
+            };
+            complete_parts(self.node(), actor.clone(), upload_id, list, attributes, purpose, &last).await
+        })
     }
 }

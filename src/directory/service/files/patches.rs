@@ -1,14 +1,14 @@
 //! Changes of some bytes of a file, directly or through a draft.
 
-use std::fmt::Display;
+use std::sync::Arc;
 
-use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::future::BoxFuture;
 
 use super::inodes::changed;
 use super::one_blob::{Announced, body_too_large};
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
+use crate::transfer::upload::UploadBody;
 use ringmaster_domain::posix::{ByteRange, Edit, Inode, MAX_PATCH_BYTES, MAX_PATCH_RANGES, PosixChange};
 use ringmaster_domain::terms::{FileRef, LockProof, NewExtent, Precondition};
 use ringmaster_domain::{Outcome, ReadStore, Schema, Version, command, query};
@@ -98,28 +98,33 @@ impl Caller {
     ///
     /// # Errors
     /// As for [`Self::store`]; when the body does not match the ranges; when the origin, lease or draft is no longer valid.
-    pub async fn patch<S, E>(&self, mut patch: NewPatch, edit: &NewEdit, body: &mut S) -> ApiResult<Inode>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        let max_size = self.node().settings.max_file_bytes;
-        let expected = edit.expected(max_size)?;
-        self.require_inodes().await?;
-        if self.node().handle().schema() < Schema::THIRD {
-            patch.seen.clear();
-        }
-        // The size of a draft is not that of the file, so only the commit checks it.
-        let expected = if patch.draft.is_some() { Edit::default() } else { expected };
-        let (file, lock) = (patch.file.clone(), patch.lock);
-        let precheck =
-            move |store: &dyn ReadStore, user| query::precheck_patch(store, user, &file, lock.as_ref(), &expected);
-        let make = |user, data| {
-            let NewPatch { file, draft, set, writer, origin, lease, precondition, lock, seen } = patch.clone();
-            let edit = edit.with_data(data, max_size)?;
-            Ok(command::Patch { user, file, edit, draft, set, writer, origin, lease, precondition, lock, seen }.into())
-        };
-        Ok(changed(self.change_with_blob(edit.body, body, precheck, make).await?)?.inode)
+    #[inline(never)]
+    pub fn patch<'a>(
+        &'a self,
+        mut patch: NewPatch,
+        edit: &'a NewEdit,
+        body: UploadBody<'a>,
+    ) -> BoxFuture<'a, ApiResult<Inode>> {
+        Box::pin(async move {
+            let max_size = self.node().settings.max_file_bytes;
+            let expected = edit.expected(max_size)?;
+            self.require_inodes().await?;
+            if self.node().handle().schema() < Schema::THIRD {
+                patch.seen.clear();
+            }
+            // The size of a draft is not that of the file, so only the commit checks it.
+            let expected = if patch.draft.is_some() { Edit::default() } else { expected };
+            let (file, lock) = (patch.file.clone(), patch.lock);
+            let precheck =
+                move |store: &dyn ReadStore, user| query::precheck_patch(store, user, &file, lock.as_ref(), &expected);
+            let make = |user, data| {
+                let NewPatch { file, draft, set, writer, origin, lease, precondition, lock, seen } = patch.clone();
+                let edit = edit.with_data(data, max_size)?;
+                Ok(command::Patch { user, file, edit, draft, set, writer, origin, lease, precondition, lock, seen }
+                    .into())
+            };
+            Ok(changed(self.change_with_blob(edit.body, body, Arc::new(precheck), &make).await?)?.inode)
+        })
     }
 
     /// Opens a private copy of a file, or an empty replacement for it.
@@ -139,17 +144,22 @@ impl Caller {
     ///
     /// # Errors
     /// As for [`Self::patch`].
-    pub async fn patch_draft<S, E>(&self, draft: u64, edit: &NewEdit, body: &mut S) -> ApiResult<Handle>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        let max_size = self.node().settings.max_file_bytes;
-        edit.expected(max_size)?;
-        self.require_inodes().await?;
-        let precheck = move |store: &dyn ReadStore, user| Ok(query::draft(store, user, draft)?.map(drop));
-        let make = |user, data| Ok(command::PatchDraft { user, draft, edit: edit.with_data(data, max_size)? }.into());
-        handle(&self.change_with_blob(edit.body, body, precheck, make).await?)
+    #[inline(never)]
+    pub fn patch_draft<'a>(
+        &'a self,
+        draft: u64,
+        edit: &'a NewEdit,
+        body: UploadBody<'a>,
+    ) -> BoxFuture<'a, ApiResult<Handle>> {
+        Box::pin(async move {
+            let max_size = self.node().settings.max_file_bytes;
+            edit.expected(max_size)?;
+            self.require_inodes().await?;
+            let precheck = move |store: &dyn ReadStore, user| Ok(query::draft(store, user, draft)?.map(drop));
+            let make =
+                |user, data| Ok(command::PatchDraft { user, draft, edit: edit.with_data(data, max_size)? }.into());
+            handle(&self.change_with_blob(edit.body, body, Arc::new(precheck), &make).await?)
+        })
     }
 
     /// # Errors

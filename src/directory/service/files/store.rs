@@ -9,11 +9,9 @@
 //! nothing was done. So the look for a named change whose body may be in several extents is one at the state of now: the entry that
 //! begins those is not judged by that name, and a node that lags knows neither of the refusal nor of what an earlier attempt did.
 
-use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::future::BoxFuture;
 
 use super::described::Described;
 use super::target::Target;
@@ -21,6 +19,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::service::caller::{Actor, Caller, Known, OperationName, entry, fingerprint};
 use crate::transfer::retry::{Summary, hash_only};
 use crate::transfer::store_file::{Incoming, Last, StoreFile, change_command, over_quota, too_large, upload_error};
+use crate::transfer::upload::UploadBody;
 use ringmaster_domain::query;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::Done;
@@ -105,24 +104,26 @@ impl Caller {
     /// # Errors
     /// When the change is refused, before its bytes were asked for if that can be known; when the body breaks off or is none that
     /// was announced; when file servers went away. A client that does not know the outcome sends it again under the same name.
-    pub async fn store<S, E>(
-        &self,
+    #[inline(never)]
+    pub fn store<'a>(
+        &'a self,
         storing: Storing,
-        described: impl Into<Described> + Send,
-        body: &mut S,
-    ) -> ApiResult<Stat>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        self.admit(storing).await?.take(described, body).await
+        described: Described,
+        body: UploadBody<'a>,
+    ) -> BoxFuture<'a, ApiResult<Stat>> {
+        Box::pin(async move { self.admit(storing).await?.take(described, body).await })
     }
 
     /// The first half of [`Self::store`], for who learns the media type from the body: asks whether the change could happen.
     ///
     /// # Errors
     /// When it could not.
-    pub async fn admit(&self, storing: Storing) -> ApiResult<Admitted<'_>> {
+    #[inline(never)]
+    pub fn admit(&self, storing: Storing) -> BoxFuture<'_, ApiResult<Admitted<'_>>> {
+        Box::pin(self.precheck_store(storing))
+    }
+
+    async fn precheck_store(&self, storing: Storing) -> ApiResult<Admitted<'_>> {
         let node = self.node();
         let length = storing.length.known().unwrap_or(0);
         if length > node.settings.max_file_bytes {
@@ -236,17 +237,17 @@ impl Target {
     }
 }
 
-impl Admitted<'_> {
+impl<'a> Admitted<'a> {
     /// Brings the bytes in and makes them the content.
     ///
     /// # Errors
     /// As for [`Caller::store`].
-    pub async fn take<S, E>(self, described: impl Into<Described> + Send, body: &mut S) -> ApiResult<Stat>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        let described = described.into();
+    #[inline(never)]
+    pub fn take(self, described: Described, body: UploadBody<'a>) -> BoxFuture<'a, ApiResult<Stat>> {
+        Box::pin(self.store_body(described, body))
+    }
+
+    async fn store_body(self, described: Described, body: UploadBody<'_>) -> ApiResult<Stat> {
         let Self { caller, storing: Storing { target, length, digest }, actor, name, seen } = self;
         let (node, user) = (caller.node(), actor.user);
         let max_bytes = node.settings.max_file_bytes;
@@ -285,7 +286,7 @@ impl Admitted<'_> {
         };
         let purpose = target.purpose(caller.shown_locks());
         let stored = StoreFile { node, actor: actor.clone(), purpose, content_id: None };
-        match stored.run(incoming, body, named).await {
+        match stored.run(incoming, body, &named).await {
             // Another attempt of the same change was refused while the bytes came.
             Err(error) if error.code == Code::IdempotencyKeyReused => {
                 let id = name.id.clone();

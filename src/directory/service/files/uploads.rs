@@ -7,10 +7,7 @@
 //! Clients take an offset that equals the length for success. An upload that has all its bytes but is not a file therefore
 //! asks for its last byte again ([`resume_offset`]), and that byte retries the commit.
 
-use std::fmt::Display;
-
-use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::future::BoxFuture;
 
 use super::described::Described;
 use super::look::Paging;
@@ -23,7 +20,7 @@ use crate::transfer::retry::hash_only;
 use crate::transfer::store_file::{
     Begin, ExtentAhead, Last, Sending, finish_empty, receive, receive_ahead, too_large, upload_error,
 };
-use crate::transfer::upload::UploadError;
+use crate::transfer::upload::{UploadBody, UploadError};
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{self, UploadPage, UploadStat};
 use ringmaster_domain::response::Stat;
@@ -71,30 +68,33 @@ impl Caller {
     ///
     /// # Errors
     /// When it could not become that file now.
-    pub async fn begin_upload(&self, new: NewUpload) -> ApiResult<Begun> {
-        let NewUpload { target, described, length } = new;
-        self.check_length(length)?;
-        let mut attributes = described.attributes();
-        if self.node().handle().schema() < Schema::SECOND {
-            // A retry may reach a node of the previous release, which stores no headers and would see another request.
-            attributes = attributes.and_then(|said| Attributes { headers: Vec::new(), ..*said }.kept());
-        }
-        let begin = Begin {
-            upload_id: self.new_upload_id("upload").await?,
-            attributes,
-            content_type: described.media_type,
-            length,
-            idle_ms: IDLE_MS,
-            purpose: target.purpose(self.shown_locks()),
-        };
-        let command = begin.command(self.user().await?);
-        let (upload_id, expires_at) = begun(self.change_in(KeySpace::Uploads, command.clone().into()).await?)?;
-        if Bug::UploadRetryForgotten.is_injected() && self.is_unused(upload_id).await? {
-            let again = command::BeginUpload { upload_id, ..command };
-            self.node().propose(self.actor().await?.proposal(None, again)).await?;
-        }
-        let open = self.read(move |store, who| query::upload(store, who.user, upload_id)).await?.ok();
-        Ok(Begun { upload_id, expires_at, open })
+    #[inline(never)]
+    pub fn begin_upload(&self, new: NewUpload) -> BoxFuture<'_, ApiResult<Begun>> {
+        Box::pin(async move {
+            let NewUpload { target, described, length } = new;
+            self.check_length(length)?;
+            let mut attributes = described.attributes();
+            if self.node().handle().schema() < Schema::SECOND {
+                // A retry may reach a node of the previous release, which stores no headers and would see another request.
+                attributes = attributes.and_then(|said| Attributes { headers: Vec::new(), ..*said }.kept());
+            }
+            let begin = Begin {
+                upload_id: self.new_upload_id("upload").await?,
+                attributes,
+                content_type: described.media_type,
+                length,
+                idle_ms: IDLE_MS,
+                purpose: target.purpose(self.shown_locks()),
+            };
+            let command = begin.command(self.user().await?);
+            let (upload_id, expires_at) = begun(self.change_in(KeySpace::Uploads, command.clone().into()).await?)?;
+            if Bug::UploadRetryForgotten.is_injected() && self.is_unused(upload_id).await? {
+                let again = command::BeginUpload { upload_id, ..command };
+                self.node().propose(self.actor().await?.proposal(None, again)).await?;
+            }
+            let open = self.read(move |store, who| query::upload(store, who.user, upload_id)).await?.ok();
+            Ok(Begun { upload_id, expires_at, open })
+        })
     }
 
     /// Handles the body of a repeated beginning whose upload has all its bytes or has ended. The body is only compared with
@@ -103,35 +103,34 @@ impl Caller {
     /// # Errors
     /// When the body differs from the upload's bytes or is only a part of them, when the upload was abandoned, and when it
     /// cannot become its file.
-    pub async fn receive_again<S, E>(&self, id: ContentId, body: &mut S) -> ApiResult<Received>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        let upload =
-            self.upload(id).await.map_err(|error| if error.code == Code::NotFound { ended() } else { error })?;
-        let (size, digest) = match &upload {
-            Upload::Open(found) => (found.size, digest_so_far(found)),
-            Upload::File(stat, size) => {
-                let own = stat.content.as_ref().filter(|content| content.content_id == id);
-                (*size, own.and_then(|content| content.sha256))
+    #[inline(never)]
+    pub fn receive_again<'a>(&'a self, id: ContentId, body: UploadBody<'a>) -> BoxFuture<'a, ApiResult<Received>> {
+        Box::pin(async move {
+            let upload =
+                self.upload(id).await.map_err(|error| if error.code == Code::NotFound { ended() } else { error })?;
+            let (size, digest) = match &upload {
+                Upload::Open(found) => (found.size, digest_so_far(found)),
+                Upload::File(stat, size) => {
+                    let own = stat.content.as_ref().filter(|content| content.content_id == id);
+                    (*size, own.and_then(|content| content.sha256))
+                }
+            };
+            let max_bytes = self.node().settings.max_file_bytes;
+            let sent = hash_only(body, max_bytes).await.map_err(|error| upload_error(error, max_bytes))?;
+            if sent.size < size || digest.is_none() {
+                return Err(ended());
             }
-        };
-        let max_bytes = self.node().settings.max_file_bytes;
-        let sent = hash_only(body, max_bytes).await.map_err(|error| upload_error(error, max_bytes))?;
-        if sent.size < size || digest.is_none() {
-            return Err(ended());
-        }
-        if digest != Some(sent.sha256) {
-            let detail =
-                "this Idempotency-Key was used for an upload with different content: use a new key for each upload";
-            return Err(ApiError::new(Code::IdempotencyKeyReused, detail));
-        }
-        let stat = match upload {
-            Upload::File(stat, _) => *stat,
-            Upload::Open(found) => self.finish_whole(&found).await?,
-        };
-        Ok(Received { offset: size, finished: Some(stat) })
+            if digest != Some(sent.sha256) {
+                let detail =
+                    "this Idempotency-Key was used for an upload with different content: use a new key for each upload";
+                return Err(ApiError::new(Code::IdempotencyKeyReused, detail));
+            }
+            let stat = match upload {
+                Upload::File(stat, _) => *stat,
+                Upload::Open(found) => self.finish_whole(&found).await?,
+            };
+            Ok(Received { offset: size, finished: Some(stat) })
+        })
     }
 
     /// Makes an upload that lacks no bytes the file that it was begun for.
@@ -194,63 +193,61 @@ impl Caller {
     /// # Errors
     /// When the upload is not at that byte, or has another length: then no byte was taken. Where the body broke off, what came of
     /// it is kept first. A whole upload that is refused stays: it can be finished as something else.
-    pub async fn receive<S, E>(
-        &self,
-        found: &UploadStat,
+    #[inline(never)]
+    pub fn receive<'a>(
+        &'a self,
+        found: &'a UploadStat,
         (offset, comes): (u64, u64),
         length: Option<u64>,
-        body: &mut S,
-    ) -> ApiResult<Received>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        let node = self.node();
-        if offset != found.offset() && offset != resume_offset(found) {
-            return Err(conflict(resume_offset(found)));
-        }
-        if length.is_some() && found.upload.length.is_some() && length != found.upload.length {
-            return Err(ApiError::invalid("this upload has a different length: omit Upload-Length"));
-        }
-        let length = found.upload.length.or(length);
-        self.check_length(length)?;
-        if length.is_some_and(|length| offset.saturating_add(comes) > length) {
-            return Err(too_many_bytes());
-        }
-        if let Some(nodes) = node.handle().full_nodes() {
-            return Err(ApiError::directory_full(&nodes));
-        }
-        let actor = self.actor().await?;
-        if length == Some(found.size) {
-            if !reaches_end(body, found.size.saturating_sub(offset)).await? {
-                return Ok(Received { offset, finished: None });
+        body: UploadBody<'a>,
+    ) -> BoxFuture<'a, ApiResult<Received>> {
+        Box::pin(async move {
+            let node = self.node();
+            if offset != found.offset() && offset != resume_offset(found) {
+                return Err(conflict(resume_offset(found)));
             }
-            return Ok(Received { offset: found.size, finished: Some(self.finish_whole(found).await?) });
-        }
-        let last = || self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
-        let received = receive(node, actor.clone(), found, length, body, last).await?;
-        Ok(Received { offset: received.offset, finished: received.finished.map(entry).transpose()? })
+            if length.is_some() && found.upload.length.is_some() && length != found.upload.length {
+                return Err(ApiError::invalid("this upload has a different length: omit Upload-Length"));
+            }
+            let length = found.upload.length.or(length);
+            self.check_length(length)?;
+            if length.is_some_and(|length| offset.saturating_add(comes) > length) {
+                return Err(too_many_bytes());
+            }
+            if let Some(nodes) = node.handle().full_nodes() {
+                return Err(ApiError::directory_full(&nodes));
+            }
+            let actor = self.actor().await?;
+            if length == Some(found.size) {
+                if !reaches_end(body, found.size.saturating_sub(offset)).await? {
+                    return Ok(Received { offset, finished: None });
+                }
+                return Ok(Received { offset: found.size, finished: Some(self.finish_whole(found).await?) });
+            }
+            let last = || self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
+            let received = receive(node, actor.clone(), found, length, body, last).await?;
+            Ok(Received { offset: received.offset, finished: received.finished.map(entry).transpose()? })
+        })
     }
 
     /// Takes an extent that may arrive before the upload has reached its offset, and appends it once the upload has.
     ///
     /// # Errors
     /// When it is not a valid extent, the upload passes its offset or does not reach it in time, or has another hash there.
-    pub async fn receive_ahead<S, E>(
-        &self,
-        found: &UploadStat,
+    #[inline(never)]
+    pub fn receive_ahead<'a>(
+        &'a self,
+        found: &'a UploadStat,
         extent: ExtentAhead,
-        body: &mut S,
-    ) -> ApiResult<Received>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        if let Some(nodes) = self.node().handle().full_nodes() {
-            return Err(ApiError::directory_full(&nodes));
-        }
-        receive_ahead(self.node(), self.actor().await?, found, extent, body).await?;
-        Ok(Received { offset: extent.offset + extent.size, finished: None })
+        body: UploadBody<'a>,
+    ) -> BoxFuture<'a, ApiResult<Received>> {
+        Box::pin(async move {
+            if let Some(nodes) = self.node().handle().full_nodes() {
+                return Err(ApiError::directory_full(&nodes));
+            }
+            receive_ahead(self.node(), self.actor().await?, found, extent, body).await?;
+            Ok(Received { offset: extent.offset + extent.size, finished: None })
+        })
     }
 
     /// The largest extent that [`Self::receive_ahead`] takes.
@@ -266,39 +263,50 @@ impl Caller {
     ///
     /// # Errors
     /// When the body is anything but the last byte, or nothing at the end.
-    pub async fn receive_late<S, E>(&self, stat: Stat, size: u64, offset: u64, body: &mut S) -> ApiResult<Received>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: Display + Send,
-    {
-        match size.checked_sub(offset) {
-            Some(left @ (0 | 1)) if reaches_end(body, left).await? => {
-                Ok(Received { offset: size, finished: Some(stat) })
+    #[inline(never)]
+    pub fn receive_late<'a>(
+        &'a self,
+        stat: Stat,
+        size: u64,
+        offset: u64,
+        body: UploadBody<'a>,
+    ) -> BoxFuture<'a, ApiResult<Received>> {
+        Box::pin(async move {
+            match size.checked_sub(offset) {
+                Some(left @ (0 | 1)) if reaches_end(body, left).await? => {
+                    Ok(Received { offset: size, finished: Some(stat) })
+                }
+                _ => Err(ApiError::new(Code::NotFound, "this upload is already complete and accepts no more data")),
             }
-            _ => Err(ApiError::new(Code::NotFound, "this upload is already complete and accepts no more data")),
-        }
+        })
     }
 
     /// Makes a file of what has all its bytes: after a refusal, or as another one than it was begun for.
     ///
     /// # Errors
     /// When bytes are missing, and when it cannot become that file.
-    pub async fn finish_upload(&self, id: ContentId, target: Option<Target>) -> ApiResult<Stat> {
-        let found = match self.upload(id).await? {
-            Upload::Open(found) => found,
-            Upload::File(stat, _) => return check_became(*stat, target.as_ref()),
-        };
-        let missing = found.upload.length.is_some_and(|all| all != found.size);
-        if found.extents == 0 || !found.upload.tail.is_empty() || missing {
-            return Err(ApiError::new(
-                Code::OffsetConflict,
-                format!("the upload is incomplete at byte {}: send the remaining data, then finish it", found.offset()),
-            ));
-        }
-        let (node, actor) = (self.node(), self.actor().await?);
-        let purpose = target.map(|target| target.purpose(self.shown_locks()));
-        let last = self.finishing(&self.name(), actor.user, id, purpose.clone());
-        entry(Sending::of(node, actor, &found).finish(purpose, last).await?)
+    #[inline(never)]
+    pub fn finish_upload(&self, id: ContentId, target: Option<Target>) -> BoxFuture<'_, ApiResult<Stat>> {
+        Box::pin(async move {
+            let found = match self.upload(id).await? {
+                Upload::Open(found) => found,
+                Upload::File(stat, _) => return check_became(*stat, target.as_ref()),
+            };
+            let missing = found.upload.length.is_some_and(|all| all != found.size);
+            if found.extents == 0 || !found.upload.tail.is_empty() || missing {
+                return Err(ApiError::new(
+                    Code::OffsetConflict,
+                    format!(
+                        "the upload is incomplete at byte {}: send the remaining data, then finish it",
+                        found.offset()
+                    ),
+                ));
+            }
+            let (node, actor) = (self.node(), self.actor().await?);
+            let purpose = target.map(|target| target.purpose(self.shown_locks()));
+            let last = self.finishing(&self.name(), actor.user, id, purpose.clone());
+            entry(Sending::of(node, actor, &found).finish(purpose, last).await?)
+        })
     }
 
     /// Gives an upload up, in order or in parts.
@@ -380,11 +388,7 @@ pub fn resume_offset(found: &UploadStat) -> u64 {
 }
 
 /// Reads a body whose bytes are stored already, and returns whether it has the `left` bytes up to the end of the upload.
-async fn reaches_end<S, E>(body: &mut S, left: u64) -> ApiResult<bool>
-where
-    S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-    E: Display + Send,
-{
+async fn reaches_end(body: UploadBody<'_>, left: u64) -> ApiResult<bool> {
     match hash_only(body, left).await {
         Ok(sent) => Ok(sent.size == left),
         Err(UploadError::TooLarge) => Err(too_many_bytes()),

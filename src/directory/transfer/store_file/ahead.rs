@@ -6,8 +6,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::Stream;
 use tokio::time::{Instant, sleep};
 
 use super::blob::{BlobWriter, Brought, Order};
@@ -17,6 +15,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::node::App;
 use crate::service::caller::Actor;
 use crate::transfer::digest::HashState;
+use crate::transfer::upload::UploadBody;
 use ringmaster_domain::query::{self, UploadStat};
 use ringmaster_domain::terms::EXTENT_UNIT;
 use ringmaster_protocol::problem::Code;
@@ -68,17 +67,13 @@ impl ExtentAhead {
 ///
 /// # Errors
 /// `offset_conflict` if the upload passes the offset or does not reach it in time, `checksum_mismatch` if it has another hash there.
-pub(crate) async fn receive_ahead<S, E>(
+pub(crate) async fn receive_ahead(
     node: &App,
     actor: Actor,
     found: &UploadStat,
     extent: ExtentAhead,
-    body: &mut S,
-) -> ApiResult<()>
-where
-    S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-    E: std::fmt::Display + Send,
-{
+    body: UploadBody<'_>,
+) -> ApiResult<()> {
     let ExtentAhead { offset, size, .. } = extent;
     let policy = node.handle().read_local(|store| query::policy(store)).await?;
     extent.check(found.upload.length, policy.extent_bytes)?;

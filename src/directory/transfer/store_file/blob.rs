@@ -1,11 +1,10 @@
 //! One blob: places for it, its bytes onto their disks, and the log entry that names it.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{Stream, stream};
+use futures_util::stream;
 use tokio::time::Instant;
 
 use super::errors::{servers_changed, upload_error};
@@ -17,7 +16,7 @@ use crate::placement::leases::Placed;
 use crate::repair::deletion::Deletion;
 use crate::transfer::digest::HashState;
 use crate::transfer::replay::Replay;
-use crate::transfer::upload::{Sent, Upload, UploadError, discard, send};
+use crate::transfer::upload::{Sent, Upload, UploadBody, UploadError, discard, send};
 use ringmaster_client::blobs::{BlobError, ServerAddress, StoredCopy};
 use ringmaster_domain::terms::Receipt;
 use ringmaster_domain::{
@@ -89,35 +88,23 @@ pub(crate) struct BlobWriter<'a> {
 
 impl BlobWriter<'_> {
     /// Stores what `body` gives until its end. No log entry names it: it is to be committed, or discarded.
-    pub(crate) async fn bring<S, E>(&self, order: Order, body: &mut S) -> ApiResult<Brought>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: std::fmt::Display + Send,
-    {
+    pub(crate) async fn bring(&self, order: Order, body: UploadBody<'_>) -> ApiResult<Brought> {
         self.store(self.send(order, None, body).await?).await
     }
 
     /// The first half of [`Self::bring`]: sends the body, and also adds it to `md5`.
-    pub(super) async fn send<S, E>(&self, order: Order, md5: Option<Md5Hasher>, body: &mut S) -> ApiResult<Unstored>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: std::fmt::Display + Send,
-    {
+    pub(super) async fn send(&self, order: Order, md5: Option<Md5Hasher>, body: UploadBody<'_>) -> ApiResult<Unstored> {
         self.send_avoiding(Vec::new(), order, md5, body).await
     }
 
-    async fn send_avoiding<S, E>(
+    async fn send_avoiding(
         &self,
         mut failed: Vec<ServerId>,
         order: Order,
         md5: Option<Md5Hasher>,
-        body: &mut S,
-    ) -> ApiResult<Unstored>
-    where
-        S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-        E: std::fmt::Display + Send,
-    {
-        let mut body = Replay::new(body);
+        mut body: UploadBody<'_>,
+    ) -> ApiResult<Unstored> {
+        let mut body = Replay::new(&mut body);
         loop {
             let blob_id = self.node.blob_ids.next(order.at_most, self.node.clock.random_u128());
             let placed = self.node.place(blob_id, order.at_most.unwrap_or(0), failed.clone()).await?;
@@ -129,7 +116,8 @@ impl BlobWriter<'_> {
                 expected_sha256: order.digest,
                 whole: order.whole.clone(),
             };
-            match send(&self.node.blobs, attempt, md5.clone(), &mut body).await {
+            let replayed: UploadBody<'_> = &mut body;
+            match send(&self.node.blobs, attempt, md5.clone(), replayed).await {
                 Ok(sent) => return Ok(Unstored { sent, order, placed, failed, kept: body.into_kept() }),
                 Err(error) => self.allow_retry(error, body.rewind(), &placed, &mut failed, order.limit).await?,
             }
@@ -168,8 +156,7 @@ impl BlobWriter<'_> {
                 Err(error) => self.allow_retry(error, kept.is_some(), &placed, &mut failed, order.limit).await?,
             }
             drop(placed);
-            let mut body =
-                stream::iter(kept.unwrap_or_default().into_iter().map(Ok::<_, Infallible>).collect::<Vec<_>>());
+            let mut body = stream::iter(kept.unwrap_or_default().into_iter().map(Ok::<_, String>).collect::<Vec<_>>());
             unstored = Box::pin(self.send_avoiding(failed, Order { digest, ..order }, None, &mut body)).await?;
         };
         let wanted = placed.targets.len();

@@ -9,8 +9,6 @@
 //! Two nodes may complete one upload with one list at once, and a leader may go in the middle: each command may come twice,
 //! and whoever finds that the upload has come to its end asks what became of it.
 
-use bytes::Bytes;
-use futures_util::Stream;
 use parking_lot::Mutex;
 
 use super::errors::{over_quota, servers_changed, too_large};
@@ -20,6 +18,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::hooks::tuned_count;
 use crate::node::App;
 use crate::service::caller::Actor;
+use crate::transfer::upload::UploadBody;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::{self, Judged};
@@ -56,17 +55,13 @@ pub(crate) struct NewPart {
 
 /// Stores a part, in place of one of that number, with the digests that `said` tells when its last byte has come. What becomes
 /// of it is known again by sending it again.
-pub(crate) async fn put_part<S, E>(
+pub(crate) async fn put_part(
     node: &App,
     actor: Actor,
     part: NewPart,
     said: impl Fn() -> Option<Box<Attributes>> + Send + Sync,
-    body: &mut S,
-) -> ApiResult<StoredPart>
-where
-    S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-    E: std::fmt::Display + Send,
-{
+    body: UploadBody<'_>,
+) -> ApiResult<StoredPart> {
     let NewPart { upload_id, number, length, digest, room, verify } = part;
     let max_bytes = node.settings.max_file_bytes;
     if length.is_some_and(|length| length > max_bytes) {
@@ -83,19 +78,15 @@ where
     };
     let told = Mutex::new(None);
     let tell = |size: u64, sha256: &Sha256| {
-        if let Ok(mut told) = told.lock() {
-            *told = Some(StoredPart { size, sha256: *sha256 });
-        }
+        *told.lock() = Some(StoredPart { size, sha256: *sha256 });
         Last { operation: None, attributes: said() }
     };
     let purpose = Purpose::Part { upload_id, number };
-    let stored = StoreFile { node, actor, purpose, content_id: None }.run(incoming, body, tell).await;
+    let stored = StoreFile { node, actor, purpose, content_id: None }.run(incoming, body, &tell).await;
     match stored {
         Err(error) if error.code == Code::TooLarge && room < max_bytes => Err(over_quota(room)),
         Err(error) => Err(error),
-        Ok(_) => {
-            told.into_inner().ok().flatten().ok_or_else(|| ApiError::internal("a part was stored without a digest"))
-        }
+        Ok(_) => told.into_inner().ok_or_else(|| ApiError::internal("a part was stored without a digest")),
     }
 }
 

@@ -1,18 +1,24 @@
 //! An upload that its client sends in as many requests as it likes. What came before one broke off is kept, and the next one
 //! goes on behind it, at whichever node.
 
+use std::task::Poll;
+
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt};
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream};
 
 use super::Last;
 use super::blob::{BlobWriter, Order};
 use super::extents::Sending;
+use super::pipeline::{ExtentSource, SentExtent, append_extents};
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
 use crate::service::caller::Actor;
 use crate::transfer::digest::HashState;
 use crate::transfer::even::Even;
 use crate::transfer::stretch::Stretches;
+use crate::transfer::upload::UploadBody;
 use ringmaster_domain::Outcome;
 use ringmaster_domain::query::{self, UploadStat};
 use ringmaster_protocol::problem::Code;
@@ -31,18 +37,14 @@ pub(crate) struct Received {
 /// # Errors
 /// Where the body broke off, what came of it is kept first. A whole upload that is refused stays: it can be finished as
 /// something else.
-pub(crate) async fn receive<S, E>(
+pub(crate) async fn receive(
     node: &App,
     actor: Actor,
     found: &UploadStat,
     length: Option<u64>,
-    body: &mut S,
+    body: UploadBody<'_>,
     last: impl FnOnce() -> Last + Send,
-) -> ApiResult<Received>
-where
-    S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-    E: std::fmt::Display + Send,
-{
+) -> ApiResult<Received> {
     let policy = node.handle().read_local(|store| query::policy(store)).await?;
     let max_bytes = length.unwrap_or(node.settings.max_file_bytes).min(node.settings.max_file_bytes);
     let mut sending = Sending::of(node, actor, found);
@@ -51,50 +53,35 @@ where
     }
     let mut broke = None;
     let mut body = until_it_breaks(body, &mut broke);
-    let mut stretches = Stretches::new(Bytes::from(found.upload.tail.clone()), &mut body);
-    let mut said = found.upload.length.is_some() || length.is_none();
-    loop {
-        let done = sending.size();
-        let left = length.map(|length| length.saturating_sub(done));
-        stretches.begin(policy.extent_bytes);
-        let mut even = Even::new(&mut stretches, left);
-        let some = match even.has_some().await {
-            Ok(some) => some,
-            Err(never) => match never {},
-        };
-        if !some {
-            let tail = even.left();
-            // An extent of this request has taken in the earlier tail. A needless proposal would conflict with the next
-            // extent of a parallel upload.
-            let kept = if done == found.size { found.upload.tail.as_slice() } else { &[] };
-            if tail != kept || !said {
-                sending.keep_tail(tail).await.map_err(overtaken)?;
-            }
-            break;
+    let mut source = ResumedExtentSource {
+        writer: BlobWriter { node },
+        body: Stretches::new(Bytes::from(found.upload.tail.clone()), &mut body),
+        extent_bytes: policy.extent_bytes,
+        length,
+        max_bytes,
+        offset: found.size,
+        hash: Some(sending.hash().clone()),
+        has_ended: false,
+        remainder: Vec::new(),
+    };
+    // A needless proposal would conflict with the next extent of a parallel upload.
+    let needs_proposal = match source.send_next().await? {
+        Some(first) => {
+            sending = append_extents(node, sending, first, &mut source).await.map_err(overtaken)?;
+            !source.remainder.is_empty()
         }
-        let order = Order {
-            length: None,
-            at_most: left.map(|left| left.min(policy.extent_bytes)),
-            max_bytes: max_bytes.saturating_sub(done),
-            limit: max_bytes,
-            digest: None,
-            whole: Some(sending.hash().clone()),
-        };
-        let brought = BlobWriter { node }.bring(order, &mut even).await?;
-        let tail = even.left();
-        sending.add(brought, tail.clone()).await.map_err(overtaken)?;
-        said = true;
-        if !tail.is_empty() || length == Some(sending.size()) {
-            break;
-        }
+        None => source.remainder != found.upload.tail || (length.is_some() && found.upload.length.is_none()),
+    };
+    if needs_proposal {
+        sending.keep_tail(std::mem::take(&mut source.remainder)).await.map_err(overtaken)?;
     }
     let offset = sending.offset();
-    if length == Some(sending.size()) && matches!(stretches.has_more().await, Ok(true)) {
+    if length == Some(sending.size()) && matches!(source.body.has_more().await, Ok(true)) {
         return Err(ApiError::invalid(
             "the data exceeds the declared length, and no file was created: cancel the upload, or finish it as it is",
         ));
     }
-    drop(stretches);
+    drop(source);
     drop(body);
     if length == Some(sending.size()) {
         return Ok(Received { offset, finished: Some(sending.finish(None, last()).await?) });
@@ -106,6 +93,59 @@ where
         ))
         .because(cause)),
         None => Ok(Received { offset, finished: None }),
+    }
+}
+
+/// The extents in one request of a resumable upload. All but the file's last one are multiples of a SHA-256 block.
+struct ResumedExtentSource<'a, 'body> {
+    writer: BlobWriter<'a>,
+    /// It never fails: an interruption looks like its end.
+    body: Stretches<'a, BoxStream<'body, Result<Bytes, String>>>,
+    extent_bytes: u64,
+    /// The size of the file, if it was declared.
+    length: Option<u64>,
+    max_bytes: u64,
+    /// Where the next extent starts.
+    offset: u64,
+    /// The state of the file's SHA-256 at `offset`.
+    hash: Option<HashState>,
+    has_ended: bool,
+    /// The last bytes of the body, if they are too few to start an extent.
+    remainder: Vec<u8>,
+}
+
+impl ExtentSource for ResumedExtentSource<'_, '_> {
+    fn send_next(&mut self) -> BoxFuture<'_, ApiResult<Option<SentExtent>>> {
+        Box::pin(async move {
+            if self.has_ended {
+                return Ok(None);
+            }
+            let left = self.length.map(|length| length.saturating_sub(self.offset));
+            self.body.begin(self.extent_bytes);
+            let mut blocks = Even::new(&mut self.body, left);
+            if blocks.has_some().await != Ok(true) {
+                (self.remainder, self.has_ended) = (blocks.left(), true);
+                return Ok(None);
+            }
+            let order = Order {
+                length: None,
+                at_most: left.map(|left| left.min(self.extent_bytes)),
+                max_bytes: self.max_bytes.saturating_sub(self.offset),
+                limit: self.max_bytes,
+                digest: None,
+                whole: self.hash.take(),
+            };
+            let blob = self.writer.send(order, None, &mut blocks).await?;
+            let tail = blocks.left();
+            self.offset += blob.sent.size;
+            self.hash = blob.sent.hashed.whole.clone();
+            self.has_ended = !tail.is_empty() || self.length == Some(self.offset);
+            Ok(Some(SentExtent { blob, tail }))
+        })
+    }
+
+    fn is_resumable(&self) -> bool {
+        true
     }
 }
 
@@ -121,7 +161,7 @@ pub(crate) async fn finish_empty(node: &App, actor: Actor, found: &UploadStat, l
             digest: None,
             whole: Some(HashState::start()),
         };
-        let mut nothing = futures_util::stream::empty::<Result<Bytes, std::convert::Infallible>>();
+        let mut nothing = stream::empty::<Result<Bytes, String>>();
         let brought = BlobWriter { node }.bring(order, &mut nothing).await?;
         sending.add(brought, Vec::new()).await.map_err(overtaken)?;
     }
@@ -138,21 +178,12 @@ pub(super) fn overtaken(mut error: ApiError) -> ApiError {
 }
 
 /// The body until its end, or until it broke off: then `broke` says why.
-fn until_it_breaks<'a, S, E>(
-    body: &'a mut S,
-    broke: &'a mut Option<String>,
-) -> impl Stream<Item = Result<Bytes, std::convert::Infallible>> + Unpin + Send + 'a
-where
-    S: Stream<Item = Result<Bytes, E>> + Unpin + Send,
-    E: std::fmt::Display + Send,
-{
-    Box::pin(body.scan(broke, |broke, frame| {
-        std::future::ready(match frame {
-            Ok(bytes) => Some(Ok(bytes)),
-            Err(error) => {
-                **broke = Some(error.to_string());
-                None
-            }
-        })
+fn until_it_breaks<'a>(body: UploadBody<'a>, broke: &'a mut Option<String>) -> BoxStream<'a, Result<Bytes, String>> {
+    Box::pin(stream::poll_fn(move |cx| match body.poll_next_unpin(cx) {
+        Poll::Ready(Some(Err(cause))) => {
+            *broke = Some(cause);
+            Poll::Ready(None)
+        }
+        frame => frame,
     }))
 }
