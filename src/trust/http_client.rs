@@ -166,7 +166,7 @@ impl SendError {
     pub fn is_connect(&self) -> bool {
         match &self.0 {
             Cause::Sockets(error) => error.is_connect(),
-            Cause::Pooled(_) => false,
+            Cause::Pooled(error) => error.is_connect,
             Cause::Simulated(error) => {
                 matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::HostUnreachable)
             }

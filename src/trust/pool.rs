@@ -53,8 +53,18 @@ pub struct Post<'a> {
 
 /// Why a call has no answer. It may have arrived.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct PostError(String);
+#[error("{message}")]
+pub struct PostError {
+    message: String,
+    /// No connection was made, so the request was certainly not delivered.
+    pub(super) is_connect: bool,
+}
+
+impl PostError {
+    const fn new(message: String) -> Self {
+        Self { message, is_connect: false }
+    }
+}
 
 /// Connections that wait for their next call. A clone shares them.
 #[derive(Clone)]
@@ -107,7 +117,9 @@ impl Pool {
             self.keep(to, connection);
             Ok(answer)
         };
-        timeout(patience, call).await.unwrap_or_else(|_| Err(PostError(format!("no response within {patience:.1?}"))))
+        timeout(patience, call)
+            .await
+            .unwrap_or_else(|_| Err(PostError::new(format!("no response within {patience:.1?}"))))
     }
 
     /// Sends a request with an absolute URL, once. Both bodies are streamed, and the caller limits the time.
@@ -117,7 +129,7 @@ impl Pool {
         mut request: Request<reqwest::Body>,
     ) -> Result<Response<reqwest::Body>, PostError> {
         let url = std::mem::take(request.uri_mut()).into_parts();
-        let authority = url.authority.ok_or_else(|| PostError("the address has no host".to_owned()))?;
+        let authority = url.authority.ok_or_else(|| PostError::new("the address has no host".to_owned()))?;
         *request.uri_mut() = url.path_and_query.map(Uri::from).unwrap_or_default();
         let mut connection = self.connection(to, &format!("https://{authority}")).await?;
         let response = connection.send(request);
@@ -128,17 +140,19 @@ impl Pool {
     async fn connection(&self, to: Identity, address: &str) -> Result<Box<Connection>, PostError> {
         match self.take(to, address) {
             Some(connection) => Ok(connection),
-            None => Box::pin(self.connect(to, address)).await.map_err(PostError),
+            None => {
+                Box::pin(self.connect(to, address)).await.map_err(|message| PostError { message, is_connect: true })
+            }
         }
     }
 
     async fn post_simulated(&self, post: Post<'_>) -> Result<Response<Bytes>, PostError> {
         let request = Request::post([post.address.trim_end_matches('/'), post.path].concat());
-        let mut request = request.body(Full::new(post.body)).map_err(|error| PostError(causes(&error)))?;
+        let mut request = request.body(Full::new(post.body)).map_err(|error| PostError::new(causes(&error)))?;
         *request.headers_mut() = post.headers;
         let caller = Caller::new(&self.0.credentials, Expected::Member(post.to));
         let response = simulated::exchange(request, Some(caller), None).await;
-        collect(response.map_err(|error| PostError(causes(&error)))?, post.max_answer).await
+        collect(response.map_err(|error| PostError::new(causes(&error)))?, post.max_answer).await
     }
 
     fn take(&self, to: Identity, address: &str) -> Option<Box<Connection>> {
@@ -189,7 +203,7 @@ where
 {
     let (head, body) = response.into_parts();
     let body = Limited::new(body, max_bytes).collect().await;
-    Ok(Response::from_parts(head, body.map_err(|error| PostError(causes(&*error)))?.to_bytes()))
+    Ok(Response::from_parts(head, body.map_err(|error| PostError::new(causes(&*error)))?.to_bytes()))
 }
 
 async fn sweep(pool: Weak<Inner>) {
@@ -229,7 +243,7 @@ impl Connection {
         mut request: Request<reqwest::Body>,
     ) -> impl Future<Output = Result<Response<Incoming>, PostError>> + use<> {
         request.headers_mut().insert(header::HOST, self.host.clone());
-        self.sender.send_request(request).map(|sent| sent.map_err(|error| PostError(causes(&error))))
+        self.sender.send_request(request).map(|sent| sent.map_err(|error| PostError::new(causes(&error))))
     }
 
     /// Does the connection's I/O until `work` is done.

@@ -236,4 +236,9 @@ async fn a_streamed_call_keeps_its_connection_only_if_both_bodies_are_complete()
 
     let other = request(Identity::FileServer(ServerUuid(6)), "/").send().await.expect_err("it is another member");
     assert!(other.to_string().contains("correct the address"), "{other}");
+    assert!(other.is_connect());
+
+    let broken = futures_util::stream::iter([Err::<Vec<u8>, _>(std::io::Error::other("interrupted"))]);
+    let error = request(SERVER, "/").body(reqwest::Body::wrap_stream(broken)).send().await.expect_err("no response");
+    assert!(!error.is_connect(), "{error}");
 }

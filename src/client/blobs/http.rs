@@ -34,7 +34,8 @@ use ringmaster_trust::{Credentials, Expected, HttpRequest, Identity, Members, Po
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, ClusterId, CopyId, ServerId};
 
-/// A file server is on the same network: one that has not answered a SYN and its first repetition is not there.
+/// For calls that carry no file data. It ends before Linux repeats a lost SYN, so one lost packet fails the call. A longer one
+/// would delay every write that checks its copy on a machine that has just died.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// For a call that moves no blob bytes, and for each piece of one that does.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
