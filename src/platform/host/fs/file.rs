@@ -9,6 +9,8 @@ use std::panic::Location;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use parking_lot::RwLock;
+
 use super::disk::{Access, Lock, OpenFile, simulated};
 use super::linux;
 use super::metadata::Metadata;
@@ -80,13 +82,15 @@ pub struct File(Handle);
 
 #[derive(Debug)]
 enum Handle {
-    Real(std::fs::File),
+    /// `O_DIRECT` is a flag of the descriptor, and makes unaligned transfers fail. A direct transfer therefore holds the lock
+    /// exclusively while the flag is set. All other calls share it.
+    Real(RwLock<std::fs::File>),
     Simulated(Simulated),
 }
 
 impl From<std::fs::File> for File {
     fn from(file: std::fs::File) -> Self {
-        Self(Handle::Real(file))
+        Self(Handle::Real(RwLock::new(file)))
     }
 }
 
@@ -105,14 +109,14 @@ impl File {
 
     pub fn metadata(&self) -> io::Result<Metadata> {
         match &self.0 {
-            Handle::Real(file) => file.metadata().map(Metadata::from),
+            Handle::Real(file) => file.read().metadata().map(Metadata::from),
             Handle::Simulated(open) => open.file.metadata(),
         }
     }
 
     pub fn set_len(&self, length: u64) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.set_len(length),
+            Handle::Real(file) => file.read().set_len(length),
             Handle::Simulated(open) => open.file.set_len(length),
         }
     }
@@ -120,7 +124,7 @@ impl File {
     /// As `fchown`.
     pub fn set_owner(&self, user: u32, group: u32) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => std::os::unix::fs::fchown(file, Some(user), Some(group)),
+            Handle::Real(file) => std::os::unix::fs::fchown(&*file.read(), Some(user), Some(group)),
             Handle::Simulated(_) => Ok(()),
         }
     }
@@ -129,7 +133,7 @@ impl File {
     #[track_caller]
     pub fn sync_all(&self) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.sync_all(),
+            Handle::Real(file) => file.read().sync_all(),
             Handle::Simulated(open) => open.file.sync(Location::caller()),
         }
     }
@@ -137,35 +141,35 @@ impl File {
     #[track_caller]
     pub fn sync_data(&self) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.sync_data(),
+            Handle::Real(file) => file.read().sync_data(),
             Handle::Simulated(open) => open.file.sync(Location::caller()),
         }
     }
 
     pub fn try_lock(&self) -> Result<(), TryLockError> {
         match &self.0 {
-            Handle::Real(file) => file.try_lock(),
+            Handle::Real(file) => file.read().try_lock(),
             Handle::Simulated(open) => open.file.try_lock(Lock::Exclusive),
         }
     }
 
     pub fn try_lock_shared(&self) -> Result<(), TryLockError> {
         match &self.0 {
-            Handle::Real(file) => file.try_lock_shared(),
+            Handle::Real(file) => file.read().try_lock_shared(),
             Handle::Simulated(open) => open.file.try_lock(Lock::Shared),
         }
     }
 
     pub fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.read_exact_at(buffer, offset),
+            Handle::Real(file) => file.read().read_exact_at(buffer, offset),
             Handle::Simulated(open) => Cursor { file: &*open.file, position: &offset.into() }.read_exact(buffer),
         }
     }
 
     pub fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.write_all_at(bytes, offset),
+            Handle::Real(file) => file.read().write_all_at(bytes, offset),
             Handle::Simulated(open) => Cursor { file: &*open.file, position: &offset.into() }.write_all(bytes),
         }
     }
@@ -176,7 +180,7 @@ impl File {
     /// Those of the system calls, including `EINVAL`, `EOPNOTSUPP` and `ENOSYS` where direct I/O is not supported.
     pub fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         match &self.0 {
-            Handle::Real(file) => linux::directly(file, || file.read_at(buffer, offset)),
+            Handle::Real(file) => linux::directly(&mut file.write(), |file| file.read_at(buffer, offset)),
             Handle::Simulated(open) => open.file.read_direct_at(buffer, offset),
         }
     }
@@ -184,7 +188,7 @@ impl File {
     /// As [`Self::read_direct_at`], for a write. It still needs a sync.
     pub fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
         match &self.0 {
-            Handle::Real(file) => linux::directly(file, || file.write_at(bytes, offset)),
+            Handle::Real(file) => linux::directly(&mut file.write(), |file| file.write_at(bytes, offset)),
             Handle::Simulated(open) => open.file.write_direct_at(bytes, offset),
         }
     }
@@ -195,7 +199,7 @@ impl File {
     /// Those of the system call, including `EOPNOTSUPP`, `ENOSYS` and `EINVAL` where it is not supported.
     pub fn preallocate(&self, part: Range<u64>) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => linux::preallocate(file, part),
+            Handle::Real(file) => linux::preallocate(&file.read(), part),
             Handle::Simulated(open) => open.file.preallocate(part),
         }
     }
@@ -204,7 +208,7 @@ impl File {
     /// means up to the end of the file.
     pub fn forget_cached(&self, start: u64, bytes: u64) {
         match &self.0 {
-            Handle::Real(file) => linux::forget_cached(file, start, bytes),
+            Handle::Real(file) => linux::forget_cached(&file.read(), start, bytes),
             Handle::Simulated(open) => open.file.forget_cached(),
         }
     }
@@ -214,7 +218,7 @@ macro_rules! forward {
     ($method:ident($($argument:ident: $type:ty)?) -> $result:ty) => {
         fn $method(&mut self $(, $argument: $type)?) -> io::Result<$result> {
             match &self.0 {
-                Handle::Real(file) => (&mut &*file).$method($($argument)?),
+                Handle::Real(file) => (&mut &*file.read()).$method($($argument)?),
                 Handle::Simulated(open) => Cursor { file: &*open.file, position: &open.position }.$method($($argument)?),
             }
         }
@@ -296,5 +300,32 @@ impl Seek for Cursor<'_> {
         let position = base.checked_add_signed(distance).ok_or(ErrorKind::InvalidInput)?;
         self.position.store(position, Relaxed);
         Ok(position)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[repr(align(4096))]
+    struct AlignedBlock([u8; DIRECT_ALIGNMENT]);
+
+    #[test]
+    fn unaligned_reads_succeed_during_direct_reads_of_the_same_descriptor() -> io::Result<()> {
+        let file = File::from(tempfile::tempfile()?);
+        file.write_all_at(&[7; DIRECT_ALIGNMENT], 0)?;
+        std::thread::scope(|scope| {
+            let direct = scope.spawn(|| {
+                let mut block = AlignedBlock([0; DIRECT_ALIGNMENT]);
+                for _ in 0..100 {
+                    // The file system may not support direct I/O.
+                    _ = file.read_direct_at(&mut block.0, 0);
+                }
+            });
+            while !direct.is_finished() {
+                file.read_exact_at(&mut [0; 3], 1)?;
+            }
+            Ok(())
+        })
     }
 }

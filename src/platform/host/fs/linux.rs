@@ -15,11 +15,13 @@ mod calls {
     };
     use rustix::io::{ReadWriteFlags, preadv2};
 
-    /// Sets `O_DIRECT` for one transfer only, because the same descriptor also serves unaligned ones.
-    pub(crate) fn directly(file: &File, transfer: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
+    /// Sets `O_DIRECT` for one transfer only, because the same descriptor also serves unaligned ones. The exclusive
+    /// reference keeps those out meanwhile.
+    pub(crate) fn directly(file: &mut File, transfer: impl FnOnce(&File) -> io::Result<usize>) -> io::Result<usize> {
+        let file = &*file;
         let flags = fcntl_getfl(file)?;
         fcntl_setfl(file, flags | OFlags::DIRECT)?;
-        let transferred = transfer();
+        let transferred = transfer(file);
         fcntl_setfl(file, flags)?;
         transferred
     }
@@ -49,7 +51,7 @@ mod calls {
 
     use rustix::io::Errno;
 
-    pub(crate) fn directly(_: &File, _: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
+    pub(crate) fn directly(_: &mut File, _: impl FnOnce(&File) -> io::Result<usize>) -> io::Result<usize> {
         Err(Errno::NOSYS.into())
     }
 
