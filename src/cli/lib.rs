@@ -34,6 +34,7 @@ mod table;
 mod walk;
 
 use std::process::ExitCode;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::parser::ValueSource;
@@ -54,6 +55,19 @@ const DIAGNOSTIC_TIMEOUT: Duration = Duration::from_secs(10);
 /// Threads for what blocks: more disk operations at once gain nothing, and an allocator keeps memory for each thread.
 const BLOCKING_THREADS: usize = 128;
 
+static VERSION: LazyLock<String> = LazyLock::new(|| version_text(&ringmaster_types::TEST_FEATURES));
+
+/// The text of `--version`. It names the enabled test features, so that a packager notices them.
+fn version_text(features: &[(&str, bool)]) -> String {
+    let version = env!("RINGMASTER_VERSION");
+    let enabled: Vec<_> = features.iter().filter_map(|&(name, is_enabled)| is_enabled.then_some(name)).collect();
+    if enabled.is_empty() {
+        version.to_owned()
+    } else {
+        format!("{version} with test features: {}", enabled.join(", "))
+    }
+}
+
 /// Self-hosted file storage for one machine or a cluster, with a web page, S3 and WebDAV.
 ///
 /// Start with `ringmaster serve DIR`. `ringmaster help COMMAND` describes a command.
@@ -61,7 +75,7 @@ const BLOCKING_THREADS: usize = 128;
 #[derive(Debug, Parser)]
 #[command(
     name = "ringmaster",
-    version = env!("RINGMASTER_VERSION"),
+    version = VERSION.as_str(),
     propagate_version = false,
     after_help = "Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 cluster unavailable or outcome \
                   unknown,\n4 degraded (status) or warnings (doctor)."

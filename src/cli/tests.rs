@@ -43,6 +43,14 @@ fn aliases_and_confusing_names_lead_to_the_right_command() {
 }
 
 #[test]
+fn the_version_names_only_enabled_test_features() {
+    assert_eq!(crate::version_text(&[("a", false)]), env!("RINGMASTER_VERSION"));
+    assert!(crate::version_text(&[("a", true), ("b", false), ("c", true)]).ends_with(") with test features: a, c"));
+    let version = Cli::command().render_version();
+    assert_eq!(version.contains("injected-bugs"), ringmaster_types::injected_bug::is_possible());
+}
+
+#[test]
 fn every_verb_takes_what_it_needs() {
     for line in [
         "ringmaster signup ann --password-stdin",
