@@ -22,7 +22,11 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      - name: Install the pinned clippy and rustfmt
+        shell: bash
+        run: . scripts/lib/lint.sh && rustup toolchain install "$LINT_RUST" --profile minimal --component clippy,rustfmt
       - run: git config --global --add safe.directory "$PWD" && .ci/run
+      - run: scripts/check --advisories dependencies
 
   build:
     runs-on: ubuntu-24.04

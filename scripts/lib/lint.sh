@@ -9,6 +9,20 @@ JAVASCRIPT_FILES='\.[cm]?js$'
 # Test code is linted but not type-checked.
 TEST_FILES='(^|/)(tests|benches)/'
 EXEMPT_LIST=scripts/lint/exempt.txt
+# Each Rust release has new lints, so clippy and rustfmt are pinned. A rust-toolchain.toml would also pin every user's build.
+LINT_RUST=1.95.0
+
+# Selects Rust $LINT_RUST for the rest of the script if it is installed. It never downloads a toolchain.
+use_lint_toolchain() {
+    [[ $(rustc --version) != "rustc $LINT_RUST "* ]] || return 0
+    if [[ $(rustup toolchain list 2>/dev/null) = *"$LINT_RUST-"* ]] &&
+        rustup run "$LINT_RUST" cargo clippy --version &>/dev/null && rustup run "$LINT_RUST" cargo fmt --version &>/dev/null; then
+        export RUSTUP_TOOLCHAIN=$LINT_RUST
+    else
+        say "The checks are pinned to Rust $LINT_RUST, but run with $(rustc --version), whose warnings may differ."
+        note "To install the pinned version: rustup toolchain install $LINT_RUST --profile minimal --component clippy,rustfmt"
+    fi
+}
 
 # project_files REGEX: prints the matching files, committed or not, leaving out build output and cluster data.
 project_files() {
