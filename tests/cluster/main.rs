@@ -64,6 +64,7 @@ mod reference;
 mod repair;
 mod reports;
 mod retention;
+mod rust_client;
 mod s3;
 mod s3_features;
 mod schedule;
