@@ -238,3 +238,6 @@ fn base_versions(state: &State, truncate: Option<u64>) -> Vec<u64> {
     let own = state.last_commit.filter(|own| (own.file_id, own.origin) == (state.base.file_id, state.base.origin));
     own.iter().chain([&state.base]).map(|seen| seen.version).collect()
 }
+
+#[cfg(test)]
+mod tests;
