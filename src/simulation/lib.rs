@@ -10,7 +10,7 @@
 //! | `disk`, `network`, `machine` | the simulated hardware and its processes |
 //! | `scenario`, `cluster` | the configuration that a seed selects, and the servers that run it |
 //! | `workload`, `operator`, `faults` | what users, the administrator and bad luck do to the cluster |
-//! | `history`, `checks` | the properties that must hold |
+//! | `checks` | the properties that must hold; `ringmaster-history` checks linearizability |
 //! | `run` | the phases of one run |
 //! | `runner` | the command line: many seeds, replays and trials of injected bugs |
 
@@ -21,7 +21,6 @@ mod checks;
 mod cluster;
 mod disk;
 mod faults;
-mod history;
 mod machine;
 mod network;
 mod operator;

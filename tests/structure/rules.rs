@@ -20,7 +20,7 @@ const LAYERS: &[&[&str]] = &[
 ];
 
 /// Crates that only tests depend on.
-const TEST_SUPPORT: &[&str] = &["testkit", "harness", "simulation"];
+const TEST_SUPPORT: &[&str] = &["testkit", "harness", "history", "simulation"];
 
 /// A dependency, the crates that may have it, and why no other may.
 const CONFINED: &[(&str, &[&str], &str)] = &[
@@ -95,13 +95,13 @@ pub(crate) fn confined(name: &str, manifest: &str) -> Vec<String> {
 
 /// Finds cycles among the children of each folder. A child may use what its parent defines.
 pub(crate) fn cycles(files: &[SourceFile]) -> Vec<String> {
+    let mut folders: BTreeSet<&[String]> = BTreeSet::new();
+    for file in files {
+        folders.extend((0..file.module.len()).map(|depth| &file.module[..depth]));
+    }
     let modules: BTreeSet<&[String]> = files.iter().map(|file| file.module.as_slice()).collect();
-    let is_module = |path: &[String]| modules.iter().any(|module| module.starts_with(path));
-    let is_topic = |path: &[String]| {
-        path.len() == 2
-            && path[0] == GROUPED_BY_TOPIC
-            && modules.iter().any(|module| module.len() > 2 && module.starts_with(path))
-    };
+    let is_module = |path: &[String]| modules.contains(path) || folders.contains(path);
+    let is_topic = |path: &[String]| path.len() == 2 && path[0] == GROUPED_BY_TOPIC && folders.contains(path);
     // The child of the folder `path[..depth]` that `path` leads into.
     let child = |path: &[String], depth: usize| {
         let end = depth + if is_topic(path.get(..=depth)?) { 2 } else { 1 };

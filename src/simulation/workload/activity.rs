@@ -6,10 +6,10 @@ use super::actor::Actor;
 use super::mix::Activity;
 use super::request::Request;
 use crate::cluster::PASSWORD;
-use crate::history::operation::{Call, Content, ETag, Mode, Outcome, Path, Permission, Reply, Session, Target};
-use crate::history::operation::{Token, User};
 use crate::scenario::one_of;
 use crate::world::millis;
+use ringmaster_history::operation::{Call, Content, ETag, Mode, Outcome, Path, Permission, Reply, Session, Target};
+use ringmaster_history::operation::{Token, User};
 use ringmaster_protocol::api::Login;
 
 /// Fewer than the 64 sessions after which a login ends a user's oldest.

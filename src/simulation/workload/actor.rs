@@ -15,9 +15,9 @@ use super::ledger::{Ledger, TreeLedger};
 use super::mix::Mix;
 use super::request::Request;
 use crate::cluster::{Cluster, Node};
-use crate::history::operation::{Call, Moment, Operation, Outcome, Session, User};
 use crate::machine::Process;
 use crate::world::{self, millis};
+use ringmaster_history::operation::{Call, Moment, Operation, Outcome, Session, User};
 use ringmaster_protocol::problem::{Code, Problem};
 
 /// Longer than the 10 s within which the API promises a response.

@@ -8,8 +8,8 @@ use serde_json::json;
 use super::actor::Actor;
 use super::mix::{Activity, SPARE_FILE, SPARE_FOLDER};
 use super::request::{PAGE, Request};
-use crate::history::operation::{BASE, Call, Mode, Outcome, Path, Reply, Seen};
 use crate::world;
+use ringmaster_history::operation::{BASE, Call, Mode, Outcome, Path, Reply, Seen};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::Uploads;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use fastrand::Rng;
 
-use crate::history::operation::Content;
+use ringmaster_history::operation::Content;
 use ringmaster_platform::hashing::sha256;
 
 /// What a response says about a content. A multipart file has no digest.

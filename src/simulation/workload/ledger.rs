@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::content::Contents;
-use crate::history::operation::{Call, ETag, Moment, Operation, Outcome, Path, Reply, Seen, Token, User};
-use crate::history::{History, Rules};
 use crate::world::{self, Group};
+use ringmaster_history::operation::{Call, ETag, Moment, Operation, Outcome, Path, Reply, Seen, Token, User};
+use ringmaster_history::{History, Rules};
 
 /// The most changes of one tree whose outcome the clients leave unknown by choice. Each can double the search.
 const MOST_UNKNOWN: u32 = 5;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::history::Retention;
-use crate::history::operation::Path;
 use crate::scenario::{Scenario, Size, Storage, WEEK, one_of};
 use crate::world::millis;
+use ringmaster_history::Retention;
+use ringmaster_history::operation::Path;
 
 /// A file and a folder that only the audit uses.
 pub(super) const SPARE_FILE: Path = Path { folder: None, file: Some(3) };

@@ -1,7 +1,7 @@
 //! The simulated users: concurrent clients that call the REST API at random nodes and record what they see.
 //!
 //! Clients judge only by responses, and by the guarantees that the faults have waived. They verify the bytes and
-//! statuses of each response at once; [`crate::history`] judges the order of the operations at the end.
+//! statuses of each response at once; [`ringmaster_history`] judges the order of the operations at the end.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -49,10 +49,10 @@ use self::mix::Mix;
 use self::mount::Mount;
 use self::request::Request;
 use crate::cluster::Cluster;
-use crate::history::operation::{BASE, User};
-use crate::history::{Rules, Verdict};
 use crate::scenario::Disaster;
 use crate::world::{self, Group, millis};
+use ringmaster_history::operation::{BASE, User};
+use ringmaster_history::{Rules, Verdict};
 
 /// The counters that a long run must reach.
 pub(crate) const EXPECTED: &[&str] = &[
@@ -262,7 +262,7 @@ async fn set_up_user(mut actor: Actor) -> Option<()> {
             let request = request.keyed(&mut actor.ledger());
             actor.insist(&request, u32::MAX).await?.ok()?;
         }
-        actor.ledger().trees.push(TreeLedger::new(Rules { owner: actor.user, retention }));
+        actor.ledger().trees.push(TreeLedger::new(Rules { owner: actor.user, retention, refusal_order: &[] }));
     }
     Some(())
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::actor::{Actor, Attempt};
 use super::perform::MOST_FAILURES;
 use super::request::Request;
-use crate::history::operation::{Call, Mode, Outcome, Target};
+use ringmaster_history::operation::{Call, Mode, Outcome, Target};
 use ringmaster_platform::hashing::sha256;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::{PartInfo, PartsInfo};

@@ -6,8 +6,8 @@ use super::actor::{Actor, Attempt};
 use super::exchange::Response;
 use super::reply::{Invalid, reply};
 use super::request::{Request, kind};
-use crate::history::operation::{Call, Moment, Outcome, Reply};
 use crate::world::millis;
+use ringmaster_history::operation::{Call, Moment, Outcome, Reply};
 use ringmaster_protocol::problem::Code;
 
 /// After so many failures an ordinary client stops, unless it needs to learn an outcome.

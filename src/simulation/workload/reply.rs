@@ -6,7 +6,7 @@ use super::content::Contents;
 use super::exchange::Response;
 use super::ledger::Ledger;
 use super::request::Request;
-use crate::history::operation::{Call, Content, Path, Reply, Seen, User};
+use ringmaster_history::operation::{Call, Content, Path, Reply, Seen, User};
 use ringmaster_protocol::api::{Listing, Locked, Stat};
 use ringmaster_protocol::versions::{Emptied, Trash, Versions};
 
@@ -62,7 +62,13 @@ pub(super) fn reply(call: Call, request: &Request, response: &Response, ledger: 
 /// The version that the response's `ETag` names.
 pub(super) fn tagged(path: Path, content: Content, response: &Response) -> Option<Seen> {
     let (id, version) = response.header("etag")?.trim_matches('"').split_once('-')?;
-    Some(Seen { path, id: id.parse().ok()?, version: Some((version.parse().ok()?, content)), locked_by: None })
+    Some(Seen {
+        path,
+        id: id.parse().ok()?,
+        version: Some((version.parse().ok()?, content)),
+        locked_by: None,
+        fence: None,
+    })
 }
 
 fn seen(stat: &Stat, contents: &Contents) -> Result<Seen, Invalid> {
@@ -72,7 +78,8 @@ fn seen(stat: &Stat, contents: &Contents) -> Result<Seen, Invalid> {
     };
     let user = |name: &str| name.strip_prefix("user")?.parse().ok().map(User);
     let locked_by = stat.lock.as_ref().map(|lock| user(&lock.owner).ok_or(Malformed)).transpose()?;
-    Ok(Seen { path: Path::parse(&stat.path).ok_or(Malformed)?, id: stat.file_id, version, locked_by })
+    let fence = stat.lock.as_ref().map(|lock| lock.fence);
+    Ok(Seen { path: Path::parse(&stat.path).ok_or(Malformed)?, id: stat.file_id, version, locked_by, fence })
 }
 
 fn described(size: u64, sha256: Option<&str>, contents: &Contents) -> Result<Content, Invalid> {

@@ -5,7 +5,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::ledger::Ledger;
-use crate::history::operation::{Call, Mode, Path, Permission, Target, User};
+use ringmaster_history::operation::{Call, Mode, Path, Permission, Target, User};
 use ringmaster_protocol::api::{IDEMPOTENCY_KEY, LOCK_TOKEN};
 
 /// The largest page of a listing. No listing of a run needs a second one.

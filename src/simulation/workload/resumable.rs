@@ -11,7 +11,7 @@ use super::exchange::Response;
 use super::perform::MOST_FAILURES;
 use super::reply::tagged;
 use super::request::Request;
-use crate::history::operation::{Call, Content, Mode, Moment, Outcome, Path, Reply, Target};
+use ringmaster_history::operation::{Call, Content, Mode, Moment, Outcome, Path, Reply, Target};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::{DEFER_LENGTH, LENGTH, OFFSET, OFFSET_OCTETS, RESUMABLE, VERSION};
 

@@ -7,9 +7,9 @@ use futures_util::future::join_all;
 use super::actor::Actor;
 use super::resumable::Committed;
 use crate::cluster::Node;
-use crate::history::operation::{Call, Mode, Path};
 use crate::machine::Process;
 use crate::world::{self, Group, millis};
+use ringmaster_history::operation::{Call, Mode, Path};
 use ringmaster_protocol::problem::Code;
 
 impl Actor {

@@ -1,185 +1,130 @@
-//! The check itself: is there an order of the requests, each somewhere between its sending and its answer, in which one
-//! copy of the files would have given these answers?
-//!
-//! The search goes through the record in the order of time and keeps every configuration that is possible so far: a
-//! state, and which of the requests under way have had their effect in it. Requests take effect just in time: when
-//! one returns, each configuration in which it has not happened yet is carried on by orders of those under way that end
-//! in it (Lowe, "Testing for linearizability", Concurrency and Computation 2017, section 5, after Wing & Gong 1993). When
-//! none is left, this answer is wrong. A request of unknown outcome is under way for ever, and may be left out.
-//!
-//! Three things keep this small. Every content is unique and every answer names a version, so nearly all orders die at
-//! once. Requests that share no file with the one that returns, not by others under way either, need not happen before
-//! it. And of two configurations in one state, that in which fewer unknown requests were made use of can do whatever the
-//! other one can.
+//! Passes the record of each folder to the linearizability checker, `ringmaster-history`, and checks the rules that span
+//! folders: fences increase, and file ids are unique.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
-use super::explain::explain;
-use super::model::State;
-use super::{Act, Op, Outcome, SLOTS};
+use ringmaster::protocol::problem::Code;
+use ringmaster_history::operation::{self as model, Call, Content, ETag, Mode, Path, Reply, Target, Token, User};
+use ringmaster_history::{CLOCK_ROUNDING, History, Retention, Rules, Verdict};
 
-/// More configurations than this at one time are given up on, loudly.
-const MOST_CONFIGURATIONS: usize = 300_000;
-/// As many requests can be under way at once in one place, those of unknown outcome among them.
-const MOST_UNDER_WAY: usize = 128;
+use super::{Act, Op, Outcome, Refusal, Seen, Tag};
 
-#[derive(Clone, PartialEq, Eq, Hash)]
-struct Configuration {
-    state: State,
-    /// Which of those under way have had their effect, by their seats.
-    done: u128,
-}
+/// All clients act as one user.
+const OWNER: User = User(0);
+const RULES: Rules = Rules {
+    owner: OWNER,
+    // The clients use neither old versions nor the trash.
+    retention: Retention { versions_keep: 0, versions: Duration::ZERO, trash: Duration::ZERO },
+    refusal_order: &[Code::NotFound, Code::AlreadyExists, Code::Locked, Code::VersionConflict],
+};
+/// The token of a lock whose response was lost. No client can send it.
+const LOST_TOKEN: Token = Token(u32::MAX);
 
-/// What is wrong with a history, at most one thing for each place, and what holds across places.
+/// The violations in a record: at most one for each folder, and one for each rule that spans folders. A folder on which
+/// the search reaches its limit counts as a violation.
 pub(crate) fn check(ops: &[Op]) -> Vec<String> {
-    let mut places: BTreeMap<u32, Vec<&Op>> = BTreeMap::new();
+    let mut translator = RecordTranslator::default();
+    let mut folders: BTreeMap<u32, Vec<model::Operation>> = BTreeMap::new();
     for op in ops {
-        places.entry(op.place).or_default().push(op);
+        folders.entry(op.place).or_default().push(translator.operation(op));
     }
-    let mut found: Vec<String> = places.values().filter_map(|ops| Search::new(ops).run().err()).collect();
-    found.extend(fences(ops));
-    found.extend(ids(ops));
-    found
+    let violations = folders.into_iter().filter_map(|(folder, operations)| {
+        let history = History { rules: RULES, operations };
+        match history.check() {
+            Verdict::Linearizable => None,
+            Verdict::Violated(explanation) => Some(format!("folder {folder}: {explanation}")),
+            Verdict::Undecided => Some(format!("folder {folder} cannot be checked: the search reached its limit")),
+        }
+    });
+    violations.chain(fences(ops)).chain(ids(ops)).collect()
 }
 
-struct Search<'a> {
-    ops: &'a [&'a Op],
-    /// The requests under way.
-    seats: Vec<Option<&'a Op>>,
-    /// Seats of those that never return.
-    unknown: u128,
-    configurations: Vec<Configuration>,
+/// Translates recorded requests into operations on the checker's base folder.
+#[derive(Default)]
+struct RecordTranslator {
+    contents: HashMap<Tag, Content>,
 }
 
-impl<'a> Search<'a> {
-    fn new(ops: &'a [&'a Op]) -> Self {
-        let configurations = vec![Configuration { state: State::default(), done: 0 }];
-        Self { ops, seats: vec![None; MOST_UNDER_WAY], unknown: 0, configurations }
+impl RecordTranslator {
+    fn operation(&mut self, op: &Op) -> model::Operation {
+        // Within one microsecond, invocations precede responses, which makes their operations concurrent.
+        let moment = |micros, order| model::Moment { time: Duration::from_micros(micros), order };
+        let (invoked, returned) = (moment(op.invoked, 0), moment(op.returned, 1));
+        let call = self.call(op);
+        let outcome = self.outcome(call, &op.outcome);
+        model::Operation { client: op.client, user: OWNER, session: None, call, invoked, returned, outcome }
     }
 
-    fn run(mut self) -> Result<(), String> {
-        // What happens at the same microsecond is taken for concurrent: sent first, answered then.
-        let mut events = Vec::new();
-        for (at, op) in self.ops.iter().enumerate() {
-            let nothing_to_say = op.outcome == Outcome::NotDone || op.outcome == Outcome::Unknown && !op.act.changes();
-            if nothing_to_say {
-                continue;
+    fn call(&mut self, op: &Op) -> Call {
+        let token_of = |fence: u64| Token(fence.try_into().expect("a run takes few locks"));
+        let target = |slot, fence: Option<u64>| Target { token: fence.map(token_of), ..path(slot).into() };
+        // Real requests take time to commit, so a lock must last its whole period, with no allowance for rounding.
+        let period = |micros| Duration::from_micros(micros) + CLOCK_ROUNDING;
+        match op.act {
+            Act::Write { slot, tag } => Call::Write(target(slot, None), Mode::Create, self.content(tag)),
+            Act::Put { slot, tag } => Call::Write(target(slot, None), Mode::CreateOrUpdate, self.content(tag)),
+            Act::Update { slot, tag, if_match, token } => {
+                let if_match = if_match.map(|(id, version)| ETag { id, version });
+                Call::Write(Target { if_match, ..target(slot, token) }, Mode::Update, self.content(tag))
             }
-            events.push((op.invoked, false, at));
-            if op.outcome != Outcome::Unknown {
-                events.push((op.returned, true, at));
+            Act::Delete { slot, token } => {
+                Call::Delete { target: target(slot, token), recursive: false, permanently: false }
             }
+            Act::Move { from, to, token } => Call::Move { from: target(from, token), to: path(to) },
+            Act::Copy { from, to } => Call::Copy { from: target(from, None), to: path(to), replace: false },
+            Act::Lock { slot, ttl } => {
+                let token = if let Outcome::Fence(fence) = op.outcome { token_of(fence) } else { LOST_TOKEN };
+                Call::Lock { path: path(slot), token, ttl: period(ttl), deep: false }
+            }
+            Act::Renew { token, ttl } => Call::Renew(token_of(token), period(ttl)),
+            Act::Unlock { token } => Call::Unlock(token_of(token)),
+            Act::Read { slot } => Call::Read(path(slot), None),
+            Act::Stat { slot } => Call::Stat(path(slot)),
+            Act::List => Call::List(Path::BASE),
         }
-        events.sort_unstable();
-        let mut seat_of = vec![0; self.ops.len()];
-        for (_, returns, at) in events {
-            if returns {
-                self.answer(seat_of[at])?;
-            } else {
-                seat_of[at] = self.sit(self.ops[at])?;
-            }
-        }
-        Ok(())
     }
 
-    fn sit(&mut self, op: &'a Op) -> Result<usize, String> {
-        let Some(seat) = self.seats.iter().position(Option::is_none) else {
-            return Err(format!(
-                "place {}: more than {MOST_UNDER_WAY} requests under way: cannot be checked",
-                op.place
-            ));
+    fn outcome(&mut self, call: Call, outcome: &Outcome) -> model::Outcome {
+        let described = match call {
+            Call::Write(Target { path, .. }, ..) | Call::Read(path, _) | Call::Stat(path) => path,
+            Call::Move { to, .. } | Call::Copy { to, .. } => to,
+            _ => Path::BASE,
         };
-        self.seats[seat] = Some(op);
-        if op.outcome == Outcome::Unknown {
-            self.unknown |= 1 << seat;
-        }
-        Ok(seat)
+        model::Outcome::Success(match *outcome {
+            Outcome::File(file) => Reply::Item(self.item(described, file, None)),
+            Outcome::Stat(file, fence) => Reply::Item(self.item(described, file, fence)),
+            Outcome::Bytes(tag) => Reply::Content(self.content(tag)),
+            Outcome::Listing(rows) => {
+                let rows = rows.into_iter().enumerate().filter_map(|(slot, row)| Some((path(slot), row?)));
+                Reply::Items(rows.map(|(path, (file, fence))| self.item(path, file, fence)).collect())
+            }
+            Outcome::Fence(fence) => Reply::Fence(fence),
+            Outcome::Done => Reply::Done,
+            // The real folder is created with its first file, whereas the checker's always exists.
+            Outcome::Refused(Refusal::NotFound) if matches!(call, Call::List(_)) => Reply::Items(Vec::new()),
+            Outcome::Refused(Refusal::NotFound) => return model::Outcome::Refused(Code::NotFound),
+            Outcome::Refused(Refusal::Exists) => return model::Outcome::Refused(Code::AlreadyExists),
+            Outcome::Refused(Refusal::Locked) => return model::Outcome::Refused(Code::Locked),
+            Outcome::Refused(Refusal::Conflict) => return model::Outcome::Refused(Code::VersionConflict),
+            Outcome::NotDone => return model::Outcome::NoEffect,
+            Outcome::Unknown => return model::Outcome::Unknown,
+        })
     }
 
-    /// The request on a seat returns: it has happened in every configuration that stays.
-    fn answer(&mut self, seat: usize) -> Result<(), String> {
-        let op = self.seats[seat].expect("it was sent");
-        let bit = 1_u128 << seat;
-        let (near, slots) = self.near(op);
-        let mut kept: HashSet<Configuration> = HashSet::new();
-        let (mut queue, mut seen) = (Vec::new(), HashSet::new());
-        for configuration in self.configurations.drain(..) {
-            if configuration.done & bit != 0 {
-                kept.insert(Configuration { done: configuration.done & !bit, ..configuration });
-            } else if seen.insert(configuration.clone()) {
-                queue.push(configuration);
-            }
-        }
-        while let Some(configuration) = queue.pop() {
-            let Configuration { state, done } = &configuration;
-            if let Some(state) = state.step(op) {
-                kept.insert(Configuration { state, done: *done });
-            }
-            let mut carry_on = |state: State, done: u128| {
-                let next = Configuration { state, done };
-                if !seen.contains(&next) {
-                    seen.insert(next.clone());
-                    queue.push(next);
-                }
-            };
-            for other in near.iter().filter(|other| done & (1 << **other) == 0) {
-                let request = self.seats[*other].expect("it is under way");
-                if let Some(state) = state.step(request) {
-                    carry_on(state, done | 1 << other);
-                }
-            }
-            for slot in (0..SLOTS).filter(|slot| slots & 1 << slot != 0) {
-                if let Some(state) = state.expired(slot, op.returned) {
-                    carry_on(state, *done);
-                }
-            }
-            if seen.len() > MOST_CONFIGURATIONS {
-                return Err(format!("place {}: too many possibilities at {op:?}: cannot be checked", op.place));
-            }
-        }
-        if kept.is_empty() {
-            let states: HashSet<&State> = seen.iter().map(|configuration| &configuration.state).collect();
-            return Err(explain(op, &states.into_iter().collect::<Vec<_>>(), self.ops));
-        }
-        self.seats[seat] = None;
-        self.configurations = self.fewest(kept);
-        Ok(())
+    fn item(&mut self, path: Path, file: Seen, fence: Option<u64>) -> model::Seen {
+        let version = Some((file.version, self.content(file.tag)));
+        model::Seen { path, id: file.id, version, locked_by: fence.map(|_| OWNER), fence }
     }
 
-    /// Those under way that share files with a request, or with another one that does; and all these files.
-    fn near(&self, op: &Op) -> (Vec<usize>, u32) {
-        let mut slots = op.act.slots();
-        let under_way = |seat: &usize| self.seats[*seat].map_or(0, |other| other.act.slots());
-        loop {
-            let near: Vec<usize> = (0..MOST_UNDER_WAY).filter(|seat| under_way(seat) & slots != 0).collect();
-            let all = near.iter().fold(slots, |all, seat| all | under_way(seat));
-            if all == slots {
-                // Itself is no other.
-                let others =
-                    near.into_iter().filter(|seat| !self.seats[*seat].is_some_and(|one| std::ptr::eq(one, op)));
-                return (others.collect(), slots);
-            }
-            slots = all;
-        }
+    fn content(&mut self, tag: Tag) -> Content {
+        let next = Content(self.contents.len() as u32);
+        *self.contents.entry(tag).or_insert(next)
     }
+}
 
-    /// Drops each configuration that another one, which has made use of fewer unknown requests, can stand for.
-    fn fewest(&self, kept: HashSet<Configuration>) -> Vec<Configuration> {
-        let mut by_rest: HashMap<(State, u128), Vec<u128>> = HashMap::new();
-        for Configuration { state, done } in kept {
-            let used = done & self.unknown;
-            let others = by_rest.entry((state, done & !self.unknown)).or_default();
-            if others.iter().any(|fewer| fewer & used == *fewer) {
-                continue;
-            }
-            others.retain(|more| more & used != used);
-            others.push(used);
-        }
-        let all = by_rest.into_iter().flat_map(|((state, rest), used)| {
-            used.into_iter().map(move |used| Configuration { state: state.clone(), done: rest | used })
-        });
-        all.collect()
-    }
+const fn path(slot: usize) -> Path {
+    Path { folder: None, file: Some(slot as u8) }
 }
 
 /// Fences only grow: that of a lock that was asked for after another was given is above it, on whatever file.

@@ -5,8 +5,6 @@
 //! TOPLAS 1990).
 
 mod check;
-mod explain;
-mod model;
 mod record;
 mod tests;
 
@@ -134,32 +132,9 @@ pub(crate) struct Seen {
 }
 
 impl Act {
-    /// The slots that it looks at or changes, as bits. A token may belong to a lock on any of them.
-    fn slots(&self) -> u32 {
-        match self {
-            Self::Write { slot, .. }
-            | Self::Update { slot, .. }
-            | Self::Put { slot, .. }
-            | Self::Delete { slot, .. }
-            | Self::Lock { slot, .. }
-            | Self::Read { slot }
-            | Self::Stat { slot } => 1 << slot,
-            Self::Move { from, to, .. } | Self::Copy { from, to } => 1 << from | 1 << to,
-            Self::Renew { .. } | Self::Unlock { .. } | Self::List => (1 << SLOTS) - 1,
-        }
-    }
-
     /// Whether it may change anything.
     pub(crate) fn changes(&self) -> bool {
         !matches!(self, Self::Read { .. } | Self::Stat { .. } | Self::List)
-    }
-
-    /// The content that it stores.
-    fn tag(&self) -> Option<Tag> {
-        match self {
-            Self::Write { tag, .. } | Self::Update { tag, .. } | Self::Put { tag, .. } => Some(*tag),
-            _ => None,
-        }
     }
 }
 

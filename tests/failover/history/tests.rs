@@ -47,7 +47,12 @@ impl Story {
     }
 
     #[track_caller]
-    fn is_wrong(&self, what: &str) {
+    fn is_wrong(&self) {
+        self.violates("no order of the operations explains");
+    }
+
+    #[track_caller]
+    fn violates(&self, what: &str) {
         let found = check(&self.0);
         assert!(found.iter().any(|message| message.contains(what)), "expected {what:?}, found {found:#?}");
     }
@@ -72,131 +77,125 @@ const fn with_no_lock(seen: Option<Seen>) -> Option<(Seen, Option<u64>)> {
 
 #[test]
 fn an_acknowledged_write_that_is_lost_is_found() {
-    Story::one_file().read(1, 20, 30, GONE).is_wrong("an acknowledged file is gone");
-    Story::one_file().write(1, 20, 30, 2, file(8, 1, 2)).is_wrong("its name was given again");
-    Story::one_file().op(1, 20, 30, Act::List, listing(None, None)).is_wrong("a listing lacks an acknowledged file");
-    Story::one_file().op(1, 20, 30, Act::List, GONE).is_wrong("an acknowledged file is gone");
+    Story::one_file().read(1, 20, 30, GONE).is_wrong();
+    Story::one_file().write(1, 20, 30, 2, file(8, 1, 2)).is_wrong();
+    Story::one_file().op(1, 20, 30, Act::List, listing(None, None)).is_wrong();
+    Story::one_file().op(1, 20, 30, Act::List, GONE).is_wrong();
     let two = Story::one_file().update(0, 20, 30, 2, file(7, 2, 2));
-    two.update(1, 40, 50, 3, file(7, 2, 3)).is_wrong("an acknowledged change was lost");
+    two.update(1, 40, 50, 3, file(7, 2, 3)).is_wrong();
     let two = Story::one_file().update(0, 20, 30, 2, file(7, 2, 2)).update(1, 25, 50, 3, Outcome::Unknown);
-    two.read(1, 60, 70, file(7, 2, 3)).is_wrong("two contents for one version");
+    two.read(1, 60, 70, file(7, 2, 3)).is_wrong();
 }
 
 #[test]
 fn a_change_that_was_applied_twice_is_found() {
-    Story::one_file().update(0, 20, 30, 2, file(7, 3, 2)).is_wrong("versions were skipped");
-    Story::one_file()
-        .update(0, 20, 30, 2, file(7, 2, 2))
-        .read(1, 40, 50, file(7, 3, 2))
-        .is_wrong("versions were skipped");
+    Story::one_file().update(0, 20, 30, 2, file(7, 3, 2)).is_wrong();
+    Story::one_file().update(0, 20, 30, 2, file(7, 2, 2)).read(1, 40, 50, file(7, 3, 2)).is_wrong();
     // Of unknown outcome, under one Idempotency-Key: once as version 2, and once more as version 3.
     let unknown = Story::one_file().update(0, 20, 30, 2, Outcome::Unknown).read(1, 40, 50, file(7, 2, 2));
-    unknown.read(1, 60, 70, file(7, 3, 2)).is_wrong("versions were skipped");
+    unknown.read(1, 60, 70, file(7, 3, 2)).is_wrong();
     // Two unknown ones explain two versions and no third.
     let unknown = Story::one_file().update(0, 20, 30, 2, Outcome::Unknown).update(1, 20, 30, 3, Outcome::Unknown);
-    unknown.update(2, 40, 50, 4, file(7, 5, 4)).is_wrong("versions were skipped");
+    unknown.update(2, 40, 50, 4, file(7, 5, 4)).is_wrong();
 }
 
 #[test]
 fn a_stale_read_is_found() {
     let two = || Story::one_file().update(0, 20, 30, 2, file(7, 2, 2));
-    two().read(1, 40, 50, file(7, 1, 1)).is_wrong("a stale read");
+    two().read(1, 40, 50, file(7, 1, 1)).is_wrong();
     let stat = Outcome::Stat(seen(7, 1, 1), None);
-    two().op(1, 40, 50, Act::Stat { slot: 0 }, stat).is_wrong("a stale read");
-    two().op(1, 40, 50, Act::List, listing(Some(seen(7, 1, 1)), None)).is_wrong("a stale read");
+    two().op(1, 40, 50, Act::Stat { slot: 0 }, stat).is_wrong();
+    two().op(1, 40, 50, Act::List, listing(Some(seen(7, 1, 1)), None)).is_wrong();
     let conflict = Outcome::Refused(Refusal::Conflict);
     let update = Act::Update { slot: 0, tag: 3, if_match: Some((7, 2)), token: None };
-    two().op(1, 40, 50, update, conflict).is_wrong("refused for another version");
+    two().op(1, 40, 50, update, conflict).is_wrong();
     let update = Act::Update { slot: 0, tag: 3, if_match: Some((7, 1)), token: None };
-    two().op(1, 40, 50, update, file(7, 3, 3)).is_wrong("its condition did not hold");
+    two().op(1, 40, 50, update, file(7, 3, 3)).is_wrong();
 }
 
 #[test]
 fn a_read_that_goes_back_in_time_between_clients_is_found() {
     let seen_once = Story::one_file().update(0, 20, 90, 2, file(7, 2, 2)).read(1, 30, 40, file(7, 2, 2));
-    seen_once.read(2, 50, 60, file(7, 1, 1)).is_wrong("a stale read");
+    seen_once.read(2, 50, 60, file(7, 1, 1)).is_wrong();
     let seen_once = Story::one_file().update(0, 20, 30, 2, Outcome::Unknown).read(1, 40, 50, file(7, 2, 2));
-    seen_once.read(2, 60, 70, file(7, 1, 1)).is_wrong("a stale read");
+    seen_once.read(2, 60, 70, file(7, 1, 1)).is_wrong();
 }
 
 #[test]
 fn bytes_that_nobody_wrote_are_found() {
-    Story::one_file().read(1, 20, 30, file(7, 1, 9)).is_wrong("nobody ever wrote");
-    Story::one_file().read(1, 20, 30, file(7, 2, 2)).update(2, 40, 50, 2, file(7, 2, 2)).is_wrong("only later");
+    Story::one_file().read(1, 20, 30, file(7, 1, 9)).is_wrong();
+    Story::one_file().read(1, 20, 30, file(7, 2, 2)).update(2, 40, 50, 2, file(7, 2, 2)).is_wrong();
     let refused = Story::one_file().update(0, 20, 30, 2, Outcome::NotDone);
-    refused.read(1, 40, 50, file(7, 2, 2)).is_wrong("was told that it was not done");
+    refused.read(1, 40, 50, file(7, 2, 2)).is_wrong();
 }
 
 #[test]
 fn a_change_that_was_not_done_and_took_effect_is_found() {
     let deleted = Story::one_file().delete(0, 20, 30, Outcome::NotDone);
-    deleted.read(1, 40, 50, GONE).is_wrong("an acknowledged file is gone");
+    deleted.read(1, 40, 50, GONE).is_wrong();
     let locked = || Story::one_file().lock(0, 20, 30, 1000, Outcome::NotDone);
-    locked().update(1, 40, 50, 2, LOCKED).is_wrong("nobody can hold a lock");
+    locked().update(1, 40, 50, 2, LOCKED).is_wrong();
     let shown = Outcome::Stat(seen(7, 1, 1), Some(4));
-    locked().op(1, 40, 50, Act::Stat { slot: 0 }, shown).is_wrong("a lock is shown that nobody holds");
+    locked().op(1, 40, 50, Act::Stat { slot: 0 }, shown).is_wrong();
     let moved = || Story::one_file().op(0, 20, 30, Act::Move { from: 0, to: 1, token: None }, Outcome::NotDone);
-    moved().read(1, 40, 50, GONE).is_wrong("an acknowledged file is gone");
-    moved().op(1, 40, 50, Act::Read { slot: 1 }, file(7, 1, 1)).is_wrong("a deleted file is still there");
+    moved().read(1, 40, 50, GONE).is_wrong();
+    moved().op(1, 40, 50, Act::Read { slot: 1 }, file(7, 1, 1)).is_wrong();
 }
 
 #[test]
 fn a_deleted_file_that_is_still_there_is_found() {
     let deleted = || Story::one_file().delete(0, 20, 30, Outcome::Done);
-    deleted().read(1, 40, 50, file(7, 1, 1)).is_wrong("a deleted file is still there");
-    deleted().write(1, 40, 50, 2, Outcome::Refused(Refusal::Exists)).is_wrong("a deleted file is still there");
-    deleted().update(1, 40, 50, 2, file(7, 2, 2)).is_wrong("a deleted file is still there");
-    deleted().op(1, 40, 50, Act::List, listing(Some(seen(7, 1, 1)), None)).is_wrong("a deleted file is still there");
+    deleted().read(1, 40, 50, file(7, 1, 1)).is_wrong();
+    deleted().write(1, 40, 50, 2, Outcome::Refused(Refusal::Exists)).is_wrong();
+    deleted().update(1, 40, 50, 2, file(7, 2, 2)).is_wrong();
+    deleted().op(1, 40, 50, Act::List, listing(Some(seen(7, 1, 1)), None)).is_wrong();
     let again = deleted().write(1, 40, 50, 2, file(8, 1, 2));
-    again.read(2, 60, 70, file(7, 1, 1)).is_wrong("another file than the one that is there");
+    again.read(2, 60, 70, file(7, 1, 1)).is_wrong();
     let moved = Story::one_file().op(0, 20, 30, Act::Move { from: 0, to: 1, token: None }, file(7, 1, 1));
-    moved.read(1, 40, 50, file(7, 1, 1)).is_wrong("a deleted file is still there");
+    moved.read(1, 40, 50, file(7, 1, 1)).is_wrong();
 }
 
 #[test]
 fn a_change_of_unknown_outcome_that_is_taken_for_absent_is_found() {
     let unknown = || Story::default().write(0, 0, 10, 1, Outcome::Unknown).read(1, 20, 30, file(7, 1, 1));
-    unknown().read(2, 40, 50, GONE).is_wrong("an acknowledged file is gone");
+    unknown().read(2, 40, 50, GONE).is_wrong();
     let unknown = Story::one_file().delete(0, 20, 30, Outcome::Unknown).read(1, 40, 50, GONE);
-    unknown.read(2, 60, 70, file(7, 1, 1)).is_wrong("a deleted file is still there");
+    unknown.read(2, 60, 70, file(7, 1, 1)).is_wrong();
 }
 
 #[test]
 fn a_lock_that_is_held_by_two_is_found() {
     let locked = || Story::one_file().lock(0, 20, 30, 1000, Outcome::Fence(4));
-    locked().lock(1, 40, 50, 1000, Outcome::Fence(5)).is_wrong("held by two");
+    locked().lock(1, 40, 50, 1000, Outcome::Fence(5)).is_wrong();
     // It ends a second after it was asked for, and not before.
-    locked().lock(1, 1000, 1010, 1000, Outcome::Fence(5)).is_wrong("held by two");
+    locked().lock(1, 1000, 1010, 1000, Outcome::Fence(5)).is_wrong();
     locked().lock(1, 1010, 1021, 1000, Outcome::Fence(5)).is_right();
     let renew = Act::Renew { token: 4, ttl: 2_000_000 };
-    locked()
-        .op(0, 100, 110, renew, Outcome::Fence(4))
-        .lock(1, 2000, 2050, 9, Outcome::Fence(5))
-        .is_wrong("held by two");
-    locked().op(1, 40, 50, Act::Stat { slot: 0 }, Outcome::Stat(seen(7, 1, 1), None)).is_wrong("ended before its time");
+    locked().op(0, 100, 110, renew, Outcome::Fence(4)).lock(1, 2000, 2050, 9, Outcome::Fence(5)).is_wrong();
+    locked().op(1, 40, 50, Act::Stat { slot: 0 }, Outcome::Stat(seen(7, 1, 1), None)).is_wrong();
     let unlocked = locked().op(0, 40, 50, Act::Unlock { token: 4 }, Outcome::Done);
-    unlocked.op(1, 60, 70, Act::Stat { slot: 0 }, Outcome::Stat(seen(7, 1, 1), Some(4))).is_wrong("nobody holds");
+    unlocked.op(1, 60, 70, Act::Stat { slot: 0 }, Outcome::Stat(seen(7, 1, 1), Some(4))).is_wrong();
 }
 
 #[test]
 fn a_change_of_a_locked_file_without_its_token_is_found() {
     let locked = || Story::one_file().lock(0, 20, 30, 1000, Outcome::Fence(4));
-    locked().update(1, 40, 50, 2, file(7, 2, 2)).is_wrong("without the token");
-    locked().delete(1, 40, 50, Outcome::Done).is_wrong("without the token");
-    locked().op(1, 40, 50, Act::Move { from: 0, to: 1, token: None }, file(7, 1, 1)).is_wrong("without the token");
+    locked().update(1, 40, 50, 2, file(7, 2, 2)).is_wrong();
+    locked().delete(1, 40, 50, Outcome::Done).is_wrong();
+    locked().op(1, 40, 50, Act::Move { from: 0, to: 1, token: None }, file(7, 1, 1)).is_wrong();
     let with = |token| Act::Update { slot: 0, tag: 2, if_match: None, token: Some(token) };
-    locked().op(1, 40, 50, with(3), file(7, 2, 2)).is_wrong("without the token");
-    locked().op(1, 40, 50, with(4), LOCKED).is_wrong("or to its holder");
-    Story::one_file().update(1, 40, 50, 2, LOCKED).is_wrong("nobody can hold a lock");
+    locked().op(1, 40, 50, with(3), file(7, 2, 2)).is_wrong();
+    locked().op(1, 40, 50, with(4), LOCKED).is_wrong();
+    Story::one_file().update(1, 40, 50, 2, LOCKED).is_wrong();
     // An old token, after somebody else's lock has ended.
     let ended = || {
         let other = locked().lock(1, 1100, 1110, 1000, Outcome::Fence(5));
         other.op(1, 1120, 1130, Act::Unlock { token: 5 }, Outcome::Done)
     };
-    ended().op(0, 1140, 1150, with(4), file(7, 2, 2)).is_wrong("");
+    ended().op(0, 1140, 1150, with(4), file(7, 2, 2)).is_wrong();
     ended().op(0, 1140, 1150, with(4), LOCKED).is_right();
     // Nor is the newest one of use once its lock has ended.
-    ended().op(1, 1140, 1150, with(5), file(7, 2, 2)).is_wrong("");
+    ended().op(1, 1140, 1150, with(5), file(7, 2, 2)).is_wrong();
     ended().op(1, 1140, 1150, with(5), LOCKED).is_right();
 }
 
@@ -205,9 +204,9 @@ fn a_fence_that_does_not_grow_and_an_id_that_comes_again_are_found() {
     let mut other = Story::one_file().lock(0, 20, 30, 1000, Outcome::Fence(4)).0;
     other.extend(Story::default().write(0, 40, 50, 2, file(8, 1, 2)).lock(1, 60, 70, 1000, Outcome::Fence(3)).0);
     other.iter_mut().skip(2).for_each(|op| op.place = 2);
-    Story(other).is_wrong("a fence did not grow");
+    Story(other).violates("a fence did not grow");
     let again = Story::one_file().delete(0, 20, 30, Outcome::Done);
-    again.write(1, 40, 50, 2, file(7, 1, 2)).is_wrong("given twice");
+    again.write(1, 40, 50, 2, file(7, 1, 2)).violates("given twice");
 }
 
 #[test]
@@ -221,7 +220,7 @@ fn a_listing_over_two_states_is_found() {
         file(8, 2, 4),
     );
     // The second file's new version came after the first one's.
-    both.op(2, 16, 40, Act::List, listing(Some(seen(7, 1, 1)), Some(seen(8, 2, 4)))).is_wrong("a stale read");
+    both.op(2, 16, 40, Act::List, listing(Some(seen(7, 1, 1)), Some(seen(8, 2, 4)))).is_wrong();
 }
 
 #[test]
@@ -234,7 +233,7 @@ fn unknown_outcomes_may_have_happened_or_not_at_any_later_time() {
     let unknown = || Story::one_file().delete(0, 20, 30, Outcome::Unknown);
     unknown().read(1, 40, 50, file(7, 1, 1)).read(1, 60, 70, GONE).is_right();
     unknown().write(1, 60, 70, 2, file(8, 1, 2)).read(1, 80, 90, file(8, 1, 2)).is_right();
-    unknown().write(1, 60, 70, 2, file(8, 1, 2)).read(1, 80, 90, GONE).is_wrong("is gone");
+    unknown().write(1, 60, 70, 2, file(8, 1, 2)).read(1, 80, 90, GONE).is_wrong();
     let unknown = || Story::default().write(0, 0, 10, 1, Outcome::Unknown);
     unknown().read(1, 20, 30, GONE).update(1, 40, 50, 2, file(7, 2, 2)).is_right();
     unknown().read(1, 20, 30, GONE).write(1, 40, 50, 2, file(7, 1, 2)).is_right();
@@ -244,7 +243,7 @@ fn unknown_outcomes_may_have_happened_or_not_at_any_later_time() {
         .update(1, 40, 50, 2, file(7, 2, 2))
         .op(1, 60, 70, Act::Stat { slot: 0 }, Outcome::Stat(seen(7, 2, 2), Some(4)))
         .is_right();
-    unknown().update(1, 40, 50, 2, LOCKED).update(1, 60, 70, 2, file(7, 2, 2)).is_wrong("without the token");
+    unknown().update(1, 40, 50, 2, LOCKED).update(1, 60, 70, 2, file(7, 2, 2)).is_wrong();
     let unlocked = Story::one_file().lock(0, 20, 30, 9000, Outcome::Fence(4));
     let unlocked = unlocked.op(0, 40, 50, Act::Unlock { token: 4 }, Outcome::Unknown);
     unlocked.update(1, 60, 70, 2, LOCKED).update(1, 80, 90, 3, file(7, 2, 3)).is_right();
@@ -260,7 +259,7 @@ fn right_history(seed: u64, count: usize) -> Vec<Op> {
     let mut world = World::default();
     let mut free_at = [0; CLIENTS as usize];
     let mut planned: Vec<(Moment, Op)> = Vec::new();
-    for number in 0..count as u64 {
+    for _ in 0..count {
         let client = dice.pick(CLIENTS as usize);
         let invoked = free_at[client] + 1 + dice.below(2_000);
         let effect = invoked + dice.below(3_000);
@@ -268,13 +267,14 @@ fn right_history(seed: u64, count: usize) -> Vec<Op> {
         let lost = dice.below(12) == 0;
         let effect = if lost { invoked + dice.below(60_000) } else { effect };
         free_at[client] = returned;
-        let act = random_act(&mut dice, number + 1, &world);
         let outcome = if lost { Outcome::Unknown } else { Outcome::Done };
-        planned.push((effect, Op { client: client as u32, place: 1, act, invoked, returned, outcome }));
+        planned.push((effect, Op { client: client as u32, place: 1, act: Act::List, invoked, returned, outcome }));
     }
     planned.sort_by_key(|(effect, _)| *effect);
     let mut ops = Vec::new();
     for (effect, mut op) in planned {
+        // The request is chosen only now, because it uses earlier responses.
+        op.act = random_act(&mut dice, &ops, op.invoked);
         let lost = op.outcome == Outcome::Unknown;
         // Some never happen.
         if !(lost && op.returned.is_multiple_of(3)) {
@@ -288,11 +288,14 @@ fn right_history(seed: u64, count: usize) -> Vec<Op> {
     ops
 }
 
-fn random_act(dice: &mut Dice, tag: Tag, world: &World) -> Act {
-    let slot = dice.pick(SLOTS);
-    // What a client may know from the past, some of it outdated.
-    let token = (dice.below(3) == 0 && world.fences > 0).then(|| 1 + dice.below(world.fences));
-    let if_match = (dice.below(3) == 0 && world.ids > 0).then(|| (1 + dice.below(world.ids), 1 + dice.below(4)));
+fn random_act(dice: &mut Dice, earlier: &[Op], now: Moment) -> Act {
+    let (slot, tag) = (dice.pick(SLOTS), earlier.len() as Tag + 1);
+    // The latest token and version that a client has received. They may be outdated, or belong to another file.
+    let received = || earlier.iter().rev().filter(|op| op.returned < now).map(|op| &op.outcome);
+    let token = received().find_map(|it| if let Outcome::Fence(fence) = it { Some(*fence) } else { None });
+    let file = received().find_map(|it| if let Outcome::File(file) = it { Some(*file) } else { None });
+    let token = token.filter(|_| dice.below(3) == 0);
+    let if_match = file.filter(|_| dice.below(3) == 0).map(|file| (file.id, file.version));
     match dice.below(24) {
         21..=23 => Act::Put { slot, tag },
         20 => Act::Copy { from: slot, to: (slot + 1) % SLOTS },
@@ -448,6 +451,11 @@ impl Plain {
     }
 }
 
+/// Counts only proven violations, not searches that reached their limit.
+fn violations(ops: &[Op]) -> usize {
+    check(ops).iter().filter(|message| !message.contains("cannot be checked")).count()
+}
+
 #[test]
 fn histories_of_one_copy_are_right() {
     for seed in 1..=150 {
@@ -469,7 +477,7 @@ fn a_history_that_was_tampered_with_is_mostly_found() {
             if let Outcome::File(seen) = &mut ops[one].outcome {
                 edit(seen);
             }
-            check(&ops).len()
+            violations(&ops)
         };
         assert!(change(|seen| seen.tag += 1_000_000) > 0, "seed {seed}: other bytes");
         assert!(change(|seen| seen.version += 500) > 0, "seed {seed}: a version that is far ahead");
@@ -482,7 +490,7 @@ fn a_history_that_was_tampered_with_is_mostly_found() {
             let mut ops = right.clone();
             let outcome = ops[left].outcome.clone();
             ops[left].outcome = std::mem::replace(&mut ops[right_one].outcome, outcome);
-            swapped_found += usize::from(!check(&ops).is_empty());
+            swapped_found += usize::from(violations(&ops) > 0);
         }
     }
     assert!(swapped_found > 50, "of at most a hundred exchanged reads only {swapped_found} were found");

@@ -17,7 +17,7 @@ use crate::history::{Act, Moment, NAMES, Op, Outcome, Refusal, SLOTS, Seen, Tag}
 use ringmaster_harness::dice::Dice;
 use ringmaster_harness::{noise, sha256};
 
-use super::{CLIENTS_IN_A_GROUP, EXTENT, MOST_PLACES, Shared, lock};
+use super::{CLIENTS_IN_A_GROUP, EXTENT, MOST_PLACES, Shared};
 
 /// Times to live of locks, in milliseconds. Some run out by themselves.
 const TTLS: [u64; 4] = [1_000, 1_000, 1_500, 3_000];
@@ -138,7 +138,7 @@ impl Client {
         } else if matches!(answered.outcome, Outcome::File(_)) && act.changes() && self.dice.below(10) == 0 {
             let again = self.ask_somebody(place, act, load, &key).await;
             if !matches!(again.outcome, Outcome::Unknown | Outcome::NotDone) && again.outcome != answered.outcome {
-                lock(&self.shared.wrong).push(format!(
+                self.shared.wrong.lock().push(format!(
                     "the same Idempotency-Key {key} got another answer: {act:?} in place {place} had {:?} and then {:?}",
                     answered.outcome, again.outcome
                 ));
@@ -166,7 +166,7 @@ impl Client {
         if let Some(failure) = &answered.failure
             && self.patient
         {
-            lock(&shared.failed).push(format!("client {}: {act:?} in place {place}: {failure}", self.number));
+            shared.failed.lock().push(format!("client {}: {act:?} in place {place}: {failure}", self.number));
         }
         match (act, &answered.outcome) {
             (
@@ -207,7 +207,7 @@ impl Client {
     fn succeeded(&self) {
         if let Some(patient) = self.shared.patient.get(self.number) {
             patient.successes.fetch_add(1, Ordering::Relaxed);
-            lock(&patient.moments).push(self.shared.record.now());
+            patient.moments.lock().push(self.shared.record.now());
         }
     }
 
@@ -365,7 +365,7 @@ async fn perform(
                 let slot = NAMES.iter().position(|name| stat.path.ends_with(&format!("/{name}")));
                 match slot.and_then(|slot| rows.get_mut(slot)) {
                     Some(row @ None) => *row = Some((seen(&stat), stat.lock.as_ref().map(|lock| lock.fence))),
-                    _ => lock(&shared.wrong).push(format!("a listing of place {place} has {} in it", stat.path)),
+                    _ => shared.wrong.lock().push(format!("a listing of place {place} has {} in it", stat.path)),
                 }
             }
             Outcome::Listing(rows)
@@ -376,7 +376,7 @@ async fn perform(
 /// What a failure says of the change, and whether it was none by design.
 fn failed(shared: &Shared, place: u32, act: &Act, error: &ClientError) -> (Outcome, Option<String>) {
     let told = Some(error.to_string());
-    let not_foreseen = |why: &str| lock(&shared.wrong).push(format!("{act:?} in place {place} got {why}"));
+    let not_foreseen = |why: &str| shared.wrong.lock().push(format!("{act:?} in place {place} got {why}"));
     match error.kind() {
         ErrorKind::Refused(problem) => match error.code() {
             Some(Code::NotFound) => (Outcome::Refused(Refusal::NotFound), None),

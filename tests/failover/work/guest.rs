@@ -13,8 +13,8 @@ use crate::history::{Act, Op, Outcome, Refusal, SLOTS, Seen};
 use ringmaster_harness::dice::Dice;
 use ringmaster_harness::{Cluster, sha256};
 
+use super::Shared;
 use super::client::{content, parse_etag, tag_of};
-use super::{Shared, lock};
 
 /// Somebody who goes on alone after that.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -126,7 +126,7 @@ impl Guest {
             (_, status) if status.is_server_error() => Outcome::Unknown,
             (_, status) => {
                 let said = String::from_utf8_lossy(&body);
-                lock(&self.shared.wrong).push(format!("{act:?} by another door got {status}: {said}"));
+                self.shared.wrong.lock().push(format!("{act:?} by another door got {status}: {said}"));
                 Outcome::Unknown
             }
         }

@@ -12,7 +12,7 @@ use crate::history::{Act, Op, Outcome, SLOTS};
 use ringmaster_harness::Cluster;
 
 use super::client::{Answered, ask};
-use super::{MOST_PLACES, Shared, lock};
+use super::{MOST_PLACES, Shared};
 
 /// The client numbers of the nodes' readers begin here.
 const READERS: u32 = 1_000;
@@ -40,7 +40,7 @@ pub(super) async fn inspect(shared: &Shared, cluster: &Cluster) {
                 }
                 if let Some(cause) = last_look(shared, directory, at, *place, &act).await {
                     let text = format!("cannot be read: {act:?} in place {place} through node {}: {cause}", at + 1);
-                    lock(&shared.wrong).push(text);
+                    shared.wrong.lock().push(text);
                     lost.fetch_add(1, Ordering::Relaxed);
                 }
             }
@@ -62,7 +62,7 @@ pub(super) fn look_through(shared: &Arc<Shared>, cluster: &Cluster, node: usize)
         let looks = wanted.iter().map(async |(place, act)| {
             if let Some(cause) = look(&shared, &directory, node, *place, act).await {
                 let text = format!("a look through node {}: {act:?} in place {place}: {cause}", node + 1);
-                lock(&shared.failed).push(text);
+                shared.failed.lock().push(text);
             }
         });
         join_all(looks).await;

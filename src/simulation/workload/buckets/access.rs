@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use super::register::Register;
 use super::requests::{close_signup, prepare, setting, with_content, write};
 use super::s3::{Key, Reply, send};
-use crate::history::operation::{Content, User};
 use crate::scenario::one_of;
 use crate::workload::actor::{Actor, Attempt};
 use crate::workload::audit::BOUND;
 use crate::workload::request::Request;
 use crate::world;
+use ringmaster_history::operation::{Content, User};
 use ringmaster_protocol::buckets::PublicAccessBlock;
 
 const NAME: &str = "site";

@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::requests::{prepare, setting, write};
-use crate::history::operation::Content;
 use crate::scenario::one_of;
 use crate::workload::actor::Actor;
 use crate::workload::audit::BOUND;
 use crate::workload::request::{PAGE, Request};
 use crate::world;
+use ringmaster_history::operation::Content;
 use ringmaster_protocol::api::Stat;
 use ringmaster_protocol::versions::Versions;
 

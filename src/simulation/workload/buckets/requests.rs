@@ -3,9 +3,9 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::history::operation::Content;
 use crate::workload::actor::Actor;
 use crate::workload::request::Request;
+use ringmaster_history::operation::Content;
 use ringmaster_protocol::accounts::SignupMode;
 use ringmaster_protocol::admin::PolicyChange;
 

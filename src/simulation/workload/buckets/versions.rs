@@ -9,13 +9,13 @@ use serde_json::json;
 use super::register::Register;
 use super::requests::{close_signup, prepare, setting, with_content};
 use super::s3::{Key, Reply, send};
-use crate::history::operation::Content;
 use crate::scenario::one_of;
 use crate::workload::actor::Actor;
 use crate::workload::audit::BOUND;
 use crate::workload::exchange::Response;
 use crate::workload::request::Request;
 use crate::world;
+use ringmaster_history::operation::Content;
 
 const BUCKET: &str = "/vault";
 const PATHS: [&str; 2] = ["/vault/a", "/vault/folder/b"];

@@ -2,7 +2,8 @@
 //! given the same responses.
 //!
 //! No operation crosses from one user's tree into another, so each tree is checked by itself (linearizability is local:
-//! Herlihy and Wing, 1990). This module knows neither HTTP nor the product's state machine.
+//! Herlihy and Wing, 1990). This crate knows neither HTTP nor the product's state machine. The simulation and the
+//! failover tests both use it. Start reading at [`History::check`].
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -15,7 +16,7 @@
 
 mod explain;
 mod model;
-pub(crate) mod operation;
+pub mod operation;
 mod rules;
 mod search;
 #[cfg(test)]
@@ -25,16 +26,17 @@ mod tree;
 use std::time::Duration;
 
 use operation::{Call, Moment, Operation, Outcome, Reply, User};
-pub(crate) use tree::{Retention, Rules};
+pub use rules::CLOCK_ROUNDING;
+pub use tree::{Retention, Rules};
 
 /// The operations on one user's tree.
-pub(crate) struct History {
+pub struct History {
     pub rules: Rules,
     pub operations: Vec<Operation>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub enum Verdict {
     Linearizable,
     /// With an explanation.
     Violated(String),
@@ -43,7 +45,7 @@ pub(crate) enum Verdict {
 }
 
 impl History {
-    pub(crate) fn check(&self) -> Verdict {
+    pub fn check(&self) -> Verdict {
         let mut operations: Vec<&Operation> = self.operations.iter().filter(|it| it.is_relevant()).collect();
         operations.sort_by_key(|operation| operation.invoked);
         match search::linearize(&self.rules, &operations) {
@@ -54,7 +56,7 @@ impl History {
     }
 
     /// Allows the tree to have been rolled back at `until`, to a state that it had between `since` and `until`.
-    pub(crate) fn allow_rollback(&mut self, since: Duration, until: Duration) {
+    pub fn allow_rollback(&mut self, since: Duration, until: Duration) {
         // The idempotency record is rolled back too, so a change that is retried across the rollback can happen twice.
         let spans = |it: &&Operation| it.call.is_change() && it.invoked.time <= until && until <= it.returned.time;
         let repeated = self.operations.iter().filter(spans);
@@ -67,7 +69,7 @@ impl History {
     }
 
     /// Requires version numbers to skip to `floor` at `time`, as they do after a recovery or a detected rollback.
-    pub(crate) fn raise_floor(&mut self, time: Duration, floor: u64) {
+    pub fn raise_floor(&mut self, time: Duration, floor: u64) {
         self.add_event(Call::RaiseFloor(floor), Moment { time, order: 0 }, Moment { time, order: u32::MAX });
     }
 
@@ -77,7 +79,7 @@ impl History {
     }
 
     /// Leaves out all responses from `time` on.
-    pub(crate) fn truncate(&mut self, time: Duration) {
+    pub fn truncate(&mut self, time: Duration) {
         self.operations.retain(|operation| operation.invoked.time < time);
         for operation in self.operations.iter_mut().filter(|operation| operation.returned.time >= time) {
             operation.outcome = Outcome::Unknown;

@@ -4,16 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::operation::{Content, Path, Permission, Session, Token, User};
+use ringmaster_protocol::problem::Code;
 
 /// What is constant about a tree.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Rules {
+pub struct Rules {
     pub owner: User,
     pub retention: Retention,
+    /// If several of these refusals apply, a response must give the first. Empty to accept any that applies.
+    pub refusal_order: &'static [Code],
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Retention {
+pub struct Retention {
     pub versions_keep: usize,
     pub versions: Duration,
     /// Zero for no trash.
@@ -55,9 +58,18 @@ pub(super) struct Version {
 pub(super) struct Lock {
     pub token: Token,
     pub holder: User,
+    pub fence: LockFence,
     /// It covers everything below its folder, not only the folder's names.
     pub deep: bool,
     pub lasts_until: Duration,
+}
+
+/// The server chooses fences, and the model learns each from the first response that shows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum LockFence {
+    /// Not seen yet, but greater than this fence of an earlier lock.
+    Above(u64),
+    Seen(u64),
 }
 
 /// A file, or a folder and its files, in the order of their paths.
@@ -84,7 +96,7 @@ pub(super) struct Tree {
     pub items: BTreeMap<Path, Item>,
     pub trash: Vec<Trashed>,
     pub ended_sessions: BTreeSet<Session>,
-    /// The fence of the latest lock whose response is known.
+    /// The highest fence that a response has shown.
     pub fence: u64,
 }
 
@@ -114,6 +126,16 @@ impl Tree {
 
     pub(super) fn locks(&self) -> impl Iterator<Item = (Path, Lock)> + '_ {
         self.items.iter().filter_map(|(path, item)| Some((*path, item.lock?)))
+    }
+
+    /// Whether the lock at `path` can have the fence `seen`, which it then keeps.
+    pub(super) fn learn_fence(&mut self, path: Path, seen: u64) -> bool {
+        let Some(lock) = self.items.get_mut(&path).and_then(|item| item.lock.as_mut()) else { return false };
+        self.fence = self.fence.max(seen);
+        match std::mem::replace(&mut lock.fence, LockFence::Seen(seen)) {
+            LockFence::Above(earlier) => earlier < seen,
+            LockFence::Seen(own) => own == seen,
+        }
     }
 
     pub(super) fn end_lock(&mut self, path: Path) {

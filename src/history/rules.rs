@@ -1,12 +1,16 @@
 //! The effect of each call, and the reasons to refuse it, as `docs/use` describes them.
 //!
-//! The documentation does not rank the reasons for a refusal, so a response may give any that applies.
+//! The documentation does not rank the reasons for a refusal, so a response may give any that applies, unless
+//! [`Rules::refusal_order`] ranks them.
 
 use std::time::Duration;
 
 use super::operation::{Call, Content, Mode, Operation, Path, Permission, Target, Token, User};
-use super::tree::{Id, Item, Lock, Rules, Subtree, Trashed, Tree, Version};
+use super::tree::{Id, Item, Lock, LockFence, Rules, Subtree, Trashed, Tree, Version};
 use ringmaster_protocol::problem::Code;
+
+/// How much earlier than requested a period may end, because cluster time is rounded to milliseconds at both ends.
+pub const CLOCK_ROUNDING: Duration = Duration::from_millis(2);
 
 /// Why a call is refused in a state.
 #[derive(Default)]
@@ -30,6 +34,9 @@ impl Request<'_> {
         let has_ended = self.operation.session.is_some_and(|session| tree.ended_sessions.contains(&session));
         judge.refuse_if(has_ended, Code::Unauthenticated);
         judge.call(self.operation.call);
+        if let Some(first) = self.rules.refusal_order.iter().find(|code| judge.found.codes.contains(code)) {
+            judge.found.codes.retain(|code| code == first);
+        }
         judge.found
     }
 
@@ -67,12 +74,15 @@ impl Request<'_> {
             }
             Call::EmptyTrash(id) => tree.trash.retain(|it| id.is_some_and(|id| it.id() != Id::Seen(id))),
             Call::Lock { path, token, ttl, deep } => {
+                let fence = LockFence::Above(tree.fence);
                 tree.items.get_mut(&path)?.lock =
-                    Some(Lock { token, holder: user, deep, lasts_until: self.after(ttl) });
+                    Some(Lock { token, holder: user, fence, deep, lasts_until: self.after(ttl) });
+                return Some(path);
             }
             Call::Renew(token, ttl) => {
                 let (path, lock) = held(tree, user, token)?;
                 tree.items.get_mut(&path)?.lock = Some(Lock { lasts_until: self.after(ttl), ..lock });
+                return Some(path);
             }
             Call::Unlock(token) => tree.end_lock(held(tree, user, token)?.0),
             Call::BreakLock(path) => tree.end_lock(path),
@@ -94,8 +104,7 @@ impl Request<'_> {
 
     /// The earliest end of a period that this operation starts.
     fn after(&self, period: Duration) -> Duration {
-        // Cluster time is rounded to milliseconds at both ends.
-        (self.operation.invoked.time + period).saturating_sub(Duration::from_millis(2))
+        (self.operation.invoked.time + period).saturating_sub(CLOCK_ROUNDING)
     }
 
     const fn new_id(&self, level: u32) -> Id {

@@ -6,13 +6,13 @@ use std::time::Duration;
 use ringmaster_protocol::problem::Code;
 
 /// The folder of each user that holds the checked tree. It is never moved or deleted.
-pub(crate) const BASE: &str = "/w";
-pub(crate) const FOLDERS: [&str; 3] = ["d", "e", "f"];
-pub(crate) const FILES: [&str; 4] = ["a", "b", "c", "z"];
+pub const BASE: &str = "/w";
+pub const FOLDERS: [&str; 3] = ["d", "e", "f"];
+pub const FILES: [&str; 4] = ["a", "b", "c", "z"];
 
 /// The base folder, a folder in it, or a file in either. A name determines the kind of its item.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Path {
+pub struct Path {
     /// An index into [`FOLDERS`].
     pub folder: Option<u8>,
     /// An index into [`FILES`].
@@ -20,9 +20,9 @@ pub(crate) struct Path {
 }
 
 impl Path {
-    pub(crate) const BASE: Self = Self { folder: None, file: None };
+    pub const BASE: Self = Self { folder: None, file: None };
 
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let index = |names: &[&str], name| names.iter().position(|it| *it == name).map(|index| index as u8);
         let mut path = Self::BASE;
         for name in text.strip_prefix(BASE)?.split('/').skip(1) {
@@ -35,11 +35,11 @@ impl Path {
         Some(path)
     }
 
-    pub(crate) const fn is_file(self) -> bool {
+    pub const fn is_file(self) -> bool {
         self.file.is_some()
     }
 
-    pub(crate) fn parent(self) -> Option<Self> {
+    pub fn parent(self) -> Option<Self> {
         match self {
             Self::BASE => None,
             Self { folder, file: Some(_) } => Some(Self { folder, file: None }),
@@ -48,12 +48,12 @@ impl Path {
     }
 
     /// This path and its ancestors, the nearest first.
-    pub(crate) fn upwards(self) -> impl Iterator<Item = Self> {
+    pub fn upwards(self) -> impl Iterator<Item = Self> {
         std::iter::successors(Some(self), |path| path.parent())
     }
 
     /// Whether `other` is this path or below it.
-    pub(crate) fn contains(self, other: Self) -> bool {
+    pub fn contains(self, other: Self) -> bool {
         other.upwards().any(|path| path == self)
     }
 }
@@ -76,7 +76,7 @@ macro_rules! numbers {
     ($($(#[$doc:meta])* $name:ident $prefix:literal;)+) => {$(
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub(crate) struct $name(pub u32);
+        pub struct $name(pub u32);
 
         impl Debug for $name {
             fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -99,7 +99,7 @@ numbers! {
 
 /// One version of one file.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ETag {
+pub struct ETag {
     pub id: u64,
     pub version: u64,
 }
@@ -112,7 +112,7 @@ impl Debug for ETag {
 
 /// The item that a change applies to, with the request's `If-Match` and `Lock-Token`.
 #[derive(Clone, Copy)]
-pub(crate) struct Target {
+pub struct Target {
     pub path: Path,
     pub if_match: Option<ETag>,
     pub token: Option<Token>,
@@ -133,20 +133,20 @@ impl Debug for Target {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub enum Mode {
     Create,
     Update,
     CreateOrUpdate,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Permission {
+pub enum Permission {
     Read,
     Write,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Call {
+pub enum Call {
     /// A write, an update, or the commit of an upload.
     Write(Target, Mode, Content),
     /// Is refused like the write, but changes no file.
@@ -200,7 +200,7 @@ pub(crate) enum Call {
 }
 
 impl Call {
-    pub(crate) const fn is_change(&self) -> bool {
+    pub const fn is_change(&self) -> bool {
         use Call::*;
         !matches!(self, BeginUpload(..) | Read(..) | Stat(_) | List(_) | ListVersions(_) | ListTrash)
     }
@@ -208,27 +208,32 @@ impl Call {
 
 /// An item as a response describes it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub struct Seen {
     pub path: Path,
     pub id: u64,
     /// `None` for a folder.
     pub version: Option<(u64, Content)>,
-    /// The holder of its lock. Only `Stat` is compared on this.
+    /// The holder of its lock. Locks are compared only for `Stat` and `List`.
     pub locked_by: Option<User>,
+    /// The fence of its lock.
+    pub fence: Option<u64>,
 }
 
 impl Debug for Seen {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{} id {}", self.path, self.id)?;
         self.version.iter().try_for_each(|(version, content)| write!(f, " v{version} {content:?}"))?;
-        self.locked_by.iter().try_for_each(|user| write!(f, " locked by {user:?}"))
+        self.locked_by.iter().try_for_each(|user| write!(f, " locked by {user:?}"))?;
+        self.fence.iter().try_for_each(|fence| write!(f, " with fence {fence}"))
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Reply {
+pub enum Reply {
     Done,
     Item(Seen),
+    /// The current content, from a protocol that reports neither the file id nor the version.
+    Content(Content),
     /// In the order of their paths.
     Items(Vec<Seen>),
     /// The newest first.
@@ -240,7 +245,7 @@ pub(crate) enum Reply {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     Success(Reply),
     /// Refused because of the state of the tree.
     Refused(Code),
@@ -250,16 +255,16 @@ pub(crate) enum Outcome {
     Unknown,
 }
 
-/// A point in simulated time. `order` distinguishes the events of one millisecond.
+/// A point in time since the run began. `order` distinguishes events with the same `time`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Moment {
+pub struct Moment {
     pub time: Duration,
     pub order: u32,
 }
 
 /// One request, or all attempts with one idempotency key.
 #[derive(Clone, Debug)]
-pub(crate) struct Operation {
+pub struct Operation {
     pub client: u32,
     pub user: User,
     /// `None` for a session that lasts the whole run.

@@ -46,14 +46,20 @@ fn with_token(path: Path) -> Target {
 
 /// The file with the id 7.
 fn file(path: Path, version: u64, content: u32) -> Outcome {
-    Outcome::Success(Reply::Item(Seen { path, id: 7, version: Some((version, Content(content))), locked_by: None }))
+    Outcome::Success(Reply::Item(Seen {
+        path,
+        id: 7,
+        version: Some((version, Content(content))),
+        locked_by: None,
+        fence: None,
+    }))
 }
 
 /// Begins with the creation of a file at `path`, with content 1.
 fn history(path: Path, operations: &[Operation]) -> History {
     let retention = Retention { versions_keep: 1, versions: PERIOD, trash: PERIOD };
     let operations = [&[at(0, 1, write(path, 1), file(path, 1, 1))], operations].concat();
-    History { rules: Rules { owner: User(0), retention }, operations }
+    History { rules: Rules { owner: User(0), retention, refusal_order: &[] }, operations }
 }
 
 /// Checks that `prefix` may be followed by each of `accepted`, and by none of `rejected`.
@@ -135,7 +141,7 @@ fn a_refusal_may_precede_the_expiry_that_another_file_proves() {
 fn the_token_of_an_ended_lock_creates_no_file() {
     let prefix = [at(2, 3, lock(A), Outcome::Success(Reply::Fence(1))), at(4, 5, Call::Unlock(Token(1)), DONE)];
     let create = |outcome| [at(6, 7, Call::Write(with_token(B), Mode::Create, Content(2)), outcome)];
-    let created = Seen { path: B, id: 8, version: Some((1, Content(2))), locked_by: None };
+    let created = Seen { path: B, id: 8, version: Some((1, Content(2))), locked_by: None, fence: None };
     check(A, &prefix, &create(LOCKED), &create(Outcome::Success(Reply::Item(created))));
 }
 
@@ -191,4 +197,40 @@ fn a_failure_shows_the_response_and_the_state() {
         text.contains("Read(/w/a, None) -> Refused(NotFound)") && text.contains("/w/a, id 7, v1 content1"),
         "{text}"
     );
+}
+
+#[test]
+fn a_lock_shows_one_fence_that_exceeds_earlier_ones() {
+    let fence = |fence| Outcome::Success(Reply::Fence(fence));
+    let seen = |fence: Option<u64>| Seen {
+        path: A,
+        id: 7,
+        version: Some((1, Content(1))),
+        locked_by: fence.map(|_| User(0)),
+        fence,
+    };
+    let stat = |time, fence| at(time, time + 1, Call::Stat(A), Outcome::Success(Reply::Item(seen(Some(fence)))));
+    let list = |fence| at(4, 5, Call::List(Path::BASE), Outcome::Success(Reply::Items(vec![seen(fence)])));
+    let renew = |number| at(4, 5, Call::Renew(Token(1), PERIOD), fence(number));
+    let mut prefix = vec![at(2, 3, lock(A), fence(4))];
+    check(A, &prefix, &[stat(4, 4), list(Some(4)), renew(4)], &[stat(4, 5), list(Some(5)), list(None), renew(3)]);
+    prefix.extend([at(4, 5, Call::Unlock(Token(1)), DONE), at(6, 7, lock(A), Outcome::Unknown)]);
+    check(A, &prefix, &[stat(8, 6)], &[stat(8, 4)]);
+    prefix.push(stat(8, 6));
+    check(A, &prefix, &[at(200, 201, lock(A), fence(7))], &[stat(10, 7), at(200, 201, lock(A), fence(5))]);
+}
+
+#[test]
+fn a_read_without_a_version_shows_the_current_content() {
+    let reading = |content| [at(4, 5, read(A), Outcome::Success(Reply::Content(Content(content))))];
+    check(A, &[at(2, 3, write(A, 2), DONE)], &reading(2), &reading(1));
+}
+
+#[test]
+fn ranked_refusals_accept_only_the_first_that_applies() {
+    let outdated = Target { if_match: Some(ETag { id: 7, version: 9 }), ..with_token(A) };
+    let mut history = history(A, &[at(2, 3, write(outdated, 2), Outcome::Refused(Code::VersionConflict))]);
+    assert_eq!(history.check(), Verdict::Linearizable);
+    history.rules.refusal_order = &[Code::Locked, Code::VersionConflict];
+    assert!(matches!(history.check(), Verdict::Violated(_)));
 }

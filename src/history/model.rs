@@ -113,8 +113,10 @@ impl State {
             }
             (_, Some(Reply::Trash(listed))) => next.has_trash(listed),
             (_, Some(Reply::Emptied(removed))) => trashed == *removed,
-            (Call::Lock { .. }, Some(Reply::Fence(fence))) => std::mem::replace(&mut next.tree.fence, *fence) < *fence,
-            (_, Some(Reply::Fence(fence))) => *fence <= next.tree.fence,
+            (_, Some(Reply::Fence(fence))) => described.is_some_and(|path| next.tree.learn_fence(path, *fence)),
+            (Call::Read(path, None), Some(Reply::Content(content))) => {
+                self.tree.items[&path].current().is_some_and(|(_, current)| current == *content)
+            }
             _ => false,
         };
         fits.then_some(next)
@@ -128,8 +130,10 @@ impl State {
             }
             _ => item.current(),
         };
-        let lock_fits = !matches!(call, Call::Stat(_)) || item.lock.map(|lock| lock.holder) == seen.locked_by;
-        version == seen.version && lock_fits && self.identify(item.id, seen.id)
+        let (id, holder) = (item.id, item.lock.map(|lock| lock.holder));
+        let lock_fits = !matches!(call, Call::Stat(_) | Call::List(_))
+            || holder == seen.locked_by && seen.fence.is_none_or(|fence| self.tree.learn_fence(seen.path, fence));
+        version == seen.version && lock_fits && self.identify(id, seen.id)
     }
 
     fn has_trash(&mut self, listed: &[(u64, Path)]) -> bool {
