@@ -106,10 +106,18 @@ fn time() -> Duration {
 /// Has `read` meet them. It is to panic where it finds something wrong, as the reader itself would.
 #[track_caller]
 pub fn try_bytes<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8])) {
-    let (begun, strategy) = (Instant::now(), bytes(valid.iter().map(|valid| valid.as_ref().to_vec()).collect()));
+    let begun = Instant::now();
+    try_bytes_until(valid, read, || begun.elapsed() >= time());
+}
+
+/// Runs rounds of [`CASES`] inputs, at least one, until `is_done`.
+#[track_caller]
+fn try_bytes_until<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8]), mut is_done: impl FnMut() -> bool) {
+    let strategy = bytes(valid.iter().map(|valid| valid.as_ref().to_vec()).collect());
     let config = Config { cases: CASES, failure_persistence: None, ..Config::default() };
-    let mut runner = TestRunner::new(config);
-    while begun.elapsed() < time() {
+    loop {
+        // A runner that has reached its number of cases runs no more, so each round needs a new one.
+        let mut runner = TestRunner::new(config.clone());
         let tried = runner.run(&strategy, |Shown(bytes)| {
             let begun = Instant::now();
             read(&bytes);
@@ -119,6 +127,9 @@ pub fn try_bytes<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8])) {
         if let Err(failure) = tried {
             panic!("{failure}");
         }
+        if is_done() {
+            return;
+        }
     }
 }
 
@@ -126,4 +137,11 @@ pub fn try_bytes<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8])) {
 #[track_caller]
 pub fn try_text<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&str)) {
     try_bytes(valid, |bytes| read(&String::from_utf8_lossy(bytes)));
+}
+
+#[test]
+fn every_round_tries_more_inputs() {
+    let (inputs, mut rounds) = (std::cell::Cell::new(0), 1..);
+    try_bytes_until(&["valid"], |_| inputs.set(inputs.get() + 1), || rounds.next() == Some(3));
+    assert_eq!(inputs.get(), 3 * CASES);
 }
