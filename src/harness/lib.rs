@@ -17,6 +17,7 @@ mod packed;
 mod process;
 pub mod replicas;
 pub mod scripted;
+mod serve;
 mod setup;
 pub mod tls;
 pub mod trailer;
@@ -24,12 +25,14 @@ mod waiting;
 
 use std::time::Duration;
 
-pub use self::bytes::{files_below, noise, sha256};
+pub use self::bytes::{files_below, sha256};
 pub use self::cluster::*;
 pub use self::packed::*;
 pub use self::process::{Port, Process, this_release};
+pub use self::serve::ServeProcess;
 pub use self::setup::Setup;
 pub use self::waiting::{until, within};
+pub use ringmaster_testkit::random::noise;
 
 /// How long a test waits for a condition. It is generous because machines are shared.
 pub const DEADLINE: Duration = Duration::from_secs(60);

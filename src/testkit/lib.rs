@@ -5,6 +5,7 @@
 
 pub mod fuzz;
 pub mod packages;
+pub mod random;
 pub mod rerun;
 pub mod skip;
 

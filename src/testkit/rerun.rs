@@ -32,9 +32,17 @@ pub fn begin() -> bool {
     true
 }
 
+/// The complete names of the tests in this binary.
+pub fn test_names() -> Vec<String> {
+    let listed = Command::new(std::env::current_exe().expect("this binary has a path")).arg("--list").output();
+    let listed = String::from_utf8(listed.expect("this binary starts again").stdout).expect("UTF-8");
+    listed.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect()
+}
+
 /// Runs the test `name` of this binary with a bug. It has to fail, and to say one of `complaints`: a failure for another
 /// reason proves nothing.
 pub fn expect_caught(bug: InjectedBug, name: &str, complaints: &[&str]) {
+    assert!(test_names().iter().any(|test| test == name), "this binary has no test named {name}");
     let mut output = tempfile::tempfile().expect("a temporary file");
     let began = Instant::now();
     let status = run(bug, name, &output);

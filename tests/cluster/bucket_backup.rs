@@ -20,13 +20,13 @@ async fn step(cluster: &Cluster, admin: &User, name: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn locked_versions_survive_a_leader_kill_a_restore_and_a_damaged_backup() {
     let mut old = Cluster::set_up(quick(3, 2)).await;
-    step(&old, &old.admin, "before").await;
+    step(&old, &old.admin, "test_before").await;
     let leader = old.leader().await;
     old.nodes[leader].kill();
     old.leader().await;
     old.nodes[leader].start();
     old.wait_ready().await;
-    step(&old, &old.admin, "intact").await;
+    step(&old, &old.admin, "test_intact").await;
     let dir = old.dir.path().join("backup");
     back_up(&old, &dir).await;
     assert_eq!(verify(&dir).await.code, Some(0));
@@ -38,7 +38,7 @@ async fn locked_versions_survive_a_leader_kill_a_restore_and_a_damaged_backup() 
         assert_eq!((restored.code, restored.out["bucket_settings"].as_u64()), (Some(0), Some(4)), "{}", restored.err);
         assert_eq!(restored.out["retentions"], 2);
     }
-    step(&new, &login(&new, "admin").await, "intact").await;
+    step(&new, &login(&new, "admin").await, "test_intact").await;
 
     let blobs = files_below(&dir.join("blobs")).into_iter();
     let largest = blobs.max_by_key(|path| fs::metadata(path).expect("it exists").len()).expect("a blob");
@@ -47,5 +47,5 @@ async fn locked_versions_survive_a_leader_kill_a_restore_and_a_damaged_backup() 
     let args = ["restore", text(&dir), "--config", text(&poorer.nodes[0].config), "--without-damaged"];
     let restored = run(poorer.url(0), "none", &args).await;
     assert_eq!((restored.code, restored.out["left_out"].as_u64()), (Some(0), Some(1)), "{}", restored.err);
-    step(&poorer, &login(&poorer, "admin").await, "skipping").await;
+    step(&poorer, &login(&poorer, "admin").await, "test_after_skipping_the_largest_file").await;
 }

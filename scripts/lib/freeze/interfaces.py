@@ -3,7 +3,7 @@
 The generator imports this module. `tests/compat` runs it on the current build, so that both sides of a comparison
 come from the same code:
 
-    interfaces.py cli BINARY FROZEN_CLI_JSON    the command tree, including frozen commands that are now hidden
+    interfaces.py cli BINARY FROZEN_JSON...     the command tree, including frozen commands that are now hidden
     interfaces.py names CHECKOUT                metric and environment variable names in the source
 """
 
@@ -184,8 +184,9 @@ def main() -> None:
     """Print one interface as JSON."""
     result: object
     match sys.argv[1:]:
-        case ["cli", binary, frozen]:
-            result = command_tree(Path(binary), known=json.loads(Path(frozen).read_text()))
+        case ["cli", binary, *frozen]:
+            known = [name for file in frozen for name in json.loads(Path(file).read_text())]
+            result = command_tree(Path(binary), known=known)
         case ["names", checkout]:
             result = source_names(Path(checkout))
         case _:

@@ -7,6 +7,7 @@ use futures_util::{Stream, StreamExt, stream};
 use sha2::Digest;
 
 use ringmaster_domain::Sha256;
+use ringmaster_testkit::random::{mix, noise_range};
 
 /// Dice. `RINGMASTER_TEST_SEED` sets the seed, so that a failure can be played again.
 pub(crate) struct Dice(u64);
@@ -32,12 +33,6 @@ impl Dice {
     }
 }
 
-fn mix(mut z: u64) -> u64 {
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
-}
-
 /// A file that exists only as its seed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Content {
@@ -47,16 +42,7 @@ pub(crate) struct Content {
 
 impl Content {
     pub(crate) fn bytes(self, start: u64, end: u64) -> Bytes {
-        let mut out = Vec::with_capacity(usize::try_from(end - start).expect("it fits"));
-        let mut word = start / 8;
-        while (out.len() as u64) < end - start {
-            let bytes = mix(self.seed ^ word.wrapping_mul(0x2545_f491_4f6c_dd1d)).to_le_bytes();
-            let skip = usize::try_from((word * 8).max(start) - word * 8).expect("below eight");
-            let left = usize::try_from(end - start).expect("it fits") - out.len();
-            out.extend_from_slice(&bytes[skip..(skip + left).min(8)]);
-            word += 1;
-        }
-        Bytes::from(out)
+        noise_range(self.seed, start..end).into()
     }
 
     pub(crate) fn sha256(self) -> Sha256 {

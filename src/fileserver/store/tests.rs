@@ -38,16 +38,7 @@ fn fresh() -> (TempDir, Arc<Store>) {
 
 /// Bytes without any regularity that a mistaken offset could hide in.
 pub(super) fn content(size: usize) -> Vec<u8> {
-    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let mut bytes = Vec::with_capacity(size + 8);
-    while bytes.len() < size {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        bytes.extend(state.to_le_bytes());
-    }
-    bytes.truncate(size);
-    bytes
+    ringmaster_testkit::random::noise(1, size)
 }
 
 pub(super) fn put(store: &Arc<Store>, blob_id: BlobId, copy_id: CopyId, bytes: &[u8]) -> Result<Stored, StoreError> {

@@ -216,5 +216,8 @@ async fn wait_for_metric(at: SocketAddr, name: &str, least: u64) {
 
 #[test]
 fn the_same_of_packs() {
-    expect_the_same_of_packs(module_path!(), &["only_a_copy_that_nobody_can_tell", "a_scrub_goes_on_within"]);
+    expect_the_same_of_packs(
+        module_path!(),
+        &["only_a_copy_that_nobody_can_tell_goes_without_its_id", "a_scrub_goes_on_within_a_blob_after_a_restart"],
+    );
 }

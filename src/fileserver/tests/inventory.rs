@@ -125,5 +125,5 @@ async fn everything_is_told_again_every_so_often_and_at_each_start() {
 
 #[test]
 fn the_same_of_packs() {
-    expect_the_same_of_packs(module_path!(), &["everything_is_told_in_pages"]);
+    expect_the_same_of_packs(module_path!(), &["everything_is_told_in_pages_after_each_new_epoch"]);
 }

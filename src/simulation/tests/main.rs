@@ -19,24 +19,14 @@ fn passes(arguments: &[&str]) -> String {
 
 #[test]
 fn fixed_seeds_pass() {
-    let text =
-        passes(&["--from=1", "--seeds=40", "--size=tiny"]) + &passes(&["--from=41", "--seeds=16", "--size=small"]);
-    assert!(text.contains("40 seeds from 1,") && text.contains("16 seeds from 41,"), "{text}");
-}
-
-#[test]
-fn the_fixed_seeds_include_machines_with_several_disks() {
-    let has_drives = |seed| passes(&[&format!("--seed={seed}"), "--size=tiny"]).contains("server-1/2");
-    assert!((1..=40).any(has_drives));
-}
-
-#[test]
-fn the_fixed_seeds_include_the_calls_of_a_mount() {
-    let has_calls = |seed| {
-        let timeline = passes(&[&format!("--seed={seed}"), "--size=tiny"]);
-        ["POST /patch", "POST /fs/draft", "GET /changes"].iter().all(|call| timeline.contains(call))
-    };
-    assert!((1..=40).any(has_calls));
+    let tiny = passes(&["--from=1", "--seeds=40", "--size=tiny", "--counters"]);
+    let small = passes(&["--from=41", "--seeds=16", "--size=small"]);
+    assert!(tiny.contains("40 seeds from 1,") && small.contains("16 seeds from 41,"), "{tiny}{small}");
+    // The fixed seeds must include machines with several disks, and the calls of a mount.
+    for counter in ["file server started with several disks", "patch: done", "draft: done", "feed event: seen"] {
+        let times = tiny.lines().find_map(|line| line.trim_start().strip_prefix(counter)?.split_whitespace().next());
+        assert!(times.is_some_and(|times| times != "0"), "no seed reaches \"{counter}\":\n{tiny}");
+    }
 }
 
 #[test]

@@ -163,9 +163,9 @@ def keys(s3, bucket):
 
 
 def run(namespace):
-    """Runs the functions named test_*, or those whose names contain an argument, and exits."""
+    """Runs the functions named test_*, or those that the arguments name, and exits."""
     tests = [(name, test) for name, test in namespace.items() if name.startswith("test_")]
-    tests = [(name, test) for name, test in tests if any(word in name for word in sys.argv[1:] or [""])]
+    tests = [(name, namespace[name]) for name in sys.argv[1:]] or tests
     failed = 0
     for name, test in tests:
         try:

@@ -12,6 +12,7 @@ mod replay;
 
 use std::path::Path;
 
+use futures_util::future::join_all;
 use ringmaster_harness::{Cluster, Setup, until};
 use serde_json::Value;
 
@@ -28,46 +29,49 @@ fn verify(home: &Path, folder: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn crashed_cluster_recovers_and_serves_its_data_logins_and_metrics() {
-    for release in Release::all() {
-        let manifest = Manifest::of(&release);
-        let crash = manifest.cluster.crash.as_ref().expect("the cluster fixture describes its crash");
-        let mut cluster = Deployment::unpack(&release, "cluster", &manifest.cluster);
-        let nodes = ["directory-1", "directory-2", "directory-3"];
-        let [killed, _, lagging] = nodes;
+    // Each cluster spends most of its time waiting for elections, so they run at the same time.
+    join_all(Release::all().into_iter().map(recover_crashed_cluster)).await;
+}
 
-        let applied = nodes.map(|node| verify(cluster.folder(), node)["applied_index"].as_u64().expect("an index"));
-        assert_eq!(applied[0], crash.applied_index);
-        assert!(applied[0] < crash.last_log_index, "the killed node has unapplied log entries");
-        assert!(applied[2] < applied[0], "the third node has to catch up");
+async fn recover_crashed_cluster(release: Release) {
+    let manifest = Manifest::of(&release);
+    let crash = manifest.cluster.crash.as_ref().expect("the cluster fixture describes its crash");
+    let mut cluster = Deployment::unpack(&release, "cluster", &manifest.cluster);
+    let nodes = ["directory-1", "directory-2", "directory-3"];
+    let [killed, _, lagging] = nodes;
 
-        // Without the third node, only a node with the longest log can win the election. That commits the unapplied
-        // entries, and one of the checks reads their result.
-        cluster.start(|name| name != lagging);
-        cluster.wait_ready(killed).await;
-        cluster.start(|name| name == lagging);
-        cluster.wait_ready(lagging).await;
+    let applied = nodes.map(|node| verify(cluster.folder(), node)["applied_index"].as_u64().expect("an index"));
+    assert_eq!(applied[0], crash.applied_index);
+    assert!(applied[0] < crash.last_log_index, "the killed node has unapplied log entries");
+    assert!(applied[2] < applied[0], "the third node has to catch up");
 
-        // The third node's state comes from the current code applying the old release's log.
-        let mut session = Session::new(cluster.url(lagging), &manifest.password);
-        session.wait_for_file_servers(2).await;
-        until("the interrupted account removal is finished", async || {
-            let users = session.get("/admin/users").await;
-            users["users"].as_array().is_some_and(|users| users.iter().all(|user| user["heir"].is_null()))
-        })
-        .await;
-        until("the file that was written while a file server was down is repaired", async || {
-            session.get("/stat?path=/one-copy.txt").await["replicas"][1]["counts"] == true
-        })
-        .await;
-        session.replay(&release, &manifest.cluster.checks).await;
-        saved_logins_work(&release, &cluster, &manifest.credentials);
-        metrics::assert_kept(&release, &cluster.metrics_urls()).await;
+    // Without the third node, only a node with the longest log can win the election. That commits the unapplied
+    // entries, and one of the checks reads their result.
+    cluster.start(|name| name != lagging);
+    cluster.wait_ready(killed).await;
+    cluster.start(|name| name == lagging);
+    cluster.wait_ready(lagging).await;
 
-        // Replicas that applied the same log with different releases must hold identical rows.
-        let [first, second, third] = stop_at_one_log_index(&mut cluster, &mut session, nodes).await;
-        assert_eq!(first, second, "release {}: the replicas differ", release.commit);
-        assert_eq!(first, third, "release {}: replaying its log gives a different state", release.commit);
-    }
+    // The third node's state comes from the current code applying the old release's log.
+    let mut session = Session::new(cluster.url(lagging), &manifest.password);
+    session.wait_for_file_servers(2).await;
+    until("the interrupted account removal is finished", async || {
+        let users = session.get("/admin/users").await;
+        users["users"].as_array().is_some_and(|users| users.iter().all(|user| user["heir"].is_null()))
+    })
+    .await;
+    until("the file that was written while a file server was down is repaired", async || {
+        session.get("/stat?path=/one-copy.txt").await["replicas"][1]["counts"] == true
+    })
+    .await;
+    session.replay(&release, &manifest.cluster.checks).await;
+    saved_logins_work(&release, &cluster, &manifest.credentials);
+    metrics::assert_kept(&release, &cluster.metrics_urls()).await;
+
+    // Replicas that applied the same log with different releases must hold identical rows.
+    let [first, second, third] = stop_at_one_log_index(&mut cluster, &mut session, nodes).await;
+    assert_eq!(first, second, "release {}: the replicas differ", release.commit);
+    assert_eq!(first, third, "release {}: replaying its log gives a different state", release.commit);
 }
 
 /// Stops the cluster when all nodes have applied the same entries, and returns the `verify` report of each.

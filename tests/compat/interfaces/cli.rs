@@ -38,9 +38,12 @@ fn contract(tree: &Value) -> Contract {
 
 #[test]
 fn command_line_is_compatible() {
-    for release in Release::all() {
-        let binary = ringmaster_harness::this_release();
-        let current = extract(&["cli".as_ref(), binary.as_ref(), release.path("cli.json").as_ref()]);
+    let (binary, releases) = (ringmaster_harness::this_release(), Release::all());
+    let frozen: Vec<_> = releases.iter().map(|release| release.path("cli.json")).collect();
+    let mut arguments = vec!["cli".as_ref(), binary.as_os_str()];
+    arguments.extend(frozen.iter().map(|path| path.as_os_str()));
+    let current = extract(&arguments);
+    for release in releases {
         contract(&release.json("cli.json")).assert_kept_by(&contract(&current), &release);
     }
 }

@@ -100,11 +100,11 @@ fn no_command_goes_beyond_its_access_key() {
         let mut stage = with_keys();
         for _ in 0..40 {
             let made = with_live_handles(command(&mut Source::new(&bytes())), &stage.counting);
+            let before = stage.counting.store.clone();
             for user in 1..=USERS {
                 let kinds = [Kind::Reading, Kind::Elsewhere, Kind::Everywhere];
                 let bounded = if made.is_for_programs() { &kinds[..2] } else { &kinds[..] };
                 for kind in bounded.iter().filter(|kind| !allows(**kind, &made)) {
-                    let before = stage.counting.store.clone();
                     let answer = run_by(&mut stage, key(user, *kind), made.clone());
                     assert!(stage.counting.store == before, "{made:?} has changed something: {answer:?}");
                     if !made.is_for_programs() {

@@ -24,6 +24,8 @@ async fn every_call_needs_its_own_capability() {
     let it = Single::start().await;
     put(&it.blobs, &it.at(), BLOB, b"some bytes").await.expect("stored");
     let (node, server) = (as_node(&it.at()), as_member(Identity::FileServer(ServerUuid(77)), &it.at()));
+    // The server waits two seconds for news of an unknown epoch before it refuses, so these calls are sent together.
+    let mut unknown_epochs = Vec::new();
     for (method, is_node) in Method::ALL.into_iter().flat_map(|method| [(method, true), (method, false)]) {
         let http = if is_node { &node } else { &server };
         let blob_id = method.names_blob().then_some(BLOB);
@@ -53,7 +55,6 @@ async fn every_call_needs_its_own_capability() {
             ("another method's", mint(&|it| it.method = other_method), 403),
             ("another cluster's", mint(&|it| it.cluster_id.0 += 1), 403),
             ("another server's", mint(&|it| it.server_id.0 += 1), 403),
-            ("another epoch's", mint(&|it| it.epoch = Some(Epoch(99))), 403),
             ("another blob's", mint(&|it| it.blob_id = Some(BlobId(99))), 403),
         ];
         if is_node {
@@ -72,15 +73,10 @@ async fn every_call_needs_its_own_capability() {
             refused.push(("without an epoch", mint(&|it| it.epoch = None), 403));
         }
         for (what, capability, status) in refused {
-            let response = call(http, &it.server.url, method, capability).await;
-            assert_eq!(response.status().as_u16(), status, "{method:?} with a capability that is {what}");
-            if method != Method::Head {
-                assert_eq!(response.headers()["content-type"], "application/problem+json");
-                let problem: Problem = response.json().await.expect("a problem document");
-                assert_eq!(problem.status, status);
-                assert!(!problem.request_id.is_empty());
-            }
+            expect_refusal(http, &it.server.url, method, what, capability, status).await;
         }
+        let capability = mint(&|it| it.epoch = Some(Epoch(99)));
+        unknown_epochs.push(expect_refusal(http, &it.server.url, method, "another epoch's", capability, 403));
         assert_eq!(get(&it.blobs, &it.at(), BLOB, None).await.expect("untouched"), b"some bytes", "{method:?}");
         // The same call with the right one gets through (and meets what is there).
         let response = call(http, &it.server.url, method, mint(&|_| ())).await;
@@ -97,6 +93,26 @@ async fn every_call_needs_its_own_capability() {
         if matches!(method, Method::Delete | Method::DeleteBatch) {
             put(&it.blobs, &it.at(), BLOB, b"some bytes").await.expect("stored again");
         }
+    }
+    futures_util::future::join_all(unknown_epochs).await;
+    assert_eq!(get(&it.blobs, &it.at(), BLOB, None).await.expect("untouched"), b"some bytes");
+}
+
+async fn expect_refusal(
+    http: &reqwest::Client,
+    url: &str,
+    method: Method,
+    description: &str,
+    capability: Option<String>,
+    status: u16,
+) {
+    let response = call(http, url, method, capability).await;
+    assert_eq!(response.status().as_u16(), status, "{method:?} with a capability that is {description}");
+    if method != Method::Head {
+        assert_eq!(response.headers()["content-type"], "application/problem+json");
+        let problem: Problem = response.json().await.expect("a problem document");
+        assert_eq!(problem.status, status);
+        assert!(!problem.request_id.is_empty());
     }
 }
 

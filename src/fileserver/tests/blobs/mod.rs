@@ -323,6 +323,6 @@ fn planted_delete_without_copy_id() {
 fn the_same_of_packs() {
     expect_the_same_of_packs(
         module_path!(),
-        &["a_small_copy_that_the_disk_does_not_give", "small_copies_that_go_together"],
+        &["a_small_copy_that_the_disk_does_not_give_holds_up_no_other", "small_copies_that_go_together_share_no_fate"],
     );
 }

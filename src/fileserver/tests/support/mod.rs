@@ -82,18 +82,25 @@ pub(crate) async fn try_start_scrubbing(
 }
 
 /// Runs the tests of `module` (its `module_path!()`) again on servers that pack small copies, except those in `but`,
-/// which modify the files of a copy directly.
+/// which modify the files of a copy directly. Each of these must be the complete name of one test function.
 pub(crate) fn expect_the_same_of_packs(module: &str, but: &[&str]) {
-    let (_, module) = module.split_once("::").expect("a module of this test program");
-    let mut command = std::process::Command::new(std::env::current_exe().expect("this test"));
-    command.arg(format!("{module}::"));
-    for name in but.iter().chain(&["the_same_of_packs"]) {
-        command.args(["--skip", name]);
+    // The calling test is among those that run again.
+    if std::env::var_os(PACK_BELOW).is_some() {
+        return;
     }
-    let run = command.env(PACK_BELOW, (128 << 10).to_string()).output().expect("this binary starts again");
-    let said = String::from_utf8_lossy(&run.stdout);
-    assert!(run.status.success(), "{said}\n{}", String::from_utf8_lossy(&run.stderr));
-    assert!(!said.contains("running 0 tests"), "no test matches {module}");
+    let prefix = format!("{}::", module.split_once("::").expect("a module of this test program").1);
+    let mut tests = rerun::test_names();
+    tests.retain(|test| test.starts_with(&prefix));
+    for name in but {
+        let count = tests.len();
+        tests.retain(|test| test.rsplit("::").next() != Some(*name));
+        assert_eq!(count - tests.len(), 1, "{module} must have exactly one test named {name}");
+    }
+    assert!(tests.len() > 1, "{module} has no other test");
+    let mut command = std::process::Command::new(std::env::current_exe().expect("this test"));
+    command.arg("--exact").args(tests).env(PACK_BELOW, (128 << 10).to_string());
+    let run = command.output().expect("this binary starts again");
+    assert!(run.status.success(), "{}\n{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
 }
 
 impl Server {
@@ -219,16 +226,7 @@ pub(crate) fn client() -> HttpBlobs {
 
 /// Bytes without any regularity that a mistaken offset could hide in.
 pub(crate) fn content(size: usize) -> Vec<u8> {
-    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let mut bytes = Vec::with_capacity(size + 8);
-    while bytes.len() < size {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        bytes.extend(state.to_le_bytes());
-    }
-    bytes.truncate(size);
-    bytes
+    ringmaster_testkit::random::noise(1, size)
 }
 
 pub(crate) fn sha256(bytes: &[u8]) -> Sha256 {
