@@ -1,57 +1,35 @@
 //! `ringmaster serve`: one process, one folder, no configuration.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use ringmaster_harness::islands::{Islands, Place};
-use ringmaster_harness::{Port, until};
+use ringmaster_harness::{ServeProcess, until};
 
-/// What it listens on, above its first port.
-const PORTS: [u16; 6] = [0, 1, 2, 3, 100, 103];
-
-struct Alone(Child);
-
-impl Drop for Alone {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+fn start(folder: &Path, options: &[&str]) -> (ServeProcess, Value) {
+    started(ServeProcess::command(folder).arg("--json").args(options))
 }
 
-fn command(folder: &Path, options: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
-    command.args(["--json", "serve"]).arg(folder).args(options).stdout(Stdio::piped());
-    command
-}
-
-/// Starts it, and waits for what it says of itself.
-fn start(folder: &Path, options: &[&str]) -> (Alone, Value) {
-    started(command(folder, options))
-}
-
-fn started(mut command: Command) -> (Alone, Value) {
-    let mut alone = Alone(command.spawn().expect("it starts"));
-    let mut line = String::new();
-    BufReader::new(alone.0.stdout.take().expect("asked for")).read_line(&mut line).expect("a line");
-    (alone, serde_json::from_str(&line).unwrap_or_else(|_| panic!("it says {line:?}")))
+/// The running server and its start message.
+fn started(command: &mut Command) -> (ServeProcess, Value) {
+    let server = ServeProcess::start(command);
+    let welcome = server.welcome();
+    (server, welcome)
 }
 
 fn refused(folder: &Path, options: &[&str]) -> (Option<i32>, String) {
-    let mut child = command(folder, options).stderr(Stdio::piped()).spawn().expect("it starts");
-    let mut said = String::new();
-    child.stderr.take().expect("asked for").read_to_string(&mut said).expect("text");
-    (child.wait().expect("it ends").code(), said)
+    let mut server = ServeProcess::spawn(ServeProcess::command(folder).arg("--json").args(options));
+    (server.wait_exit(), server.stderr())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
-    let ports = Port::take_all(&PORTS);
+    let ports = ServeProcess::ports();
     let port = ports[0].number().to_string();
     let home = tempfile::tempdir().expect("a folder");
     let folder = home.path().join("my files/drive");
@@ -95,8 +73,8 @@ async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
         read.status() == StatusCode::OK && read.text().await.is_ok_and(|text| text == "hello")
     })
     .await;
-    let ended = Command::new("kill").arg(alone.0.id().to_string()).status().expect("kill is there");
-    assert!(ended.success() && alone.0.wait().expect("it ends").success(), "SIGTERM is a good end");
+    let ended = Command::new("kill").arg(alone.pid().to_string()).status().expect("kill is there");
+    assert!(ended.success() && alone.wait_exit() == Some(0), "SIGTERM is a good end");
 
     // Somebody has had a look at the secret.
     let config = folder.join("directory.toml");
@@ -118,7 +96,7 @@ async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drive_grows_without_moving_a_file() {
     let home = tempfile::tempdir().expect("a folder");
-    let ports: Vec<_> = (0..3).map(|_| Port::take_all(&PORTS)).collect();
+    let ports: Vec<_> = (0..3).map(|_| ServeProcess::ports()).collect();
     let port = |machine: usize| ports[machine][0].number().to_string();
     let folder = |machine: usize| home.path().join(format!("machine {machine}"));
     let (first, told) = start(&folder(0), &["--port", &port(0)]);
@@ -196,8 +174,7 @@ async fn three_machines_speak_tls_with_nothing_to_issue() {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &islands.namespace(at), env!("CARGO_BIN_EXE_ringmaster"), "--json", "serve"]);
         command.arg(home.path().join(at.to_string())).args(["--at", &islands.address(Place::Island(at))]).args(options);
-        command.stdout(Stdio::piped());
-        started(command)
+        started(&mut command)
     };
     let (first, told) = machine(0, &[]);
     let text = |of: &str| told[of].as_str().unwrap_or_else(|| panic!("{of}: {told}")).to_owned();

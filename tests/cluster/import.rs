@@ -4,14 +4,14 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::s3::must;
-use ringmaster_harness::{Port, this_release};
+use ringmaster_harness::{ServeProcess, this_release};
 use ringmaster_testkit::skip::skip;
 
 async fn run(scenario: &str) {
     if Command::new("minio").arg("--version").output().is_err() {
         return skip("the import from MinIO", "minio is not installed (see scripts/prerequisites --test-all)");
     }
-    let ports = [(); 2].map(|()| Port::take_all(&[0, 1, 2, 3, 100, 103]));
+    let ports = [(); 2].map(|()| ServeProcess::ports());
     let mut command = Command::new("/usr/bin/python3");
     command.arg("-B").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/import/scenarios.py"));
     command.arg(scenario).env("RINGMASTER_BIN", this_release());

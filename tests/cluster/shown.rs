@@ -1,12 +1,11 @@
 //! Runs the commands that the documentation shows, line by line. Only ports and folders are the test's own.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use ringmaster_harness::Port;
+use ringmaster_harness::{Port, ServeProcess};
 
 /// Where `scripts/cluster` has its processes listen, above its base.
 const PORTS: [u16; 20] = [41, 42, 43, 141, 142, 143, 61, 62, 63, 31, 32, 33, 34, 131, 132, 133, 134, 1041, 1042, 1043];
@@ -114,24 +113,12 @@ fn the_local_cluster_starts_and_stores_a_file() {
     Desk::new().run("up", commands);
 }
 
-/// A `ringmaster serve` that is killed when dropped.
-struct Server(Child);
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
 #[test]
 fn the_examples_of_the_command_line_and_http_pages_run_against_serve() {
-    let (desk, ports) = (Desk::new(), Port::take_all(&[0, 1, 2, 3, 100, 103]));
-    let mut serve = Command::new(ringmaster_harness::this_release());
-    serve.args(["--json", "serve", "--port", &ports[0].number().to_string()]).arg(desk.home.path().join("drive"));
-    let mut server = Server(serve.stdout(Stdio::piped()).spawn().expect("it starts"));
-    let mut line = String::new();
-    BufReader::new(server.0.stdout.as_mut().expect("piped")).read_line(&mut line).expect("the start message");
-    let started: serde_json::Value = serde_json::from_str(&line).expect("JSON");
+    let (desk, ports) = (Desk::new(), ServeProcess::ports());
+    let mut serve = ServeProcess::command(desk.home.path().join("drive"));
+    let server = ServeProcess::start(serve.args(["--json", "--port", &ports[0].number().to_string()]));
+    let started = server.welcome();
     let login = format!("export RINGMASTER_URL={} RINGMASTER_PASSWORD={}\n", started["url"], started["password"]);
     let tour = commands(&page("docs/use/cli.md"), &["Tour"]);
     assert!(tour.lines().count() > 30, "the tour was not found");
@@ -174,7 +161,7 @@ AWS_ACCESS_KEY_ID=gallery AWS_SECRET_ACCESS_KEY=another-minio-secret aws --endpo
 
 #[test]
 fn the_commands_for_moving_from_minio_and_for_buckets_run() {
-    let [old, new] = [(); 2].map(|()| Port::take_all(&[0, 1, 2, 3, 100, 103]));
+    let [old, new] = [(); 2].map(|()| ServeProcess::ports());
     let [moving, buckets] = ["minio", "buckets"].map(|name| commands(&page(&format!("docs/use/{name}.md")), &[]));
     assert!(
         moving.contains("ringmaster import") && buckets.contains("ringmaster bucket"),

@@ -1,8 +1,7 @@
 //! S3 bucket notifications, delivered to a mock on the loopback interface.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use axum::extract::{Path, State};
@@ -13,7 +12,7 @@ use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 use serde_json::{Value, json};
 
 use crate::s3::must;
-use ringmaster_harness::{Cluster, DEADLINE, PASSWORD, Port, Setup, until};
+use ringmaster_harness::{Cluster, DEADLINE, PASSWORD, ServeProcess, Setup, until};
 
 const WEBHOOKS: &str = "RINGMASTER__S3__WEBHOOKS";
 
@@ -204,21 +203,13 @@ async fn the_feed_overtakes_a_dead_target_and_an_old_cursor() {
     assert!(cluster.nodes[0].log_text().contains("the change feed has overtaken a webhook"));
 }
 
-struct Server(Child);
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        drop(self.0.kill().and_then(|()| self.0.wait()));
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn serve_checks_its_webhooks_and_delivers() {
-    let (mock, ports) = (Mock::start().await, Port::take_all(&[0, 1, 2, 3, 100, 103]));
+    let (mock, ports) = (Mock::start().await, ServeProcess::ports());
     let home = tempfile::tempdir().expect("a directory");
     let serve = |fields: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
-        command.args(["--json", "serve", "--port", &ports[0].number().to_string()]).arg(home.path().join("drive"));
+        let mut command = ServeProcess::command(home.path().join("drive"));
+        command.args(["--json", "--port", &ports[0].number().to_string()]);
         command
             .env("HOME", home.path())
             .env("RINGMASTER_ADMIN_PASSWORD", PASSWORD)
@@ -240,9 +231,8 @@ async fn serve_checks_its_webhooks_and_delivers() {
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(!output.status.success() && text.contains(message), "{fields}: {text}");
     }
-    let mut server = Server(serve(&valid).stdout(Stdio::piped()).spawn().expect("it starts"));
-    let line = BufReader::new(server.0.stdout.take().expect("piped")).lines().next();
-    let welcome: Value = serde_json::from_str(&line.expect("a line").expect("text")).expect("JSON");
+    let server = ServeProcess::start(&mut serve(&valid));
+    let welcome = server.welcome();
     let (endpoint, credentials) = (welcome["s3"].as_str().expect("a URL"), Credentials::new("minio", "minio secret"));
     put_rules(endpoint, &credentials, &["app"]).await;
     put(bucket(endpoint).put_object(Some(&credentials), "key").sign(DEADLINE), "x".to_owned()).await;

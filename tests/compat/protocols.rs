@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use ringmaster_harness::{Port, this_release};
+use ringmaster_harness::{ServeProcess, this_release};
 use ringmaster_testkit::packages::from_pypi;
 use ringmaster_testkit::skip::skip;
 
@@ -16,8 +16,7 @@ fn s3_and_webdav_requests_that_succeeded_still_succeed() {
         Ok(folder) => folder,
         Err(why) => return skip("S3 and WebDAV compatibility", &format!("botocore could not be installed: {why}")),
     };
-    // `serve` uses four consecutive ports, and two more for metrics.
-    let ports = Port::take_all(&[0, 1, 2, 3, 100, 103]);
+    let ports = ServeProcess::ports();
     let mut command = Command::new("/usr/bin/python3");
     command.arg("-B").arg(repository().join("scripts/lib/freeze/requests_gate.py")).env("PYTHONPATH", botocore);
     output(command.arg("--port").arg(ports[0].number().to_string()).arg(this_release()).arg("check"));

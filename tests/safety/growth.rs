@@ -1,16 +1,13 @@
 //! A `serve` cluster grows from one machine to three, and each newcomer is killed on the way.
 
-use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use ringmaster_harness::{Port, noise, until};
+use ringmaster_harness::{Port, ServeProcess, noise, until};
 
-/// The ports of `serve`, above its first one.
-const PORTS: [u16; 6] = [0, 1, 2, 3, 100, 103];
 const FILES: u64 = 30;
 
 /// One `serve` on a loopback address of its own, which makes it a machine of its own.
@@ -18,36 +15,29 @@ struct Machine {
     folder: PathBuf,
     options: Vec<String>,
     url: String,
-    process: Option<Child>,
+    process: Option<ServeProcess>,
     _ports: Vec<Port>,
 }
 
 impl Machine {
+    fn command(&self) -> Command {
+        let mut command = ServeProcess::command(&self.folder);
+        command.arg("--json").args(&self.options);
+        command
+    }
+
     fn spawn(&mut self) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
-        command.args(["--json", "serve"]).arg(&self.folder).args(&self.options).stdout(Stdio::piped());
-        self.process = Some(command.spawn().unwrap());
+        self.process = Some(ServeProcess::spawn(&mut self.command()));
     }
 
     /// Starts it and returns its welcome message, which follows the join.
     fn start(&mut self) -> Value {
-        self.spawn();
-        let mut line = String::new();
-        BufReader::new(self.process.as_mut().unwrap().stdout.take().unwrap()).read_line(&mut line).unwrap();
-        serde_json::from_str(&line).unwrap()
+        let process = ServeProcess::start(&mut self.command());
+        self.process.insert(process).welcome()
     }
 
     fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.kill().unwrap();
-            process.wait().unwrap();
-        }
-    }
-}
-
-impl Drop for Machine {
-    fn drop(&mut self) {
-        self.kill();
+        self.process = None;
     }
 }
 
@@ -63,7 +53,7 @@ impl Drive {
     async fn found() -> Self {
         let home = tempfile::tempdir().unwrap();
         let machine = |number: u8| {
-            let ports = Port::take_all(&PORTS);
+            let ports = ServeProcess::ports();
             let (address, port) = (format!("127.0.0.{number}"), ports[0].number().to_string());
             let url = format!("http://{address}:{port}");
             let options = vec!["--at".to_owned(), address, "--port".to_owned(), port];

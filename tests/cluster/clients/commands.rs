@@ -1,12 +1,11 @@
 //! The command line: values as people type them, and local files.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use ringmaster_harness::{Cluster, Port};
+use ringmaster_harness::{Cluster, ServeProcess};
 use ringmaster_testkit::skip::skip;
 
 /// A logged-in user's shell, in an empty home directory.
@@ -206,13 +205,10 @@ async fn a_disk_that_ignores_case_loses_no_files() {
 
 #[test]
 fn serve_accepts_the_root_of_a_new_disk() {
-    let ports = Port::take_all(&[0, 1, 2, 3, 100, 103]);
+    let ports = ServeProcess::ports();
     let disk = tempfile::tempdir().expect("a directory");
     fs::create_dir(disk.path().join("lost+found")).expect("created");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
-    command.args(["--json", "serve", "--port", &ports[0].number().to_string()]).arg(disk.path());
-    let mut server = command.stdout(Stdio::piped()).spawn().expect("it starts");
-    let first_line = BufReader::new(server.stdout.take().expect("piped")).lines().next();
-    server.kill().and_then(|()| server.wait()).expect("it ends");
-    assert!(first_line.is_some_and(|line| line.is_ok_and(|line| line.contains("\"password\""))));
+    let mut command = ServeProcess::command(disk.path());
+    let server = ServeProcess::start(command.args(["--json", "--port", &ports[0].number().to_string()]));
+    assert!(server.welcome()["password"].is_string());
 }

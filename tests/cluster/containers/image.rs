@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use super::{committed, path};
-use ringmaster_harness::{Port, until};
+use ringmaster_harness::{ServeProcess, until};
 
 /// Its lines that begin so, as the lists that they hold.
 fn command(dockerfile: &str, start: &str) -> Vec<String> {
@@ -27,7 +27,7 @@ async fn a_container_without_a_word_is_a_drive_that_others_reach_and_its_health_
     let rust = committed("Cargo.toml").lines().find_map(|line| line.strip_prefix("rust-version = ").map(str::to_owned));
     assert!(dockerfile.contains(&format!("FROM rust:{}-", rust.expect("a version").trim_matches('"'))));
 
-    let (ports, home) = (Port::take_all(&[0, 1, 2, 3, 100, 103]), tempfile::tempdir().expect("a folder"));
+    let (ports, home) = (ServeProcess::ports(), tempfile::tempdir().expect("a folder"));
     let first = ports[0].number();
     let here = |word: &String| {
         let moved = [0, 1, 100].iter().fold(word.clone(), |word, above| {
@@ -45,18 +45,12 @@ async fn a_container_without_a_word_is_a_drive_that_others_reach_and_its_health_
 
     let words: Vec<String> = command(&dockerfile, "CMD ").iter().map(here).collect();
     let mut drive = Command::new(&words[0]);
-    drive.args(&words[1..]).args(["--port", &first.to_string()]).env("PATH", path()).stdout(Stdio::null());
-    let mut drive = drive.spawn().expect("it starts");
-    until("the container is healthy", async || {
-        assert!(drive.try_wait().expect("known").is_none(), "it has ended");
-        healthy()
-    })
-    .await;
+    drive.args(&words[1..]).args(["--port", &first.to_string()]).env("PATH", path());
+    let _server = ServeProcess::start(&mut drive);
+    until("the container is healthy", async || healthy()).await;
     let http = ringmaster::trust::http().build().expect("a client");
     // As from another machine, and not by loopback's own address.
     let url = format!("http://127.0.0.2:{first}/readyz");
     until("the drive serves", async || http.get(&url).send().await.is_ok_and(|answer| answer.status().is_success()))
         .await;
-    drive.kill().expect("it runs");
-    drive.wait().expect("it ends");
 }

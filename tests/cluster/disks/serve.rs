@@ -1,36 +1,22 @@
 //! `serve --disk`.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 
 use super::{identity, signal};
-use ringmaster_harness::{Port, until};
+use ringmaster_harness::{ServeProcess, until};
 
 const SHARED: &str = "--allow-shared-file-system";
 
-struct Serving(Child);
-
-impl Drop for Serving {
-    fn drop(&mut self) {
-        _ = self.0.kill();
-        _ = self.0.wait();
-    }
-}
-
 fn command(home: &Path, folder: &str, options: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
-    command.current_dir(home).args(["serve", folder]).args(options);
+    let mut command = ServeProcess::command(folder);
+    command.current_dir(home).args(options);
     command
 }
 
-/// Returns after the start message.
-async fn start(home: &Path, folder: &str, options: &[&str]) -> Serving {
-    let (out, log) = (home.join("out"), File::create(home.join("log")).unwrap());
-    let serving =
-        Serving(command(home, folder, options).stdout(File::create(&out).unwrap()).stderr(log).spawn().unwrap());
-    until("it has started", async || fs::metadata(&out).unwrap().len() > 0).await;
-    serving
+fn start(home: &Path, folder: &str, options: &[&str]) -> ServeProcess {
+    ServeProcess::start(&mut command(home, folder, options))
 }
 
 async fn joined(disk: &Path) {
@@ -40,7 +26,7 @@ async fn joined(disk: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn disks_are_saved_added_and_reloaded() {
-    let (home, ports) = (tempfile::tempdir().unwrap(), Port::take_all(&[0, 1, 2, 3, 100, 103]));
+    let (home, ports) = (tempfile::tempdir().unwrap(), ServeProcess::ports());
     let (home, port) = (home.path(), ports[0].number().to_string());
     for (second, message) in [("a", "same folder"), ("b", SHARED), ("a/b", "nested"), (".", "a folder of its own")] {
         let output = command(home, "drive", &["--port", &port, "--disk", "a", "--disk", second]).output().unwrap();
@@ -48,27 +34,24 @@ async fn disks_are_saved_added_and_reloaded() {
         assert!(output.status.code() == Some(2) && stderr.contains(message), "{stderr}");
         assert!(super::is_empty(home));
     }
-    let serving = start(home, "drive", &["--port", &port, "--disk", "a", "--disk", "b", SHARED]).await;
+    let serving = start(home, "drive", &["--port", &port, "--disk", "a", "--disk", "b", SHARED]);
     joined(&home.join("a")).await;
     joined(&home.join("b")).await;
     assert!(!home.join("drive/files").exists());
     drop(serving);
 
     // Another drive, which keeps its first data directory and leaves the foreign disk as it is.
-    drop(start(home, "other", &["--port", &port]).await);
+    drop(start(home, "other", &["--port", &port]));
     let credentials = fs::read(home.join("a/credentials.json")).unwrap();
-    let serving = start(home, "other", &["--disk", "a", "--disk", "c", SHARED]).await;
+    let serving = start(home, "other", &["--disk", "a", "--disk", "c", SHARED]);
     joined(&home.join("c")).await;
-    until("the foreign disk is named", async || {
-        fs::read_to_string(home.join("log")).unwrap().contains("but this is cluster")
-    })
-    .await;
+    until("the foreign disk is named", async || serving.stderr().contains("but this is cluster")).await;
     assert_eq!(fs::read(home.join("a/credentials.json")).unwrap(), credentials);
 
     let config = home.join("other/fileserver.toml");
     let text = fs::read_to_string(&config).unwrap();
     assert!(text.contains("data_dirs = [\"files\","), "{text}");
     fs::write(&config, text.replace("/a\"", "/d\"")).unwrap();
-    signal(serving.0.id(), "-HUP");
+    signal(serving.pid(), "-HUP");
     joined(&home.join("d")).await;
 }

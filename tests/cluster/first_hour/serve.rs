@@ -3,18 +3,13 @@
 mod doctor;
 mod start;
 
-use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use ringmaster_harness::Port;
-
-/// The ports of `serve`, above its first one.
-const PORTS: [u16; 6] = [0, 1, 2, 3, 100, 103];
+use ringmaster_harness::{Port, ServeProcess};
 
 /// A shell with an empty home directory, which is also its working directory.
 struct Shell {
@@ -33,9 +28,8 @@ struct Ended {
 
 /// A running `serve`.
 struct Server {
-    process: Child,
+    process: ServeProcess,
     message: String,
-    log: PathBuf,
 }
 
 impl Shell {
@@ -73,15 +67,9 @@ impl Shell {
 
     /// Runs `ringmaster serve FOLDER OPTIONS` and waits for its start message.
     fn serve(&self, folder: &str, options: &str) -> Server {
-        let log = self.path(&format!("{folder}.log"));
         let mut command = self.command(format!("ringmaster serve {folder} {options}").trim_end());
-        let process = command.stdout(Stdio::piped()).stderr(File::create(&log).unwrap()).spawn().unwrap();
-        let mut server = Server { process, message: String::new(), log };
-        let mut out = BufReader::new(server.process.stdout.take().unwrap());
-        while !server.message.contains("Ctrl-C") {
-            assert!(out.read_line(&mut server.message).unwrap() > 0, "{options}: {}", server.log());
-        }
-        server
+        let process = ServeProcess::start(&mut command);
+        Server { message: process.stdout(), process }
     }
 
     /// The exit code and the results of a `doctor` command.
@@ -115,19 +103,12 @@ impl Server {
     }
 
     fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap()
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.stderr()
     }
 }
 
 /// The first of the ports for one `serve`, and their reservation.
 fn ports() -> (u16, Vec<Port>) {
-    let ports = Port::take_all(&PORTS);
+    let ports = ServeProcess::ports();
     (ports[0].number(), ports)
 }

@@ -1,27 +1,26 @@
 //! Starts with a data folder whose disk is not mounted.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 
 use tempfile::TempDir;
 
 use super::fast;
-use ringmaster_harness::{Cluster, Port, Process, this_release, until};
+use ringmaster_harness::{Cluster, Port, Process, ServeProcess, until};
 
 /// A folder of `ringmaster serve`.
 struct Serve {
     home: TempDir,
     ports: Vec<Port>,
-    child: Option<Child>,
 }
 
 impl Serve {
     /// Runs it until its first account exists.
-    async fn set_up() -> Self {
-        let ports = Port::take_all(&[0, 1, 2, 3, 100, 103]);
-        let mut serve = Self { home: TempDir::new().expect("a temporary directory"), ports, child: None };
-        serve.expect_start().await;
+    fn set_up() -> Self {
+        let ports = ServeProcess::ports();
+        let serve = Self { home: TempDir::new().expect("a temporary directory"), ports };
+        serve.expect_start();
         serve
     }
 
@@ -29,28 +28,20 @@ impl Serve {
         self.home.path().join("drive").join(name)
     }
 
-    fn output(&self) -> String {
-        fs::read_to_string(self.home.path().join("output")).expect("readable")
+    fn command(&self) -> Command {
+        let mut command = ServeProcess::command(self.home.path().join("drive"));
+        command.args(["--port", &self.ports[0].number().to_string()]);
+        command
     }
 
-    fn spawn(&mut self) -> &mut Child {
-        let output = File::create(self.home.path().join("output")).expect("writable");
-        let mut command = Command::new(this_release());
-        command.arg("serve").arg(self.home.path().join("drive")).args(["--port", &self.ports[0].number().to_string()]);
-        command.stdout(output.try_clone().expect("a handle")).stderr(output);
-        self.child.insert(command.spawn().expect("it starts"))
+    fn expect_start(&self) {
+        assert!(ServeProcess::start(&mut self.command()).stdout().contains("Web page"));
     }
 
-    async fn expect_start(&mut self) {
-        self.spawn();
-        until("it has started", async || self.output().contains("Web page")).await;
-        self.kill();
-    }
-
-    async fn expect_refusal(&mut self, folder: &str) {
-        let child = self.spawn();
-        until("it stops", async || child.try_wait().expect("its status is known").is_some()).await;
-        let (output, folder) = (self.output(), self.path(folder));
+    fn expect_refusal(&self, folder: &str) {
+        let mut server = ServeProcess::spawn(&mut self.command());
+        assert_ne!(server.wait_exit(), Some(0));
+        let (output, folder) = (server.stderr(), self.path(folder));
         assert!(
             output.contains(&format!("{} has been used", folder.display())) && output.contains("mount"),
             "{output}"
@@ -66,28 +57,15 @@ impl Serve {
     fn mount(&self, folder: &str) {
         fs::rename(self.home.path().join(folder), self.path(folder)).expect("moved back");
     }
-
-    fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            _ = child.kill();
-            _ = child.wait();
-        }
-    }
-}
-
-impl Drop for Serve {
-    fn drop(&mut self) {
-        self.kill();
-    }
 }
 
 fn is_empty(folder: &Path) -> bool {
     fs::read_dir(folder).expect("it exists").next().is_none()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn serve_stops_when_a_data_folder_is_not_mounted() {
-    let mut serve = Serve::set_up().await;
+#[test]
+fn serve_stops_when_a_data_folder_is_not_mounted() {
+    let serve = Serve::set_up();
     for is_of_earlier_release in [false, true] {
         for missing in [&["directory"][..], &["files"], &["directory", "files"]] {
             if is_of_earlier_release {
@@ -96,16 +74,16 @@ async fn serve_stops_when_a_data_folder_is_not_mounted() {
                 fs::remove_file(serve.path("fileserver.toml.used")).expect("removed");
             }
             missing.iter().for_each(|folder| serve.unmount(folder));
-            serve.expect_refusal(missing[0]).await;
+            serve.expect_refusal(missing[0]);
             missing.iter().for_each(|folder| serve.mount(folder));
         }
     }
-    serve.expect_start().await;
+    serve.expect_start();
 
     // The operator gives the folder up, as the message says.
     serve.unmount("files");
     fs::rename(serve.path("fileserver.toml.used"), serve.home.path().join("marker")).expect("moved");
-    serve.expect_start().await;
+    serve.expect_start();
     assert!(serve.path("files/server.json").exists());
 
     // And then both folders.
@@ -114,7 +92,7 @@ async fn serve_stops_when_a_data_folder_is_not_mounted() {
         fs::create_dir(serve.path(folder)).expect("made");
         fs::rename(serve.path(marker), serve.home.path().join(marker)).expect("moved");
     }
-    serve.expect_start().await;
+    serve.expect_start();
 }
 
 /// Starts a server, expects it to refuse its empty folder, and returns the marker that it names.

@@ -1,21 +1,12 @@
 //! Two machines with `serve` lose the first one, which is the only voter, or a part of its index.
 
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output};
 
 use rocksdb::{DB, IteratorMode, Options};
 use serde_json::Value;
 
-use ringmaster_harness::{Port, RESERVE, this_release, until};
-
-struct Serve(Child);
-
-impl Drop for Serve {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
+use ringmaster_harness::{RESERVE, ServeProcess, this_release, until};
 
 fn command(home: &Path, arguments: &str) -> Command {
     let mut command = Command::new(this_release());
@@ -26,12 +17,10 @@ fn command(home: &Path, arguments: &str) -> Command {
 }
 
 /// Starts `serve` and waits for its start message.
-fn serve(home: &Path, arguments: &str) -> (Serve, Value) {
-    let mut starting = command(home, &format!("--json serve {arguments}"));
-    let mut serve = Serve(starting.stdout(Stdio::piped()).spawn().expect("it starts"));
-    let mut line = String::new();
-    BufReader::new(serve.0.stdout.as_mut().expect("it is piped")).read_line(&mut line).expect("a line");
-    (serve, serde_json::from_str(&line).expect("the start message is JSON"))
+fn serve(home: &Path, arguments: &str) -> (ServeProcess, Value) {
+    let server = ServeProcess::start(&mut command(home, &format!("--json serve {arguments}")));
+    let welcome = server.welcome();
+    (server, welcome)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -52,7 +41,7 @@ async fn the_second_machine_refuses_a_snapshot_that_has_lost_a_row() {
 /// With `damage`, the first machine's index is changed, and the second machine falls so far behind that it needs a snapshot.
 async fn recover_the_second(damage: Option<fn(&DB)>) {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let (home, ports) = (folder.path(), [(); 2].map(|()| Port::take_all(&[0, 1, 2, 3, 100, 103])));
+    let (home, ports) = (folder.path(), [(); 2].map(|()| ServeProcess::ports()));
     let (first_port, second_port) = (ports[0][0].number(), ports[1][0].number());
     let (first, founded) = serve(home, &format!("first --port {first_port}"));
     let join = format!("--join 127.0.0.1:{first_port} --secret-file first/cluster.secret");
@@ -86,7 +75,7 @@ async fn recover_the_second(damage: Option<fn(&DB)>) {
         (0..50).for_each(|folder| assert!(at_first(&format!("mkdir /{folder}")).status.success()));
         // Two rounds of maintenance, in which the log is purged.
         tokio::time::sleep(std::time::Duration::from_millis(2_500)).await;
-        let _second = Serve(command(home, "serve second").stdout(Stdio::null()).spawn().expect("it starts"));
+        let _second = ServeProcess::spawn(&mut command(home, "serve second"));
         let is_refused =
             async || String::from_utf8_lossy(&at_first("safe-mode status").stdout).contains("keeps its older");
         until("the snapshot is refused", is_refused).await;

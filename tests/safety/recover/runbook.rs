@@ -1,14 +1,12 @@
 //! Runs the commands of `docs/operate/recovery.md` as written.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
 use super::{finish, kill_nodes, run, setup, shell, three_nodes, wait_readable, write};
-use ringmaster_harness::{Cluster, PASSWORD, Port, Process, RESERVE, files_below, until};
+use ringmaster_harness::{Cluster, PASSWORD, Port, Process, RESERVE, ServeProcess, files_below, until};
 
 const BEFORE: &str = "Before a disaster";
 const MAJORITY: &str = "Recover a lost quorum";
@@ -149,15 +147,6 @@ async fn the_whole_index_is_lost() {
     leave_safe_mode(&cluster);
 }
 
-struct Serve(Child);
-
-impl Drop for Serve {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_is_lost() {
     let mut old = Cluster::set_up(setup(1, 1)).await;
@@ -178,14 +167,13 @@ async fn everything_is_lost() {
     new.kill_all();
 
     // The port is the only addition to the page's command. The second start finds the restore done.
-    let ports = Port::take_all(&[0, 1, 2, 3, 100, 103]);
+    let ports = ServeProcess::ports();
     let command = format!("exec {} --port {}", block(EVERYTHING, 1), ports[0].number());
     for _ in 0..2 {
         let mut starting = shell(&new, &command);
-        starting.env("RINGMASTER__STORAGE__RESERVE", RESERVE).stdout(Stdio::piped());
-        let mut serve = Serve(starting.spawn().expect("it starts"));
-        let mut lines = BufReader::new(serve.0.stdout.as_mut().expect("it is piped")).lines().map_while(Result::ok);
-        let welcome = lines.find(|line| line.starts_with("Web page")).expect("the start message has the URL");
+        let server = ServeProcess::start(starting.env("RINGMASTER__STORAGE__RESERVE", RESERVE));
+        let message = server.stdout();
+        let welcome = message.lines().find(|line| line.starts_with("Web page")).expect("the start message has the URL");
         assert!(welcome.contains(&ports[0].url()), "{welcome}");
         until("the restored file is read with the old password", async || {
             let login = json!({"username": "admin", "password": PASSWORD});

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{Shell, ports};
 use ringmaster_harness::islands::{Islands, Place};
-use ringmaster_harness::{until, write_secret};
+use ringmaster_harness::{ServeProcess, until, write_secret};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mistakes_leave_nothing_behind_and_status_follows_the_cluster() {
@@ -22,7 +22,7 @@ async fn mistakes_leave_nothing_behind_and_status_follows_the_cluster() {
     refused(&format!("{new} --at ::"), 2, "ip address");
     // Reserved for documentation. It is only bound, never contacted.
     refused(&format!("{new} --at 192.0.2.1"), 2, "not an address of this machine");
-    for offset in super::PORTS {
+    for offset in ServeProcess::PORT_OFFSETS {
         let _taken = TcpListener::bind(("127.0.0.1", second_port + offset)).unwrap();
         refused(&new, 1, &format!("127.0.0.1:{}: the port is in use", second_port + offset));
     }
