@@ -72,13 +72,14 @@ tool_is_installed() {
     "$folder/bin/$1" "$flag" >/dev/null 2>&1
 }
 
-# unpack_package PACKAGE FOLDER: unpacks a Debian package and its missing dependencies, and writes a launcher for the program
-# of the same name. No maintainer script runs, so no account is created and no service is enabled or started.
+# unpack_package PROGRAM FOLDER: unpacks a program's Debian package and its missing dependencies, and writes a launcher
+# for it. No maintainer script runs, so no account is created and no service is enabled or started.
 unpack_package() {
-    local name=$1 folder=$2 archive program needed
-    mapfile -t needed < <(LC_ALL=C apt-get install --simulate --no-install-recommends "$name" | awk '$1 == "Inst" { print $2 }')
+    local name=$1 package=$1 folder=$2 archive program needed
+    [ "$name" != promtool ] || package=prometheus
+    mapfile -t needed < <(LC_ALL=C apt-get install --simulate --no-install-recommends "$package" | awk '$1 == "Inst" { print $2 }')
     mkdir -p "$folder/archives" "$folder/bin"
-    (cd "$folder/archives" && apt-get download -qq "$name" "${needed[@]}") || return
+    (cd "$folder/archives" && apt-get download -qq "$package" "${needed[@]}") || return
     for archive in "$folder"/archives/*.deb; do dpkg -x "$archive" "$folder/files" || return; done
     rm -r "$folder/archives"
     program=$folder/files/usr/sbin/$name

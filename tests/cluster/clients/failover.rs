@@ -7,6 +7,7 @@ use tempfile::TempDir;
 
 use ringmaster_harness::scripted::{Node, made};
 use ringmaster_harness::{Cluster, PASSWORD, Setup, until};
+use ringmaster_testkit::skip::skip;
 
 /// A user of the command line, with a home directory of their own.
 struct Shell(TempDir);
@@ -139,8 +140,11 @@ async fn nodes_with_slow_disks_name_the_timeouts_that_elect_a_leader() {
 /// Prometheus drops the series of a target that is down, so no comparison of a metric fires then.
 #[test]
 fn alerts_fire_without_any_metric() {
-    let alerts = include_str!("../../../cluster/monitoring/alerts.yaml");
-    assert!(alerts.contains("or absent(ringmaster_raft_is_leader)"));
-    assert!(alerts.contains("expr: up{job=\"ringmaster\"} == 0"));
+    let cases = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients/alert_cases.yaml");
+    match Command::new("promtool").args(["test", "rules", cases]).output() {
+        Ok(run) => assert!(run.status.success(), "{}", String::from_utf8_lossy(&[run.stdout, run.stderr].concat())),
+        Err(error) => skip("promtool", &format!("{error} (see scripts/prerequisites --test-all)")),
+    }
+    // The rules depend on the job name that the manual gives.
     assert!(include_str!("../../../docs/operate/monitoring.md").contains("job_name: ringmaster\n"));
 }
