@@ -1,6 +1,6 @@
 //! What the command line does with the machine that it runs on: devices, pipes, sockets, links, hard links, sparse files,
-//! files that change or have no size, full disks, foreign modes and owners. `table` ties these tests to the
-//! table in `docs/use/cli.md`.
+//! files that change or have no size, full disks, foreign modes and owners. `tests/structure/features.txt` ties
+//! these tests to the table in `docs/use/cli.md`.
 
 mod cat;
 mod folder;
@@ -8,7 +8,6 @@ mod get;
 mod login;
 mod put;
 mod sync;
-mod table;
 
 use std::ffi::OsString;
 use std::fs::{self, File};

@@ -4,7 +4,10 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use ringmaster_harness::{Cluster, Port, noise, sha256, until};
+use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
+use serde_json::json;
+
+use ringmaster_harness::{Cluster, DEADLINE, Port, noise, sha256, until};
 
 const PAGE: &str = include_str!("../../docs/operate/proxies.md");
 /// nginx takes no more than 1 MiB with its default settings.
@@ -108,6 +111,39 @@ pub(crate) async fn start(cluster: &Cluster, block: &str, command: impl Fn(&Path
     })
     .await;
     proxy
+}
+
+/// The part of [`haproxy_as_documented`] that is quick enough for the gate.
+#[tokio::test(flavor = "multi_thread")]
+async fn uploads_and_downloads_pass_through_a_reverse_proxy() {
+    let cluster = Cluster::start(3, 2).await;
+    let proxy = start(&cluster, documented("haproxy"), haproxy).await;
+    let (file, bytes) = (cluster.dir.path().join("input").display().to_string(), noise(1, 70_000));
+    fs::write(&file, &bytes).expect("the input is written");
+    for turn in 0..TURNS {
+        let path = format!("/{turn}");
+        let response = upload(&cluster, &proxy, &path, &file, &["-T", &file]);
+        assert!(response.starts_with("201 0 "), "{response}");
+        read_back(&cluster, &proxy, &path, &bytes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn signed_s3_requests_pass_through_one_address() {
+    let cluster = Cluster::start(3, 2).await;
+    let proxy = start_for_s3(&cluster).await;
+    assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/bucket/key", "content", &[]).await.0, 201);
+    let (_, key) = cluster.insist(&cluster.admin, 0, "/keys", &json!({"name": "reader", "permission": "read"})).await;
+    let field = |name: &str| key[name].as_str().expect("a part of the key").to_owned();
+    let credentials = Credentials::new(field("access_key"), field("secret_key"));
+    let endpoint = proxy.url.parse().expect("a URL");
+    let bucket = Bucket::new(endpoint, UrlStyle::Path, "bucket", "us-east-1").expect("a bucket");
+    for _ in 0..TURNS {
+        // The proxy sends each new connection to the next node.
+        let request = cluster.http.get(bucket.get_object(Some(&credentials), "key").sign(DEADLINE));
+        let response = request.header("connection", "close").send().await.expect("a response");
+        assert_eq!(response.text().await.expect("a body"), "content");
+    }
 }
 
 /// Connections for S3 are passed on to all nodes, as documented.

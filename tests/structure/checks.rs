@@ -1,8 +1,10 @@
 //! Checks the rules of the source tree that neither Cargo nor clippy can. It only reads text, so it builds in seconds.
 //!
 //! `rules` has the rules. `examples` gives each of them a violation to find, so that a rule cannot stop working unnoticed.
+//! `gate` checks which tests `scripts/test` selects.
 
 mod examples;
+mod gate;
 mod rules;
 mod source;
 
