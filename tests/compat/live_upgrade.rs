@@ -23,6 +23,9 @@ const CLIENTS: u64 = 3;
 const EXTENT_BYTES: usize = 4 << 20;
 /// The file sizes that each client cycles through: packed blobs, blob files, and one file of two extents.
 const SIZES: [usize; 8] = [100, 200_000, 0, 5_000, EXTENT_BYTES + 1, 70_000, 1, 300_000];
+/// Values of `raft.election_min` and `raft.election_max`.
+const DEFAULT_ELECTION_TIMEOUT: [&str; 2] = ["300ms", "500ms"];
+const ENDLESS_ELECTION_TIMEOUT: [&str; 2] = ["50m", "60m"];
 
 /// The last acknowledged content of each path, as the arguments of [`noise`].
 type Acknowledged = BTreeMap<String, (u64, usize)>;
@@ -134,6 +137,69 @@ async fn transfer_leadership(cluster: &Cluster, index: usize) {
     .await;
 }
 
+/// The current term, if the node at `index` is the leader.
+async fn term_led_by(cluster: &Cluster, index: usize) -> Option<u64> {
+    let status = cluster.get(index, "/cluster").await.1;
+    (status["leader_id"] == index + 1).then(|| status["term"].as_u64().expect("a term"))
+}
+
+async fn restart_with_election_timeout(cluster: &mut Cluster, index: usize, [min, max]: [&str; 2]) {
+    let node = &mut cluster.nodes[index];
+    node.set_environment("RINGMASTER__RAFT__ELECTION_MIN", min.to_owned());
+    node.set_environment("RINGMASTER__RAFT__ELECTION_MAX", max.to_owned());
+    let binary = node.binary.clone();
+    restart_with(node, &binary).await;
+    cluster.wait_ready_after("a change of its election timeout").await;
+}
+
+/// Asserts that a transfer alone makes `to` the direct successor of `from`: its election timeout cannot expire in this test,
+/// and no other term lies between theirs. The attempt is repeated if a busy machine causes an unrelated election.
+async fn assert_planned_change(cluster: &mut Cluster, load: &Load, from: usize, to: usize) {
+    transfer_leadership(cluster, from).await;
+    restart_with_election_timeout(cluster, to, ENDLESS_ELECTION_TIMEOUT).await;
+    until(&format!("node {} takes over from node {} in the next term", to + 1, from + 1), async || {
+        transfer_leadership(cluster, from).await;
+        let Some(term) = term_led_by(cluster, from).await else { return false };
+        cluster.post(&cluster.admin, from, "/admin/transfer", &json!({"node_id": to + 1})).await;
+        cluster.leader().await == to && term_led_by(cluster, to).await == Some(term + 1)
+    })
+    .await;
+    load.make_progress("a leadership transfer between releases").await;
+    restart_with_election_timeout(cluster, to, DEFAULT_ELECTION_TIMEOUT).await;
+}
+
+/// Makes the node at `index` the leader and kills it with SIGKILL. Restarts it once the clients have made progress without it,
+/// and returns its successor.
+async fn fail_over(cluster: &mut Cluster, load: &Load, index: usize) -> usize {
+    let (mut term, mut successor) = (None, index);
+    until(&format!("node {} leads before it is killed", index + 1), async || {
+        transfer_leadership(cluster, index).await;
+        term = term_led_by(cluster, index).await;
+        term.is_some()
+    })
+    .await;
+    cluster.nodes[index].kill();
+    until("another node leads in a later term", async || {
+        successor = cluster.leader().await;
+        term_led_by(cluster, successor).await > term
+    })
+    .await;
+    load.make_progress("the leader was killed").await;
+    cluster.nodes[index].start();
+    cluster.wait_ready_after("it was killed").await;
+    successor
+}
+
+/// Moves the leadership between releases. `minority` is the only node of its release, and `other` is one of the other two.
+async fn change_leaders_between_releases(cluster: &mut Cluster, load: &Load, minority: usize, other: usize) {
+    assert_ne!(cluster.nodes[minority].binary, cluster.nodes[other].binary);
+    assert_planned_change(cluster, load, other, minority).await;
+    let successor = fail_over(cluster, load, minority).await;
+    assert_ne!(cluster.nodes[minority].binary, cluster.nodes[successor].binary);
+    // One node of each release survives, so the winner needs a pre-vote and a vote from the other release.
+    fail_over(cluster, load, other).await;
+}
+
 /// Calls of a mount at the first node: a query, the feed, a change and a patch.
 async fn mount_calls(cluster: &Cluster) -> [(u16, Value); 4] {
     [
@@ -220,6 +286,8 @@ async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
             transfer_leadership(&cluster, index).await;
             load.make_progress(&format!("the upgrade of node {}", index + 1)).await;
             if index < 2 {
+                // First node 1 is the only new node, then node 3 is the only old one. That covers both directions.
+                change_leaders_between_releases(&mut cluster, &load, [0, 2][index], 1).await;
                 assert_eq!(cluster.get(0, "/cluster").await.1["schema"], old_schema);
             }
             if old_schema >= 2 {

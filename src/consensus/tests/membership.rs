@@ -318,3 +318,13 @@ async fn a_planned_hand_over_is_hardly_noticed() {
         assert!(longest < Duration::from_secs(2), "{longest:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removing_one_voter_writes_a_joint_and_a_final_membership() {
+    let cluster = Cluster::started(3, Tuning::default()).await;
+    let leader = cluster.node(cluster.leader().await);
+    let before = set(leader, "a", "1").await.unwrap();
+    carry_out(leader, &MembershipChange::Remove { node: cluster.follower().await, force: true }).await.unwrap();
+    let after = set(leader, "a", "2").await.unwrap();
+    assert!(after - before > 2, "only one entry lies between entries {before} and {after}");
+}
